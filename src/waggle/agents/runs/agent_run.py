@@ -17,7 +17,7 @@ from waggle.agents.runs.denied_hosts import DeniedHosts
 from waggle.agents.runs.launcher import build_program_start_and_stdin, build_run_env_vars
 from waggle.agents.runs.run_context import RunContext, RunOptions, build_agent_identity
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
-from waggle.agents.runs.steering import Briefing, Steering
+from waggle.agents.runs.steering import RunBriefing, Steering
 from waggle.agents.runs.submission import (
     NOTE_CHARS_MAX,
     Publish,
@@ -176,7 +176,10 @@ class AgentRun:
             process.remove_pid_file(self.outcome_path)
 
     async def _watch_log(
-        self, agent_process: asyncio.subprocess.Process, briefing: Briefing, exited: asyncio.Event
+        self,
+        agent_process: asyncio.subprocess.Process,
+        briefing: RunBriefing,
+        exited: asyncio.Event,
     ) -> None:
         """Interrupt the agent if there is a stop or news for it."""
         is_client = self.command.output_format is not None
@@ -262,7 +265,7 @@ class AgentRun:
         tree: Worktree,
         gateway: NetworkGateway,
         services: ServiceRun,
-        briefing: Briefing,
+        briefing: RunBriefing,
         *,
         restart: bool,
     ) -> tuple[ProgramStart, bytes]:

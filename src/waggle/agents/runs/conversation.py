@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from waggle.agents.command_lines import AgentCommand
 from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.sessions import EarlierWork, subtract_billed
-from waggle.agents.runs.steering import Briefing
+from waggle.agents.runs.steering import RunBriefing
 from waggle.clients import get_client
 from waggle.clients.output.client_errors import ClientFailure
 from waggle.clients.output.transcript_parser import TranscriptReader, TranscriptSummary
@@ -69,7 +69,9 @@ class Conversation:
         """The cost of this run, including before it was resumed."""
         return subtract_billed(self.reader.summary.cost_microusd, self._billed.cost_microusd)
 
-    def prepare(self, tree: Worktree, briefing: Briefing, *, restart: bool, own_home: bool) -> str:
+    def prepare(
+        self, tree: Worktree, briefing: RunBriefing, *, restart: bool, own_home: bool
+    ) -> str:
         """Find the conversation to resume, if there is one, and return the prompt to send.
 
         `restart` begins a new conversation. `own_home` says whether the agent has its own home

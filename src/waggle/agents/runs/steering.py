@@ -54,7 +54,7 @@ class TaskText(Struct, frozen=True):
     """The ids of the messages that came with it."""
 
 
-class Briefing(Struct, frozen=True, kw_only=True):
+class RunBriefing(Struct, frozen=True, kw_only=True):
     """What to tell an agent when its client starts."""
 
     prompt: str
@@ -102,7 +102,7 @@ class Steering:
         has_message = any(is_pending for _, is_pending in self._list_messages())
         return has_message or self._is_edited(self._load_trusted_task())
 
-    def build_briefing(self, planned_prompt: str) -> Briefing:
+    def build_briefing(self, planned_prompt: str) -> RunBriefing:
         """Bring `planned_prompt` up to date with the task's text and messages."""
         task, messages = self._load_trusted_task(), self._list_messages()
         current = self._load_text(task) if task else self._seen or self._planned
@@ -134,7 +134,7 @@ class Steering:
         ]
         if self._seen and len(parts) > 1:
             parts.append(_CONTINUE)
-        return Briefing(
+        return RunBriefing(
             prompt="\n\n".join(parts),
             task_prompt=parts[0],
             news="\n\n".join([*news, _CONTINUE]) if news else "",
@@ -144,7 +144,7 @@ class Steering:
         )
 
     async def wait_for_action(
-        self, briefing: Briefing, exited: asyncio.Event, has_prompt: Callable[[], bool]
+        self, briefing: RunBriefing, exited: asyncio.Event, has_prompt: Callable[[], bool]
     ) -> Literal["stop", "redirect"] | None:
         """Watch the log while a client runs with `briefing`; return None once it has `exited`.
 
@@ -165,14 +165,14 @@ class Steering:
             if await wait_at_most(exited.wait(), POLL_INTERVAL_S):
                 return None
 
-    def record_offer(self, briefing: Briefing, log_path: str) -> None:
+    def record_offer(self, briefing: RunBriefing, log_path: str) -> None:
         """Record that the client is about to get `briefing`, and add the news to its log."""
         with open(log_path, "a", encoding="utf-8", errors="replace") as file:
             file.writelines(f"\nwaggle: {line}\n" for line in briefing.summary)
         offered = msgspec.json.encode(briefing.text).decode()
         write_private_file(self._path + _OFFERED_SUFFIX, offered)
 
-    def record_delivery(self, briefing: Briefing) -> None:
+    def record_delivery(self, briefing: RunBriefing) -> None:
         """Record that the client has started with `briefing`."""
         write_private_file(self._path, msgspec.json.encode(briefing.text).decode())
         self._seen = briefing.text
