@@ -17,8 +17,8 @@ from waggle.forge.pull_model import BATCH_BRANCH, Offer, OutdatedOffer
 from waggle.forge.round import Round
 from waggle.space import LocalSpace
 from waggle.utils.markdown import disarm_plain_text
-from waggle.utils.text import format_count, shorten_id
-from waggle.workqueue.integration.commit_message import format_subject
+from waggle.utils.text import format_count, shorten_id, truncate_at_word
+from waggle.workqueue.integration.commit_message import SUBJECT_CHARS_MAX, format_subject
 from waggle.workqueue.landing.pull_request_text import (
     DescribedChange,
     describe_briefing,
@@ -105,11 +105,12 @@ def describe_offer(
     title = build_title(snapshot, offer)
     offered = [change.candidate for change in offer.changes]
     changes = load_changes_by_risk(round_.space, snapshot.queue, offered)
-    parts = (
-        _describe_effects(offer, issue_by_task),
-        *describe_changes(round_.space, snapshot.queue, changes),
-        _FEEDBACK_HINT,
-    )
+    parts = describe_changes(round_.space, snapshot.queue, changes)
+    # The issues of a batch follow its overview, but a warning always comes first.
+    has_warning = offer.reverted or isinstance(offer, OutdatedOffer)
+    position = 1 if len(changes) > 1 and not has_warning else 0
+    parts.insert(position, _describe_effects(offer, issue_by_task))
+    parts.append(_FEEDBACK_HINT)
     state = f"<!-- waggle:state {_hash_text(title)} {_hash_evidence(changes)} -->"
     marked = (f"<!-- waggle:part {_hash_text(part)} -->\n\n{part}" for part in parts if part)
     text = wrap_text(offer, "\n\n".join([state, *marked]))
@@ -148,8 +149,9 @@ def replace_text(body: str, text: str, issues: Iterable[int] = ()) -> str:
 def build_title(snapshot: Snapshot, offer: Offer) -> str:
     """Return the title, which a squash merge turns into a commit's subject."""
     title, _ = split_message(snapshot.queue, snapshot.queue.candidates[offer.changes[0].candidate])
-    if more := len(offer.changes) - 1:
-        title = f"{format_subject(title)}, and {format_count(more, 'more change')}"
+    more = len(offer.changes) - 1
+    suffix = f", and {format_count(more, 'more change')}" if more else ""
+    title = truncate_at_word(title, SUBJECT_CHARS_MAX - len(suffix)) + suffix
     return disarm_plain_text(format_subject(title)) or "(no title)"
 
 

@@ -13,7 +13,7 @@ from markdown_it.rules_block import table
 from markdown_it.token import Token
 
 from waggle.utils.inert_markdown import render_inert_markdown
-from waggle.utils.text import ELLIPSIS, remove_invisible
+from waggle.utils.text import remove_invisible, truncate_at_word
 
 # Without `text_join`, escapes and entities keep their spelling.
 _MARKDOWN = MarkdownIt("commonmark", {"store_labels": True}).disable("text_join")
@@ -143,5 +143,5 @@ def has_command(text: str) -> bool:
 
 def format_quote(text: str, chars_max: int) -> str:
     """Return up to `chars_max` characters of `text` as a block quote that triggers nothing."""
-    shown = text if len(text) <= chars_max else text[: chars_max - 1] + ELLIPSIS
+    shown = truncate_at_word(text, chars_max)
     return "\n".join(f"> {line}".rstrip() for line in render_inert_markdown(shown).split("\n"))

@@ -45,8 +45,10 @@ def _parse_bare_url(state: StateInline, is_silent: bool) -> bool:  # noqa: FBT00
 _PARSER = MarkdownIt("commonmark", {"html": False}).enable("table")
 _PARSER.inline.ruler.after("text", "bare_url", _parse_bare_url)
 _TEXT_PARSER = MarkdownIt("zero").enable(["list", "fence", "code", "backticks", "newline"])
-_AUTOLINK = re.compile(r":(?=//)|www(?=\.)|(?<!&)[#!@](?=\w)|\bGH(?=-\d)", re.IGNORECASE)
-"""The start of what makes a host link an address or a reference."""
+_HOST_MARKUP = re.compile(
+    r":(?=//|[\w+-]+:)|\[(?=[ x]\\\])|www(?=\.)|(?<!&)[#!@](?=\w)|\bGH(?=-\d)", re.IGNORECASE
+)
+"""The start of what makes a host show a link, an emoji or a checkbox."""
 
 
 def render_inert_markdown(text: str) -> str:
@@ -73,7 +75,7 @@ def _render_unlinked(token: Token) -> str:
     if token.type.endswith("break"):
         return "  \n"
     source = _render_leaf(token)
-    return source if source.startswith("`") else _AUTOLINK.sub("\\g<0>\u200b", source)
+    return source if source.startswith("`") else _HOST_MARKUP.sub("\\g<0>\u200b", source)
 
 
 def format_code_span(text: str) -> str:

@@ -83,6 +83,10 @@ def test_what_a_host_would_act_on_is_rewritten(text: str, expected: str) -> None
     assert render_inert_markdown(text) == expected
 
 
+def test_quoted_text_has_no_checkbox_or_emoji() -> None:
+    assert quote_as_text("- [x] `a` :ok:") == "> - \\[\u200bx\\] `a` \\:\u200bok:"
+
+
 def test_deep_emphasis_is_rendered() -> None:
     assert "deep" in render_inert_markdown(f"{'*' * 2000}deep{'*' * 2000}")
 

@@ -18,7 +18,7 @@ CANDIDATE_TRAILER, REVERT_TRAILER, AGENT_TRAILER = (
     "Waggle-Agent",
 )
 """Trailers that name the candidate of a commit, the candidates that it reverts, and the agent."""
-_SUBJECT_CHARS_MAX = 120
+SUBJECT_CHARS_MAX = 120
 _CACHED_MESSAGES_MAX = 4096
 """Every snapshot of the queue needs the message of every commit on the branch."""
 _RESERVED_KEY = re.compile(
@@ -48,7 +48,7 @@ def format_subject(text: str) -> str:
     line = " ".join("".join(char if char.isprintable() else " " for char in text).split())
     if _RESERVED_KEY.match(line):
         line = line.replace(":", "")
-    return line if len(line) <= _SUBJECT_CHARS_MAX else f"{line[: _SUBJECT_CHARS_MAX - 1]}…"
+    return line if len(line) <= SUBJECT_CHARS_MAX else f"{line[: SUBJECT_CHARS_MAX - 1]}…"
 
 
 def clean_message(message: str) -> str:

@@ -176,8 +176,9 @@ def describe_briefing(change: DescribedChange, chars_max: int = REPORT_CHARS_MAX
     """Yield the grade and the approvals, and up to `chars_max` of each text that agents wrote."""
     briefing, review = change.briefing, change.briefing.review
     grade = _format_grade(briefing) + (", says the reviewing agent" if briefing.risk else "")
-    approvals = escape_markdown(" ".join(_list_approvals(change)))
-    yield " · ".join(filter(None, (grade, format_line_counts(briefing), approvals)))
+    size = format_line_counts(briefing).replace(" ", "\N{NO-BREAK SPACE}")
+    yield f"{grade} · {size}" if size else grade
+    yield escape_markdown(" ".join(_list_approvals(change)))
     follow_ups = "\n".join(f"- {text} ({who})" for text, who in list_follow_ups(briefing))
     for label, text in (
         ("The reviewing agent asks you to check", review.check if review else ""),
@@ -225,7 +226,7 @@ def describe_finding(finding: RankingFinding) -> Iterator[str]:
     """Yield the reviewer's comparison, and a table of the assertions side by side."""
     yield from _quote("The reviewing agent's comparison", finding.review_reason)
     yield from _quote(
-        "The defect that the reviewing agent saw in the solution that it did not prefer",
+        "A defect that the reviewing agent saw when it compared the solutions",
         finding.defect,
     )
     if groups := finding_text.group_failures_by_candidate(finding)[:FAILURES_SHOWN]:
@@ -283,7 +284,7 @@ def _describe_verdict(verdict: Verdict) -> Iterator[str]:
     if verdict.proving_tests:
         outcome = "Does not build" if verdict.proves_only_build else "Fails"
         tests = _format_names(verdict.proving_tests)
-        yield f"{outcome} without this change, and passes with it: {tests}."
+        yield f"{outcome} without this change, and passes with it:{tests}"
     if verdict.kind != "verified":
         # The reason of an unverified change may only repeat what the sentence says.
         reason = verdict.reason.removeprefix(NO_PROOF_REASON).lstrip("; ")
@@ -299,7 +300,7 @@ def _describe_verdict(verdict: Verdict) -> Iterator[str]:
         ("It adds dependencies", verdict.added_packages),
         ("It adds files that may be leftovers", verdict.stray_files),
     ):
-        yield from [f"{sentence}: {_format_names(names)}."] if names else ()
+        yield from [f"{sentence}:{_format_names(names)}"] if names else ()
     for caveat in verdict.caveats:
         plain = re.sub("canar(ies|y tests)", "waggle's deliberately failing tests", caveat)
         yield render_inert_markdown(f"Limit of these tests: {' '.join(plain.split())}.")
@@ -310,7 +311,11 @@ def _format_names(names: Sequence[str]) -> str:
         format_code_span(shorten_test_name(name, TEST_NAME_CHARS_MAX))
         for name in names[:NAMES_SHOWN]
     ]
-    return ", ".join(spans) + (" and more" if len(names) > NAMES_SHOWN else "")
+    if len(spans) == 1:
+        return f" {spans[0]}"
+    if len(names) > NAMES_SHOWN:
+        spans.append("and more")
+    return "".join(f"\n  - {span}" for span in spans)
 
 
 def format_fact_list(facts: Iterable[str]) -> str:
