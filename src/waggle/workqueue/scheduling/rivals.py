@@ -48,6 +48,16 @@ def list_passing_ids(rivals: Sequence[QueuedCandidate]) -> tuple[str, ...]:
     return tuple(item.id for item in rivals if item.accepted or item.awaits_choice)
 
 
+def is_lead_substantial(ranked: Outcome) -> bool:
+    """Return whether a test, a settled disagreement or a named defect speaks for the leader."""
+    finding = ranked.finding
+    if finding.needs_person or ranked.winner is None:
+        return False
+    pairs = (side.pair for side in ranked.winner.comparisons)
+    has_faulty_rival = any(pair.defect and pair.preferred == ranked.winner.id for pair in pairs)
+    return has_faulty_rival or finding.kind in {"better", "disagree"}
+
+
 def hold_disputed_candidates(
     space: LocalSpace, queue_state: QueueState, on_target: Collection[str]
 ) -> QueueState:

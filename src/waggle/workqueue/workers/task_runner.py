@@ -47,7 +47,11 @@ from waggle.workqueue.integration.model import LEASE_S, AttemptPlan, QueueState
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.scheduling.other_work import describe_rebase_start
-from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passing_ids
+from waggle.workqueue.scheduling.rivals import (
+    group_rivals_by_task,
+    is_lead_substantial,
+    list_passing_ids,
+)
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
@@ -360,7 +364,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             choices = [queue_state.candidates[item] for item in order if item in passing]
             if not any(item.awaits_choice for item in choices):
                 # Other work may be based on the current candidate, so a tie does not replace it.
-                choices = choices[:1] if ranked.finding.kind == "better" else []
+                choices = choices[:1] if is_lead_substantial(ranked) else []
             winner = next((item for item in choices if not item.chosen), None)
             due = winner and queue_state.find_due_review(winner.id, ranked.finding)
             if not due:
