@@ -253,7 +253,7 @@ def _read_candidates(
             track_records.get_group(row.family),
             tallies,
             tuple(opinion for opinion in opinions if opinion.group.key not in voted),
-            _summarize_checks(test_runs, expected_checks, verdicts.get(row.fields[0]))
+            summarize_checks(test_runs, expected_checks, verdicts.get(row.fields[0]))
             if test_runs
             else UNTESTED,
         )
@@ -350,7 +350,7 @@ def _get_comparable_check_name(run: CheckResult) -> str:
     return "" if run.environment in {_ANSWER_ENVIRONMENT, PEER_TESTS} else run.command
 
 
-def _summarize_checks(
+def summarize_checks(
     runs: Sequence[CheckResult], expected_checks: frozenset[str], verdict: Verdict | None
 ) -> CheckSummary:
     """Summarize a candidate's test runs by command.

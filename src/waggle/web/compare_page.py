@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache, lru_cache
 from hashlib import blake2b
 
@@ -20,10 +20,9 @@ from waggle.commands.status.attention import Need
 from waggle.commands.tasks.listing import task_show
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.log.entry import format_writer
-from waggle.ranking import candidates, checks, votes
-from waggle.ranking.ballot import BallotCandidate
-from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, CheckResult
+from waggle.ranking import candidates, checks
+from waggle.ranking.ballot import BallotCandidate, summarize_checks
+from waggle.ranking.checks import CheckResult
 from waggle.ranking.outcome import Outcome, Place
 from waggle.ranking.verdicts import Verdict
 from waggle.sandbox.network.hosts import filter_valid_entries
@@ -32,10 +31,12 @@ from waggle.state.tasks import Task, list_tasks_by_id
 from waggle.testrunner.runs import case_store
 from waggle.testrunner.suites import baselines
 from waggle.utils.grouping import group_by
+from waggle.utils.ids import get_writer_replica
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_size
 from waggle.view.trust import get_trusted_replicas
 from waggle.web import diff_view, result_matrix
+from waggle.web.briefing_cards import build_briefing_cards, list_opinions
 from waggle.web.diff_view import SideBySide
 from waggle.web.result_matrix import Column, CommandOutcomes
 from waggle.web.site import PageRequest, PageView
@@ -49,7 +50,6 @@ LINES_BYTES_MAX = 200_000
 """Larger candidates show their size in bytes instead of lines."""
 HIDDEN_TEST_PREFIX = "kept-back test "
 """The prefix that marks the command of a hidden test in the log."""
-OPINIONS_MAX = 6
 OUTPUT_LINES_MAX = 40
 """How many of an agent's last output lines are shown."""
 TITLES_MAX = 1500
@@ -116,7 +116,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     if names_hidden:
         groups.sort(key=lambda group: _compute_shuffle_key(task.id, group[0].candidate.result))
     columns = result_matrix.build_columns(_iter_test_outcomes(context, groups), len(groups))
-    rows = _build_candidate_rows(context, task, groups, columns)
+    rows = _build_candidate_rows(context, task, groups)
     comparison = _find_best_challenger(groups, columns)
     if names_hidden:
         rows = [_anonymize_row(row, n) for n, row in enumerate(rows)]
@@ -129,6 +129,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
         None if names_hidden else status_cache.find_task(context.space.store_dir, task.id)
     )
     ranked = [] if names_hidden else [place.candidate for place in outcome.places]
+    cards = build_briefing_cards(context.space, task, ranked)
     return PageView(
         template="compare.html",
         title=task.body.title,
@@ -138,6 +139,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "outcome": None if names_hidden else outcome,
             "names_hidden": names_hidden,
             "rows": rows,
+            "cards": cards,
             "untrusted": list_untrusted_devices(ranked),
             "matrix": test_matrix,
             "tooltip_rows": tooltip_rows,
@@ -146,7 +148,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
                 for n in range(tooltip_rows, len(rows))
             },
             "failing_tests": _list_failing_tests(test_matrix.columns, rows),
-            "base_counts": _count_baseline_passes(columns),
+            "base_counts": _count_baseline_passes(columns, chosen[0]),
             "comparison": comparison,
             "chosen": chosen,
             "compared": diff,
@@ -159,7 +161,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
                 review_diff.candidate: review_diff
                 for review_diff in list_review_diffs(context, ranked, queue_status)
             },
-            "opinions": () if names_hidden else _list_opinions(context, groups),
+            "opinions": list_opinions(context.space, ranked, cards),
             "has_runs": bool(list_runs(context.space.refresh_view(), task.id)),
             "applied": None if names_hidden else _find_applied_author(context, task),
             # Running actions would reveal agent names.
@@ -177,10 +179,7 @@ def _group_identical_candidates(outcome: Outcome) -> list[list[Place]]:
 
 
 def _build_candidate_rows(
-    context: Context,
-    task: Task,
-    groups: Sequence[Sequence[Place]],
-    columns: Sequence[Column],
+    context: Context, task: Task, groups: Sequence[Sequence[Place]]
 ) -> list[CandidateRow]:
     db = context.space.refresh_view()
     run_by_candidate = {run.candidate: run for run in list_runs(db, task.id) if run.candidate}
@@ -199,10 +198,7 @@ def _build_candidate_rows(
             ),
             None,
         )
-        visible, hidden = (
-            result_matrix.count_passing(columns, n, hidden=is_hidden) for is_hidden in (False, True)
-        )
-        fallback_counts = logged_counts.get(first.id, (None, None))
+        visible, hidden = logged_counts.get(first.id, (None, None))
         rows.append(
             CandidateRow(
                 id=first.id,
@@ -211,8 +207,8 @@ def _build_candidate_rows(
                 base=first.base,
                 text=None if files else _decode_candidate_text(first),
                 lines=size_labels[n],
-                visible=PassCount(*visible) if visible else fallback_counts[0],
-                hidden=PassCount(*hidden) if hidden else fallback_counts[1],
+                visible=visible,
+                hidden=hidden,
                 flags=tuple(_iter_candidate_warnings(first, run)),
                 denied_hosts=filter_valid_entries(
                     host for place in group for host in place.candidate.denied_hosts
@@ -276,24 +272,26 @@ def _read_logged_pass_counts(
     )
     return {
         ids[number]: (
-            _sum_pass_counts(check_results, hidden=False),
-            _sum_pass_counts(check_results, hidden=True),
+            _sum_pass_counts(check_results, trusted, hidden=False),
+            _sum_pass_counts(check_results, trusted, hidden=True),
         )
         for number, check_results in checks_by_number.items()
     }
 
 
-def _sum_pass_counts(check_results: Iterable[CheckResult], *, hidden: bool) -> PassCount | None:
-    test_runs = {
-        check.command: check
+def _sum_pass_counts(
+    check_results: Iterable[CheckResult], trusted: Collection[str], *, hidden: bool
+) -> PassCount | None:
+    """Count as `waggle show` does. The matrix lacks the tests that a candidate adds."""
+    test_runs = [
+        check
         for check in check_results
         if check.is_test_run
-        and check.tests is not None
-        and check.environment not in {MUTATED_TESTS, PEER_TESTS}
+        and get_writer_replica(check.checker) in trusted
         and check.command.startswith(HIDDEN_TEST_PREFIX) == hidden
-    }.values()
-    total = sum(check.tests or 0 for check in test_runs)
-    return PassCount(total - sum(check.fails for check in test_runs), total) if test_runs else None
+    ]
+    summary = summarize_checks(test_runs, frozenset(), None)
+    return PassCount(summary.tests - summary.fails, summary.tests) if summary.tests else None
 
 
 @lru_cache(LINE_COUNTS_CACHED_MAX)
@@ -363,7 +361,11 @@ def _list_failing_tests(
     return failing_tests
 
 
-def _count_baseline_passes(columns: Sequence[Column]) -> tuple[PassCount | None, PassCount | None]:
+def _count_baseline_passes(
+    columns: Sequence[Column], row: int
+) -> tuple[PassCount | None, PassCount | None]:
+    """Count the baseline of the candidate in `row`. Others may have started from another commit."""
+    columns = [column for column in columns if column.states[row] != result_matrix.UNKNOWN]
     counts = []
     for hidden in (False, True):
         states = [column.base for column in columns if column.is_hidden == hidden]
@@ -420,31 +422,7 @@ def _anonymize_row(row: CandidateRow, n: int) -> CandidateRow:
     )
 
 
-# --- opinions and questions ----------------------------------------------------------------------
-
-
-class OpinionRow(Struct, frozen=True, kw_only=True):
-    """A voter's reason for or against a candidate."""
-
-    candidate: str
-    voter: str
-    is_for: bool
-    reason: str
-
-
-def _list_opinions(context: Context, groups: Sequence[Sequence[Place]]) -> list[OpinionRow]:
-    names = {place.candidate.id: place.candidate.name for group in groups for place in group}
-    return [
-        OpinionRow(
-            candidate=names[opinion.candidate],
-            voter=format_writer(opinion.voter, context.space.replica),
-            is_for=opinion.score > 50,
-            reason=opinion.reason,
-        )
-        for opinion in votes.list_votes_with_reasons(context.space.refresh_view(), names)[
-            :OPINIONS_MAX
-        ]
-    ]
+# --- questions and applied changes ---------------------------------------------------------------
 
 
 def _find_need(request: PageRequest, task: Task, kind: str) -> Need | None:

@@ -138,8 +138,10 @@ class ActionRunner:
     ) -> FormAction:
         """Start `work` in the background, once for each key. `work` returns the output lines."""
         with self._lock:
-            if key in self._actions:
-                return self._actions[key]
+            earlier = self._actions.get(key)
+            # A follow-up always has the same key, and the journal keeps a retry from adding two.
+            if earlier and (earlier.name, earlier.status) != ("task add", "failed"):
+                return earlier
             action = self._actions[key] = FormAction(key=key, name=name, started_ms=system.now_ms())
             finished = [other for other in self._actions.values() if other.status != "running"]
             for expired in finished[:-HISTORY_MAX]:

@@ -15,7 +15,7 @@ from waggle.commands.context import Context
 from waggle.commands.facts.facts import fact_conflicts, fact_search
 from waggle.commands.forge_links import LinkedTask, list_active_linked_tasks
 from waggle.commands.landing.land import next_
-from waggle.commands.landing.output import BranchShape, QueuedTaskState, list_unfinished_tasks
+from waggle.commands.landing.output import QueuedTaskState, list_unfinished_tasks
 from waggle.commands.log.log import format_entry_fields, log
 from waggle.commands.members.trust import members
 from waggle.commands.results.review_diff import read_review_diff
@@ -36,9 +36,10 @@ from waggle.web.running_page import describe_running_tasks
 from waggle.web.site import PageRequest, PageView
 from waggle.workqueue.integration.work_settings import load_settings
 from waggle.workqueue.scheduling import leaderboard, status_cache
-from waggle.worktree.diff import format_change_size
 
-BOARD_STATES = ("waiting", "ready", "running", "stopped", "needs_input", "review", "done", "failed")
+BOARD_STATES = (
+    "waiting", "ready", "running", "unjudged", "stopped", "needs_input", "review", "done", "failed",
+)  # fmt: skip
 CARDS_MAX = 100
 """The maximum number of tasks shown for each state. The rest are only counted."""
 ROWS_MAX = 200
@@ -46,8 +47,8 @@ DIFFS_MAX = 50
 """The overview shows the test diffs of this many candidates in review."""
 ANSWERED_MAX = 5
 """The overview shows the answers to this many tasks."""
-SIZED_MAX = 100
-"""The maximum number of candidates on the integration branch whose size is shown."""
+REPLACEMENTS_MAX = 100
+"""The maximum number of candidates on the integration branch whose runner-up is shown."""
 
 
 def build_overview_page(context: Context, request: PageRequest) -> PageView:
@@ -61,7 +62,8 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
     )
     recent_runs = [item for item in ended if timestamp_to_millis(item.ended_at) > last_visit_ms]
     groups = _group_tasks_by_state(context, request)
-    recent_tasks = {item.task for item in recent_runs}
+    to_land = {task.task for task in summary.results} if summary else set()
+    recent_tasks = {item.task for item in recent_runs} - to_land
     in_review = summary.for_you if summary else []
     held = summary.held if summary and in_review else []
     listed = {task.task: task.title for task in (*in_review, *held)}
@@ -76,7 +78,7 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
         nav="overview",
         values={
             "headline": _format_headline(request.needs, summary, pull_requests),
-            "pull_requests": pull_requests,
+            "pull_requests": [task for task in pull_requests if task.task not in to_land],
             "needs": request.needs,
             "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),
             "pending": [
@@ -94,6 +96,7 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
             "titles": listed,
             "waiting": [task for task in groups["waiting"] if task.task not in listed],
             "ready": groups["ready"],
+            "unjudged": groups["unjudged"],
             "done": [item for item in groups["done"] if item.task in recent_tasks],
             "activities": summarize_activity(ended, begin_ms, now_ms),
             "begin": format_local_time(begin_ms),
@@ -128,22 +131,20 @@ def _swap_last_visit_time(context: Context, now_ms: int) -> int:
 def _format_headline(
     attention: Needs, summary: QueueSummary | None, pull_requests: Sequence[LinkedTask]
 ) -> str:
-    """Return the most important status: a blocker, a problem, ready commits, or all clear.
+    """Return the most important status: problems or decisions, what would land, or all clear.
 
     The headline never contains text written by agents.
     """
-    ready = summary.to_land - summary.via_pull_requests if summary else 0
-    commits = f"{ready} commit{'s are' if ready != 1 else ' is'} ready"
-    if ready and summary and summary.stuck:
-        return f"{commits}, but landing {'them' if ready > 1 else 'it'} is blocked."
+    sentences = []
     if attention.wrong:
         count = len(attention.wrong)
-        wrong = f"{count} problem{'s need' if count != 1 else ' needs'} attention"
-        return f"{commits}. {wrong}." if ready else f"{wrong}."
-    if summary and (summary.for_you or summary.questions):
-        return _summarize_pending_decisions(summary)
-    if ready:
-        return f"{commits} to land."
+        sentences.append(f"{count} problem{'s need' if count != 1 else ' needs'} attention.")
+    elif summary and (summary.for_you or summary.questions):
+        sentences.append(_summarize_pending_decisions(summary))
+    if summary and summary.to_land > summary.via_pull_requests:
+        sentences.append(_summarize_landing(summary))
+    if sentences:
+        return " ".join(sentences)
     if attention.waits:
         count = len(attention.waits)
         return f"{count} item{'s need' if count != 1 else ' needs'} your attention."
@@ -152,12 +153,24 @@ def _format_headline(
     return open_pulls if count else "Nothing needs your attention."
 
 
+def _summarize_landing(summary: QueueSummary) -> str:
+    """Say how many changes would land. They are ready only once they have passed together."""
+    count = summary.to_land - summary.via_pull_requests
+    changes = f"{count} change{'s are' if count != 1 else ' is'}"
+    if summary.stuck:
+        return f"{changes} queued, but landing is blocked."
+    if summary.tests_fail:
+        return f"{changes} queued, but the tests fail."
+    if not summary.tested:
+        return f"{changes} queued, and landing runs the tests first."
+    return f"{changes} ready to land{', tested together' if count > 1 else ''}."
+
+
 def _summarize_pending_decisions(summary: QueueSummary) -> str:
-    """Summarize the pending reviews and questions, and the commits that are ready to land."""
+    """Summarize the pending reviews and questions."""
     counts = (
-        (len(summary.for_you), "candidate", "to review"),
+        (len(summary.for_you), "change", "to review"),
         (len(summary.questions), "question", "to answer"),
-        (summary.to_land - summary.via_pull_requests, "commit", "ready to land"),
     )
     return f"{', '.join(f'{format_count(n, noun)} {label}' for n, noun, label in counts if n)}."
 
@@ -195,6 +208,7 @@ def _iter_task_states(
     }
     questions = {need.task: need.why for need in request.needs.waits if need.kind == "input"}
     running = describe_running_tasks(list_running_agents(context.space))
+    unjudged = runs.filter_unjudged_tasks(context.space.refresh_view(), titles)
     for row in rows:
         if row.removed:
             continue
@@ -213,6 +227,9 @@ def _iter_task_states(
             state, detail = "review", format_count(row.candidates, "candidate")
         else:
             state, detail = ("waiting" if row.blockers else "ready"), ""
+        # A worker that was stopped has released its tasks since it cached their states.
+        if row.id in unjudged and state in {"ready", "running"} and not row.holder:
+            state, detail = "unjudged", "its agent has finished; `waggle work` judges the change"
         if state == "waiting" and not detail:
             names = [titles.get(other.id, other.id[:8]) for other in row.waits]
             detail = f"depends on {', '.join(names[:3])}" if names else ""
@@ -242,28 +259,20 @@ def build_task_board_page(context: Context, request: PageRequest) -> PageView:
 # --- integration branch --------------------------------------------------------------------------
 
 
-class BranchNode(Struct, frozen=True, kw_only=True):
-    """A candidate on the integration branch, with the candidates that depend on it."""
-
-    entry: QueuedTaskState
-    size: str
-    replacement: str
-    """The author of the candidate that would replace it."""
-    dependents: Sequence[BranchNode]
-    dependent_count: int
-    """The number of direct and indirect dependents."""
-    other_dependencies: Sequence[str]
-    """The titles of its other dependencies."""
-
-
 def build_merge_queue_page(context: Context, _request: PageRequest) -> PageView:
     """Build the page that shows what would land, its test status and its dependencies."""
     values: dict[str, object] = {"branch": None}
     if load_settings(context.space.store_dir) is not None:  # otherwise the queue never ran here
         integration_branch = next_(context)
+        results = integration_branch.results
         values = {
             "branch": integration_branch,
-            "tree": _build_dependency_tree(context, integration_branch),
+            "titles": {entry.task: entry.title for entry in results},
+            "dependents": _find_dependents(results),
+            "replacements": {
+                entry.task: _find_runner_up_author(context, entry)
+                for entry in results[:REPLACEMENTS_MAX]
+            },
             "unmerged": list_unfinished_tasks(integration_branch),
         }
     return PageView(
@@ -271,34 +280,13 @@ def build_merge_queue_page(context: Context, _request: PageRequest) -> PageView:
     )
 
 
-def _build_dependency_tree(
-    context: Context, integration_branch: BranchShape
-) -> Sequence[BranchNode]:
-    titles = {entry.task: entry.title for entry in integration_branch.results}
-    dependents_by_task = group_by(
-        integration_branch.results, lambda entry: entry.stands_on[0] if entry.stands_on else ""
-    )
-    sized = {entry.task for entry in integration_branch.results[:SIZED_MAX]}
-
-    def build_node(entry: QueuedTaskState) -> BranchNode:
-        dependents = [build_node(other) for other in dependents_by_task.get(entry.task, ())]
-        is_sized = entry.task in sized
-        return BranchNode(
-            entry=entry,
-            size=_format_change_size(context, entry) if is_sized else "",
-            replacement=_find_runner_up_author(context, entry) if is_sized else "",
-            dependents=dependents,
-            dependent_count=len(dependents) + sum(other.dependent_count for other in dependents),
-            other_dependencies=[titles[other] for other in entry.stands_on[1:]],
-        )
-
-    return [build_node(entry) for entry in dependents_by_task.get("", ())]
-
-
-def _format_change_size(context: Context, entry: QueuedTaskState) -> str:
-    if entry.commit is None or not context.space.objects.is_object_readable(entry.commit):
-        return ""
-    return format_change_size(context.repository, entry.base, entry.commit).partition(", ")[2]
+def _find_dependents(results: Sequence[QueuedTaskState]) -> Mapping[str, set[str]]:
+    """Return the direct and indirect dependents of each of `results`, which are in merge order."""
+    dependents: dict[str, set[str]] = {entry.task: set() for entry in results}
+    for entry in reversed(results):
+        for dependency in entry.stands_on:
+            dependents[dependency] |= {entry.task, *dependents[entry.task]}
+    return dependents
 
 
 def _find_runner_up_author(context: Context, entry: QueuedTaskState) -> str:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 
 TESTS_MAX = 200
-"""With more tests than this, only those that distinguish candidates are shown."""
+"""With more tests than this, only those whose result a candidate changes are shown."""
 WIDTH = 784
 """The total width of the grid in pixels, unless there are too many tests to fit."""
 STEP_MAX, STEP_MIN = 12, 4
@@ -81,7 +81,7 @@ class Matrix(Struct, frozen=True, kw_only=True):
     step: int
     width: int
     omitted: int
-    """The number of tests omitted because they do not distinguish candidates."""
+    """The number of tests that are not shown."""
 
 
 def build_columns(reports: Iterable[CommandOutcomes], candidate_count: int) -> list[Column]:
@@ -160,7 +160,7 @@ def arrange_matrix(all_columns: Sequence[Column]) -> Matrix:
     shown = all_columns
     if len(all_columns) > TESTS_MAX:
         discriminating = sorted(
-            (column for column in all_columns if column.discrimination_score),
+            (column for column in all_columns if {*column.states} - {column.base, UNKNOWN}),
             key=lambda column: -column.discrimination_score,
         )
         kept = {id(column) for column in discriminating[:TESTS_MAX]}
@@ -203,19 +203,6 @@ def _truncate_label(text: str, width: int) -> str:
     if len(text) <= max_chars:
         return text
     return f"{text[: max_chars - 1]}…" if max_chars > 3 else ""
-
-
-def count_passing(
-    all_columns: Iterable[Column], row: int, *, hidden: bool
-) -> tuple[int, int] | None:
-    """Return a candidate's passing and total test counts, or None if they are unknown."""
-    states = [column.states[row] for column in all_columns if column.is_hidden == hidden]
-    known_states = [state for state in states if state != UNKNOWN]
-    return (
-        (sum(state in PASSING_STATES for state in known_states), len(known_states))
-        if known_states
-        else None
-    )
 
 
 def find_tests_only_row_passes(

@@ -28,9 +28,10 @@ from waggle.commands.status.attention import (
 )
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
-from waggle.ranking import finding_text
+from waggle.ranking import briefing_text, finding_text
+from waggle.ranking.verdicts import iter_warning_lines
 from waggle.sandbox.network.hosts import describe_denied_hosts
-from waggle.utils.text import escape_invisible, format_test_name, shorten_id
+from waggle.utils.text import escape_invisible, format_test_name, shorten_id, truncate_at_word
 from waggle.web.forms import ActionRunner, FormAction, needs_passphrase
 from waggle.workqueue.scheduling import status_cache
 
@@ -94,7 +95,12 @@ class Site:
             trim_blocks=True,
             lstrip_blocks=True,
         )
-        self._templates.filters.update(short=shorten_id, writer_name=self._format_writer_name)
+        self._templates.filters.update(
+            short=shorten_id,
+            writer_name=self._format_writer_name,
+            truncate_at_word=truncate_at_word,
+            riskiest_first=briefing_text.sort_riskiest_first,
+        )
         self._templates.globals.update(
             root=self.root, project=self.name, fresh_key=self._generate_idempotency_key
         )
@@ -104,7 +110,8 @@ class Site:
             verdict_caveat=verdict_text.format_unverified_warning,
             test_name=format_test_name,
             verdict_evidence=verdict_text.format_evidence,
-            verdict_counts=verdict_text.format_counts,
+            verdict_counts=verdict_text.format_label_counts,
+            verdict_warnings=lambda verdict: iter_warning_lines(verdict, verdict_text.NAMES_SHOWN),
             pull_request_labels=list_state_labels,
             describe_denied_hosts=describe_denied_hosts,
             browser_warning=BROWSER_WARNING,
@@ -113,6 +120,8 @@ class Site:
             format_failure=finding_text.format_failure,
             group_failures_by_candidate=finding_text.group_failures_by_candidate,
             format_untrusted_devices=format_untrusted_devices,
+            get_lead=briefing_text.get_lead,
+            format_line_counts=briefing_text.format_line_counts,
             list_choices=finding_text.list_choices,
         )
 

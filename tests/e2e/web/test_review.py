@@ -14,17 +14,17 @@ def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page
     tasks = run_queue(web_project)
     link = web_project.start_web_ui()
     page.goto(f"{link}next")
-    expect(page.locator(".land")).to_contain_text("test_old_bug")
+    expect(page.locator(".land").first).to_contain_text("test_old_bug")
     expect(page.locator("main")).not_to_contain_text("All tests pass")
     page.goto(f"{link}task/{tasks['greet with hi']}")
     expect(page.locator(".verdicts .diff .gone").last).to_contain_text("'hello'")
 
     page.goto(link)
-    greeting = page.locator("#review .candidate", has_text="greet with hi")
+    greeting = page.locator("#review .change", has_text="greet with hi")
     expect(greeting).to_contain_text("needs review")
     expect(greeting.locator(".diff .new").last).to_contain_text("<i>hi</i>")
-    expect(page.locator("#review .held")).to_contain_text("waiting for greet with hi")
-    expect(page.locator(".progress li li", has_text="export as CSV")).to_contain_text(
+    expect(page.locator("#held")).to_contain_text("waiting for greet with hi")
+    expect(page.locator("#to-land .change", has_text="export as CSV")).to_contain_text(
         "no code change"
     )
     expect(page.locator(".question")).to_contain_text("<b>EUR</b> or")
@@ -44,7 +44,8 @@ def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page
     form.get_by_label("Your passphrase").fill(PASSPHRASE)
     form.get_by_role("button", name="Approve selected").click()
     expect_action_result(page, "released 1 held dependent")
-    expect(page.get_by_role("heading", level=1)).to_have_text("6 commits are ready to land.")
+    expect(page.get_by_role("heading", level=1)).to_contain_text("6 changes are")
+    expect(page.locator(".change", has_text="greet with hi")).to_contain_text("by a person")
 
     page.get_by_role("button", name="Land on main").click()
     expect_action_result(page, "main moved")

@@ -33,8 +33,6 @@ def test_each_cell_has_the_tests_state() -> None:
         ("x", "f", "nff?"), ("y", "p", "pbp?"),
     ]  # fmt: skip
     assert columns[0].messages == {0: "no"}
-    assert result_matrix.count_passing(columns, 0, hidden=False) == (2, 2)
-    assert result_matrix.count_passing(columns, 3, hidden=False) is None
     assert [column.name for column in result_matrix.find_tests_only_row_passes(columns, 0, 1)] == [
         "x",
         "y",
@@ -84,6 +82,12 @@ def test_cells_fit_and_never_overlap(rows: list[tuple[str, bool, str]]) -> None:
     assert len(places) <= TESTS_MAX
     assert grid.width <= WIDTH + 60
     if grid.omitted:
-        assert all(column.discrimination_score for column in grid.columns)
+        assert all("f" in column.states for column in grid.columns)
     for label in (*grid.files, *grid.parts):
         assert 0 <= label.x <= label.x + label.width <= grid.width
+
+
+def test_a_large_suite_shows_the_test_that_its_only_candidate_breaks() -> None:
+    base: dict[str, TestOutcome] = {f"a::{n}": "passed" for n in range(TESTS_MAX + 1)}
+    columns = result_matrix.build_columns([make_outcomes(base, {"a::7": "failed"})], 1)
+    assert [column.name for column in result_matrix.arrange_matrix(columns).columns] == ["7"]

@@ -26,6 +26,8 @@ from waggle.errors import WaggleError
 from waggle.ledger import requests
 from waggle.log.entry import format_writer
 from waggle.ranking import rulings, tiebreak, votes
+from waggle.ranking.briefing_text import sort_riskiest_first
+from waggle.ranking.briefings import Briefing
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.verdicts import Verdict
@@ -80,6 +82,8 @@ class Need(Model, frozen=True, kw_only=True):
     """The verdict of the candidate that `of` names."""
     finding: RankingFinding = RankingFinding()
     """What the task's candidates show about each other."""
+    briefing: Briefing = Briefing()
+    """What the author and the reviewer wrote about the task's first candidate."""
 
 
 class Needs(Model, frozen=True, kw_only=True):
@@ -119,7 +123,7 @@ def collect_attention_items(context: Context, effects_in_doubt: Iterable[Need] =
         *_list_member_problems(context),
         *_list_quarantined_items(context),
     ]
-    items.sort(key=lambda item: (item.finding.sort_key, -item.holds_up))
+    items = sort_riskiest_first(sorted(items, key=lambda item: -item.holds_up))
     return Needs(
         wrong=tuple(item for item in items if item.kind in PROBLEM_KINDS),
         waits=tuple(item for item in items if item.kind not in PROBLEM_KINDS),
@@ -163,6 +167,7 @@ def _list_queue_items(summary: QueueSummary | None) -> Iterator[Need]:
                 holds_up=task.holds_up,
                 verdict=task.verdict,
                 finding=task.finding,
+                briefing=task.briefing,
             )
 
 
@@ -173,7 +178,9 @@ def _list_race_items(context: Context, reviewed: set[str]) -> Iterator[Need]:
     for task, title in titles.items():
         outcome = leaderboard.rank_candidates(context.space, task)
         for need in _list_items_for_race_outcome(context, title, outcome, is_ruled=task in ruled):
-            yield replace(need, finding=outcome.finding)
+            first = outcome.winner or outcome.places[0].candidate
+            briefing = leaderboard.load_briefing(context.space, first.id)
+            yield replace(need, finding=outcome.finding, briefing=briefing)
 
 
 def _list_items_for_race_outcome(
@@ -203,7 +210,14 @@ def _list_items_for_race_outcome(
             if reason
         ]
         reason = format_truncated_list(objections, 2) or f"{len(downvotes)} voted against it"
-        yield Need(kind="objection", of=leader.id, title=title, why=reason, task=task)
+        yield Need(
+            kind="objection",
+            of=leader.id,
+            title=title,
+            why=reason,
+            task=task,
+            verdict=leader.verdict,
+        )
         return
     yield Need(
         kind="leads", of=leader.id, title=title, why=outcome.said, task=task, verdict=leader.verdict
