@@ -209,9 +209,7 @@ def _iter_task_states(
     questions = {need.task: need.why for need in request.needs.waits if need.kind == "input"}
     running = describe_running_tasks(list_running_agents(context.space))
     unjudged = runs.filter_unjudged_tasks(context.space.refresh_view(), titles)
-    for row in rows:
-        if row.removed:
-            continue
+    for row in (row for row in rows if not row.removed):
         if row.id in questions:
             state, detail = "needs_input", questions[row.id]
         elif row.id in awaiting_decision:
@@ -229,7 +227,7 @@ def _iter_task_states(
             state, detail = ("waiting" if row.blockers else "ready"), ""
         # A worker that was stopped has released its tasks since it cached their states.
         if row.id in unjudged and state in {"ready", "running"} and not row.holder:
-            state, detail = "unjudged", "its agent has finished; `waggle work` judges the change"
+            state, detail = "unjudged", "its change waits for tests or review"
         if state == "waiting" and not detail:
             names = [titles.get(other.id, other.id[:8]) for other in row.waits]
             detail = f"depends on {', '.join(names[:3])}" if names else ""

@@ -120,6 +120,7 @@ class Site:
             format_failure=finding_text.format_failure,
             group_failures_by_candidate=finding_text.group_failures_by_candidate,
             format_untrusted_devices=format_untrusted_devices,
+            list_follow_ups=briefing_text.list_follow_ups,
             get_lead=briefing_text.get_lead,
             format_line_counts=briefing_text.format_line_counts,
             list_choices=finding_text.list_choices,

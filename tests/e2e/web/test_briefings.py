@@ -67,18 +67,20 @@ def test_the_riskiest_change_is_rejected_and_the_rest_lands(
     expect(page.locator("h1")).to_have_text("3 changes are ready to land, tested together.")
     assert_failing_branch_is_not_ready(web_project)
 
+    candidate = first.locator(".id").inner_text()
     first.get_by_role("link").click()
     expect(page.locator(".briefing")).to_contain_text("I left the rounding alone.")
     assert main.inner_text().count("T.test_is_doubled") == 1
-    ran = web_project.json("choose", page.url.split("/task/")[1][:12])["places"][0]["candidate"][
-        "tests"
-    ]["ran"]
+    ran = re.findall(r"(\d+)/\d+ passed", web_project.waggle("show", candidate).out)[0]
     expect(page.locator(".scores .big")).to_have_text(f"{ran}/{ran}")
-    expect(page.locator(".scores")).to_contain_text("existing tests changes its result")
+    expect(page.locator(".scores")).to_contain_text("No existing test changed")
     assert Axe().run(page).violations_count == 0
     decision = page.locator("#decision")
     decision.get_by_role("combobox").select_option(index=1)
     decision.get_by_label("Your passphrase").fill(PASSPHRASE)
+    decision.get_by_role("button", name="Reject").click()
+    expect(decision.get_by_label("Reason")).to_be_focused()
+    decision.get_by_label("Reason").fill("Old invoices must not change.")
     decision.get_by_role("button", name="Reject").click()
     expect_action_result(page, "rejected")
 

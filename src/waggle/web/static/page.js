@@ -35,6 +35,11 @@ document.addEventListener("toggle", (event) => {
   if (event.target.open) event.target.querySelector("input:not([type=hidden]), textarea")?.focus();
 }, true);
 
+// One form serves several decisions, and only a rejection needs a reason.
+for (const button of queryAll("#decision button")) {
+  button.addEventListener("click", () => (button.form.reason.required = "needsReason" in button.dataset));
+}
+
 // "Select all" needs this script, so it starts out hidden.
 for (const selectAll of queryAll("[data-selects]")) {
   const checkboxes = queryAll(`input[type=checkbox][form="${selectAll.dataset.selects}"]`);
