@@ -108,6 +108,8 @@ def format_evidence(
     for line in iter_evidence_lines(verdict, NAMES_SHOWN if brief else NAMES_MAX):
         if not (brief and f" {line.partition(': ')[2]} " in f" {reason} "):
             yield sanitize_line(line, len(line))
+    if verdict.is_review_owed:
+        yield "the reviewer has not seen it"
 
 
 def count_labels(verdicts: Iterable[Verdict | None]) -> dict[str, int]:

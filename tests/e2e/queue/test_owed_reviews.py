@@ -17,17 +17,19 @@ from waggle.workqueue.workers.owed_reviews import run_owed_review
 # ruff: noqa: F811 - the fixture
 REVIEWER = """
 import sys
-is_pair = sys.stdin.read().startswith("Compare")
+prompt = sys.stdin.read()
+is_pair = prompt.startswith("Compare")
+preferred = 2 if "max(0" in prompt.partition("# Change 2")[2] else 1
 with open({path!r}, "a+") as calls:
     calls.seek(0)
     number = calls.read().count("review")
     calls.write("pair " if is_pair else "review ")
-print({pair!r} if is_pair else {answers!r}[number])
+print(f"CHOICE: Is -1 an error?\\n{{preferred}}" if is_pair else {answers!r}[number])
 """
 
 
-def write_reviewer(project, *answers, pair="0"):
-    script = REVIEWER.format(path=str(project.marks / "calls"), answers=answers, pair=pair)
+def write_reviewer(project, *answers):
+    script = REVIEWER.format(path=str(project.marks / "calls"), answers=answers)
     return f"--reviewer={project.write_agent('critic', script)}"
 
 
@@ -85,7 +87,8 @@ def test_runner_up_of_a_conflicting_leader_lands_with_a_persons_approval(project
     author = project.json("next")["results"][0]["agent"]
     project.commit({f"test_{author}.py": "# taken\n"})
     assert project.json("next")["counts"] == {"waiting": 1}
-    assert "has not seen it" in project.waggle("approve", other).out
+    for command in ("approve", "show"):
+        assert "has not seen it" in project.waggle(command, other).out
     assert project.json("land")["results"] == [other]
 
 
@@ -115,8 +118,10 @@ def test_interrupted_review_is_repeated_and_a_rejection_promotes_the_runner_up(
     assert (ran["started"], ran["landed"]) == (0, [approval["candidate"]])
 
 
-def test_both_sides_of_a_disagreement_are_reviewed_for_the_person(project):
+def test_both_sides_of_an_open_choice_are_reviewed_for_the_person(project):
     agents = list_agent_options(project, "whole", "mirror")
-    ran = race(project, *agents, write_reviewer(project, "APPROVE", "APPROVE"), "--land")
+    reviewer = write_reviewer(project, "APPROVE", "APPROVE")
+    ran = race(project, *agents, reviewer, "--land")
+    assert "Is -1 an error?" in project.waggle("next").out
     assert (ran["landed"], ran["branch"]["counts"]) == ([], {"review": 1})
     assert list_calls(project) == ["pair", "pair", "review", "review"]

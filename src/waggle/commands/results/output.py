@@ -107,7 +107,7 @@ def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) ->
     verdict = candidate.verdict
     if blind and verdict is not None:
         verdict = msgspec.structs.replace(
-            verdict, approved_by=""
+            verdict, approved_by="", is_review_owed=None
         )  # An approval would reveal a vote.
     return CandidateShape(
         id=candidate.id,
