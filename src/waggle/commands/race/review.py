@@ -133,5 +133,5 @@ async def _grade_leader(
         vote = replace(vote, risk="high", check=single_review.clean_reason(doubt))
     if task.body.electorate:  # an abstention would use up a designated voter's first vote
         vote = replace(vote, by=replace(vote.by, name="race-reviewer"))
-    single_review.record_review(space, leader.id, vote, is_advice=True)
+    single_review.record_review(space, leader.id, vote, is_advice=True, is_unranked=True)
     space.commit_journal()
