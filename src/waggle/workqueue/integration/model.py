@@ -284,7 +284,7 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     initial_change: tuple[str, str] | None = None
     """A change to continue from, as the commits before and after it."""
     continues: str | None = None
-    """The candidate with that change, unless it is a checkpoint."""
+    """The candidate that this change comes from, if that is known."""
     continues_unfinished: bool = False
     """Whether that change is what an agent left when it crashed or ran out of time."""
     extra_prompt: str = ""

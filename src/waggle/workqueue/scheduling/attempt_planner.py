@@ -114,20 +114,18 @@ class AttemptPlanner:
             reports = quote_reports(self._space, [old.id], plan.based_on)
             plan = replace(plan, extra_prompt=answers + reports)
             return self._plan_rebase(snapshot, plan, old, earlier_attempts)
-        initial_change = (
-            None
-            if joined_attempt
-            else self._find_change_to_continue(snapshot, earlier_attempts, scheduled.failures)
-        )
+        continuable = [] if joined_attempt else earlier_attempts
+        initial_change = self._find_change_to_continue(snapshot, continuable, scheduled.failures)
         last = max(earlier_attempts, key=lambda attempt: attempt.at, default=None)
         extra_prompt = answers + _describe_failures(failed)
         if initial_change and last and last.is_interrupted:
             extra_prompt += _INTERRUPTED_PROMPT
+        continued = _find_candidate_with_change(snapshot, task.id, initial_change)
         outdated = _find_outdated_candidate(queue_state.candidates.values(), task.id)
         if outdated and not joined_attempt and scheduled.failures < FRESH_START_FAILURES:
             initial_change = initial_change or (outdated.base, outdated.commit)
+            continued = continued or outdated.id
             extra_prompt += self._describe_outdated(outdated)
-        continued = _find_candidate_with_change(snapshot, task.id, initial_change)
         reported = [continued, *(item.candidate for item in failed[-REPORTED_FAILURES_MAX:])]
         extra_prompt += quote_reports(self._space, [*filter(None, reported)], plan.based_on)
         return replace(
