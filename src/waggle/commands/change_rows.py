@@ -19,13 +19,24 @@ from waggle.ranking.briefing_text import (
     list_follow_ups,
 )
 from waggle.ranking.verdicts import Verdict
-from waggle.utils.text import format_count, sanitize_line, shorten_id, truncate_at_word
+from waggle.utils.text import (
+    format_count,
+    shorten_id,
+    shorten_prose,
+)
 
 TITLE_CHARS_MIN = 20
 MARGIN_COLUMNS_MIN = 4
-_NOTE_LINES_MAX = {"Question": 6, "Check": 6, "Reviewer": 3, "Follow-up": 2, "Author": 2}
+_NOTE_LINES_MAX = {
+    "Defect": 6,
+    "Check": 6,
+    "Question": 6,
+    "Reviewer": 3,
+    "Follow-up": 2,
+    "Author": 2,
+}
 """How many lines each kind of note may take, in the order in which they get spare lines."""
-_URGENT_NOTES = frozenset({"Question", "Check", "Reviewer"})
+_URGENT_NOTES = frozenset({"Defect", "Question", "Check", "Reviewer"})
 
 
 class ListedChange(BriefedChange, Protocol):
@@ -124,24 +135,25 @@ def _format_title(row: ChangeRow, columns: int) -> str:
     tags = [] if label in {"verified", "needs review"} else [label]
     if change.finding.kind == "disagree":
         tags.append("disputed")
+    if change.finding.question:
+        tags.append("question")
     if follow_ups := list_follow_ups(change.briefing):
         tags.append(format_count(len(follow_ups), "follow-up"))
     suffix = f" [{', '.join(tags)}]" if tags else ""
-    title = sanitize_line(change.title, len(change.title))
-    return truncate_at_word(title, max(TITLE_CHARS_MIN, columns - len(suffix))) + suffix
+    return shorten_prose(change.title, max(TITLE_CHARS_MIN, columns - len(suffix))) + suffix
 
 
 def _list_notes(change: ListedChange, columns: int) -> list[_RowNote]:
     texts = [get_lead(change.briefing)]
-    if not change.finding.needs_person:  # Otherwise the question is part of what holds it back.
-        texts.insert(0, ("Question", change.finding.question))
+    if not change.finding.needs_person:  # Otherwise these are part of what holds it back.
+        texts += [("Question", change.finding.question), ("Defect", change.finding.own_defect)]
     texts += [("Follow-up", text) for text, _ in list_follow_ups(change.briefing)]
     notes = []
     for label, text in texts:
         if text:
             lines = wrap_untrusted(f"{label}: {text}", columns)
             notes.append(_RowNote(label, lines, min(len(lines), _NOTE_LINES_MAX[label])))
-    return notes
+    return sorted(notes, key=lambda note: [*_NOTE_LINES_MAX].index(note.label))
 
 
 def _fit_notes(notes_by_row: Sequence[Sequence[_RowNote]], spare_lines: int) -> None:

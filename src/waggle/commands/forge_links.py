@@ -10,7 +10,7 @@ from waggle.state import forge
 from waggle.state.forge_entries import CiState, ForgePull, PullState, ReviewState, is_left_alone
 from waggle.state.tasks import list_tasks_by_id
 from waggle.utils.model import Model
-from waggle.utils.text import format_count, sanitize_line
+from waggle.utils.text import format_count, sanitize_line, shorten_prose
 from waggle.view.trust import get_trusted_replicas
 
 PULL_REQUESTS_SHOWN_MAX = 5
@@ -151,21 +151,28 @@ def format_links(links: ForgeLinks | None) -> Iterator[str]:
         yield from _format_reason("reason", pull.needs_human * (pull.state == "open"))
 
 
-def format_linked_tasks(tasks: Sequence[LinkedTask]) -> Iterator[str]:
-    """Yield the open pull requests, starting with those that need a person, then held issues."""
+def format_linked_tasks(
+    tasks: Sequence[LinkedTask], pulls_max: int = PULL_REQUESTS_SHOWN_MAX
+) -> Iterator[str]:
+    """Yield the open pull requests, starting with those that need a person, then held issues.
+
+    Only those that need a person are listed beyond `pulls_max`.
+    """
     tasks_by_pull: dict[LinkedPullRequest, list[LinkedTask]] = {}
     first_by_number: dict[int, LinkedPullRequest] = {}
     for task in tasks:
         if (pull := task.pull_request) and pull.state == "open":
             tasks_by_pull.setdefault(first_by_number.setdefault(pull.number, pull), []).append(task)
     pulls = sorted(tasks_by_pull, key=lambda pull: (not pull.needs_human, pull.number))
-    for pull in pulls[:PULL_REQUESTS_SHOWN_MAX]:
+    urgent = sum(bool(pull.needs_human) for pull in pulls)
+    shown = min(max(pulls_max, urgent), PULL_REQUESTS_SHOWN_MAX)
+    for pull in pulls[:shown]:
         yield from _format_open_pull_request(pull, tasks_by_pull[pull])
-    if (hidden := len(pulls) - PULL_REQUESTS_SHOWN_MAX) > 0:
+    if (hidden := len(pulls) - shown) > 0:
         yield f"… {format_count(hidden, 'more pull request')}: `waggle status --json`"
     held = [(task, task.issue) for task in tasks if task.issue and task.issue.hold]
     for task, issue in held[:HELD_ISSUES_SHOWN_MAX]:
-        title = sanitize_line(task.title, TITLE_CHARS_MAX)
+        title = shorten_prose(task.title, TITLE_CHARS_MAX)
         yield f"issue    #{issue.number} {title}  {issue.url or ''}".rstrip()
         yield from _format_reason("on hold", issue.hold)
     if (hidden := len(held) - HELD_ISSUES_SHOWN_MAX) > 0:
@@ -178,7 +185,7 @@ def _format_open_pull_request(
     subject = format_count(len(tasks), "task")
     if len(tasks) == 1:
         issue = f" (issue #{tasks[0].issue.number})" if tasks[0].issue else ""
-        subject = f"{sanitize_line(tasks[0].title, TITLE_CHARS_MAX)}{issue}"
+        subject = f"{shorten_prose(tasks[0].title, TITLE_CHARS_MAX)}{issue}"
     yield f"pull     #{pull.number} {subject}"
     yield f"  {', '.join(list_state_labels(pull))}  {pull.url or ''}".rstrip()
     yield from _format_reason("reason", pull.needs_human)

@@ -12,7 +12,13 @@ from waggle.state.retirement import get_retired_replicas
 from waggle.state.tasks import list_tasks_by_id
 from waggle.utils.clock import make_timestamp
 from waggle.utils.model import Model
-from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
+from waggle.utils.text import (
+    format_count,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+    shorten_prose,
+)
 from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.scheduling import status_cache
 
@@ -58,7 +64,7 @@ def format_notices(notices: Sequence[QueueNotice]) -> Iterator[str]:
     """Yield each of `notices` with its whole reason."""
     for notice in notices[:NOTICES_SHOWN_MAX]:
         label = "conflict" if notice.done else "on hold"
-        yield f"{label:<8} task {shorten_id(notice.task)} {sanitize_line(notice.title, 50)}"
+        yield f"{label:<8} task {shorten_id(notice.task)} {shorten_prose(notice.title, 50)}"
         yield f"  {sanitize_line(notice.why, len(notice.why))}"
     if len(notices) > NOTICES_SHOWN_MAX:
         yield f"… {len(notices) - NOTICES_SHOWN_MAX} more on hold: `waggle status --json`"

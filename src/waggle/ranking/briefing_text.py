@@ -11,6 +11,9 @@ from typing import Protocol, TypeVar
 from waggle.ranking.briefings import Briefing
 from waggle.ranking.findings import RankingFinding
 
+LEAD_CHARS_MIN = 40
+"""A shorter first paragraph, such as "Done.", is shown with the next one."""
+
 
 class BriefedChange(Protocol):
     """A row of a list of changes."""
@@ -52,7 +55,9 @@ def get_lead(briefing: Briefing) -> tuple[str, str]:
     if review and review.reason and review.risk in {"medium", "high"}:
         return "Reviewer", " ".join(review.reason.split())
     if briefing.report:
-        return "Author", " ".join(briefing.report.split())
+        end = briefing.report.find("\n\n", LEAD_CHARS_MIN)
+        start = briefing.report[:end] if end > 0 else briefing.report
+        return "Author", " ".join(start.split())
     return "", ""
 
 

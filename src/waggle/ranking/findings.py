@@ -18,7 +18,11 @@ from waggle.ranking.rivals import Passing, get_level, get_side, is_independent, 
 from waggle.ranking.rules import get_test_result_sort_key, index_passing, is_untrusted
 from waggle.utils.grouping import group_pairs
 from waggle.utils.model import Model
-from waggle.utils.text import format_test_name, format_truncated_list, sanitize_line
+from waggle.utils.text import (
+    format_truncated_list,
+    sanitize_line,
+    shorten_test_name,
+)
 
 FindingKind = Literal["agree", "better", "disagree", "outdated_test", "tie", "none"]
 _LEVELS_BY_RISK = ("different files", None, "same files", "similar", "same change")
@@ -58,6 +62,8 @@ class RankingFinding(Model, frozen=True, kw_only=True):
     """What the reviewer asks the task's author, if the task leaves a choice open. Untrusted."""
     defect: str = ""
     """The fault that the reviewer saw in the candidate it did not prefer, or in both. Untrusted."""
+    is_first_preferred: bool = False
+    """Whether the reviewer preferred the first candidate, so that `defect` is about another."""
     outdated_tests: list[str] = field(default_factory=list)
     """Existing tests that agents of several model families break."""
     needs_person: bool = False
@@ -66,9 +72,16 @@ class RankingFinding(Model, frozen=True, kw_only=True):
     """The number of source lines that the first candidate changes; 0 if it was not compared."""
 
     @property
+    def own_defect(self) -> str:
+        """The `defect`, if it may be in the first candidate."""
+        return "" if self.is_first_preferred else self.defect
+
+    @property
     def sort_key(self) -> tuple[int, ...]:
         """A key that sorts what a person should review first to the front."""
-        is_disputed = self.kind in {"disagree", "outdated_test"} or bool(self.question)
+        is_disputed = self.kind in {"disagree", "outdated_test"} or bool(
+            self.question or self.own_defect
+        )
         risk = _LEVELS_BY_RISK.index(self.level)
         return not self.needs_person, not is_disputed, risk, -self.source_lines
 
@@ -339,13 +352,12 @@ def _add_review(finding: RankingFinding, pair: Comparison, passing: Passing) -> 
         review_reason=pair.reason,
         question=pair.question,
         defect=pair.defect,
+        is_first_preferred=pair.favored == next(iter(passing)),
     )
 
 
 def _format_test(test: str) -> str:
-    """Return an untrusted test name for a line. A long one loses its start, which is a path."""
-    name = sanitize_line(format_test_name(test), len(test))
-    return name if len(name) <= TEST_CHARS_SHOWN else f"…{name[-TEST_CHARS_SHOWN:]}"
+    return shorten_test_name(test, TEST_CHARS_SHOWN)
 
 
 def _format_names(candidates: Sequence[BallotCandidate]) -> str:

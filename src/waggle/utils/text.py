@@ -93,6 +93,11 @@ def truncate_at_word(text: str, chars_max: int) -> str:
     return text[: chars_max - 1] + ELLIPSIS
 
 
+def shorten_prose(text: str, chars_max: int) -> str:
+    """Return untrusted `text` like `sanitize_line`, but cut it after a whole word."""
+    return truncate_at_word(sanitize_line(text, len(text)), chars_max)
+
+
 def format_test_name(name: str) -> str:
     """Return a stored test name for display, without the directory `.` of Go's root package."""
     return name.removeprefix(".::")

@@ -247,7 +247,8 @@ def _iter_candidate_warnings(candidate: BallotCandidate, run: Run | None) -> Ite
         yield "rejected"
     if candidate.checks.cheated_test:
         yield "hard-codes test answers"
-    if candidate.checks.edited_tests:
+    extended = candidate.verdict.extended_tests if candidate.verdict else ()
+    if set(candidate.checks.edited_tests).difference(extended):
         yield "edited tests"
     if run and run.status in _STATUS_FLAGS:
         yield _STATUS_FLAGS[run.status]

@@ -95,3 +95,10 @@ def test_shortened_text_keeps_whole_words_and_the_end_of_a_test_name():
     for chars_max in range(1, 90):
         assert len(shorten_test_name(name, chars_max)) <= chars_max
         assert len(truncate_at_word(name.replace("_", " "), chars_max)) <= chars_max
+
+
+@pytest.mark.parametrize("is_preferred", [True, False])
+def test_a_row_has_a_defect_unless_it_is_in_the_other_change(is_preferred):
+    change = build_change(0, defect="Zero is missed.", is_first_preferred=is_preferred)
+    text = "\n".join(format_landing(build_summary([change], tested=True), 0))
+    assert ("| Defect: Zero is missed." in text) != is_preferred

@@ -41,6 +41,7 @@ from waggle.utils.text import (
     format_truncated_list,
     sanitize_line,
     shorten_id,
+    shorten_prose,
 )
 from waggle.workqueue.integration.refs import get_queue_branches
 from waggle.workqueue.integration.task_targets import (
@@ -394,7 +395,7 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
     shown = max(SHOWN_MAX, sum(task.state in {"failed", "needs_input"} for task, _ in unfinished))
     for task, conflicting in unfinished[:shown]:
         state = "question" if task.state == "needs_input" else task.state
-        heading = f"{state:<8} task {shorten_id(task.task)} {sanitize_line(task.title, 50)}"
+        heading = f"{state:<8} task {shorten_id(task.task)} {shorten_prose(task.title, 50)}"
         if task.state == "needs_input":
             yield heading
             yield from verdict_text.format_question(task.task, task.why)

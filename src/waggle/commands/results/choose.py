@@ -32,7 +32,7 @@ from waggle.ranking.outcome import Outcome
 from waggle.ranking.rulings import Ruling
 from waggle.state.tasks import Task
 from waggle.utils.model import Model
-from waggle.utils.text import quote_untrusted, sanitize_line, shorten_id
+from waggle.utils.text import quote_untrusted, shorten_id, shorten_prose
 from waggle.workqueue.scheduling import leaderboard, status_cache
 
 if TYPE_CHECKING:
@@ -74,7 +74,7 @@ def build_ranking_model(
         said=outcome.said,
         disagreed=[
             format_writer(voter, context.space.replica)
-            + (f": {sanitize_line(reason)}" if reason else "")
+            + (f": {shorten_prose(reason, output.QUOTE_BYTES_MAX)}" if reason else "")
             for voter, reason in downvotes
         ],
         obeyed=output.find_sensitive_files(context, winner),

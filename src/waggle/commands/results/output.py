@@ -49,6 +49,7 @@ from waggle.utils.text import (
     quote_untrusted,
     sanitize_line,
     shorten_id,
+    shorten_prose,
 )
 from waggle.worktree.diff import SensitiveFile, find_sensitive_files_in_commit
 
@@ -270,7 +271,7 @@ def format_headline(choice: Choice, *, brief: bool) -> Iterator[str]:
 
 
 def _format_ranked_answers(choice: Choice, answers: TaskAnswers) -> Iterator[str]:
-    yield f"task {shorten_id(choice.task)}  {sanitize_line(choice.title, 60)}"
+    yield f"task {shorten_id(choice.task)}  {shorten_prose(choice.title, 60)}"
     yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
     yield from format_answers(answers, msgspec.structs.replace(SUMMARY, answers=None))
     yield from format_next_step(answers)
@@ -281,7 +282,7 @@ def format_ranking(choice: Choice) -> Iterator[str]:
     if choice.answers:
         yield from _format_ranked_answers(choice, choice.answers)
         return
-    yield f"task {shorten_id(choice.task)}  {sanitize_line(choice.title, 60)}  [{choice.status}]"
+    yield f"task {shorten_id(choice.task)}  {shorten_prose(choice.title, 60)}  [{choice.status}]"
     if choice.what_if or choice.rule != DEFAULT_RULE:
         yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
     yield from format_headline(choice, brief=False) if choice.places else ["no candidates yet"]

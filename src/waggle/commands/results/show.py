@@ -38,7 +38,13 @@ from waggle.state.remarks import format_location, list_review_comments
 from waggle.state.runs import Run, RunStatus, list_latest_checkpoints, list_runs
 from waggle.state.tasks import Task
 from waggle.utils.model import Model
-from waggle.utils.text import format_timestamp, quote_untrusted, sanitize_line, shorten_id
+from waggle.utils.text import (
+    format_timestamp,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+    shorten_prose,
+)
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling import leaderboard, status_cache
 from waggle.worktree.diff import SensitiveFile
@@ -179,8 +185,8 @@ def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterat
 def _format_task_details(result: Shown) -> Iterator[str]:
     yield f"task {shorten_id(result.task)}  {sanitize_line(result.title)}"
     yield from format_links(result.forge)
-    if result.prompt != result.title:
-        yield from (f"  {sanitize_line(line)}" for line in result.prompt.splitlines()[:20])
+    description = f"{result.prompt}\n".removeprefix(f"{result.title}\n").strip("\n")
+    yield from (f"  {sanitize_line(line)}" for line in description.splitlines()[:20])
     reasons = {candidate.verdict.reason for candidate in result.candidates if candidate.verdict}
     if result.review_reason and result.review_reason not in reasons:
         yield f"in review: {sanitize_line(result.review_reason, 2000)}"
@@ -193,7 +199,7 @@ def _format_task_details(result: Shown) -> Iterator[str]:
     for run in result.runs:
         text = format_run_note(run)
         repeats_verdict = text.partition("\n")[0] in reasons
-        note = f": {sanitize_line(text, 120)}" if text and not repeats_verdict else ""
+        note = f": {shorten_prose(text, 120)}" if text and not repeats_verdict else ""
         status = format_run_status(str(run["status"]), wants_answer=bool(result.answers))
         yield f"  run {run['slot']}  {run['agent']:<20} {status}{note}"
         if run["log"]:

@@ -22,6 +22,7 @@ from waggle.commands.answer_text import (
     format_next_step,
     format_task_heading,
 )
+from waggle.commands.briefing_lines import format_briefing
 from waggle.commands.context import DEFAULT_SPACE, Context
 from waggle.commands.effect_status import EffectTask, format_effect_tasks, list_effect_tasks
 from waggle.commands.forge_links import LinkedTask, format_linked_tasks, list_active_linked_tasks
@@ -63,6 +64,7 @@ from waggle.commands.worker.summary import (
 )
 from waggle.errors import WaggleError
 from waggle.git.private_refs import get_private_ref_patterns, select_private_refs
+from waggle.ranking.briefing_text import sort_riskiest_first
 from waggle.ranking.candidates import exist_for_task, get_origin
 from waggle.ranking.verdicts import Verdict
 from waggle.space import LocalSpace
@@ -81,11 +83,19 @@ from waggle.sync.replication_status import (
 )
 from waggle.utils.debug import is_debug_enabled
 from waggle.utils.model import Model
-from waggle.utils.text import format_count, format_epoch_ms, sanitize_line, shorten_id
+from waggle.utils.text import (
+    format_count,
+    format_epoch_ms,
+    sanitize_line,
+    shorten_id,
+    shorten_prose,
+)
 from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
 from waggle.workqueue.scheduling import leaderboard
 
 LINES = 24
+ITEMS_PER_SCREEN = 9
+"""How many changes and pull requests, of two lines each, fit beside the other lines."""
 COLUMNS = 80
 ROWS_MAX = 3
 """How many remotes, and how many ranges of entries, the text output shows."""
@@ -224,7 +234,8 @@ def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
         yield f"upgrade  {describe_older_devices(result.older_devices)}. {UPGRADE_STEP}"
     yield from _format_running(result.running)
     yield from format_assignments(result.assignments)
-    yield from format_linked_tasks(result.forge)
+    changes = len(result.work.results) if result.work else 0
+    yield from format_linked_tasks(result.forge, max(1, ITEMS_PER_SCREEN - changes))
 
 
 def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
@@ -258,7 +269,7 @@ def _format_latest_answers(result: StatusShape) -> Iterator[str]:
 
 def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
     for item in running[:RUNNING_MAX]:
-        yield f"running  task {shorten_id(item.task)} {sanitize_line(item.title, TITLE_CHARS_MAX)}"
+        yield f"running  task {shorten_id(item.task)} {shorten_prose(item.title, TITLE_CHARS_MAX)}"
         yield f"  {format_running_details(item)}"
         if item.last_action:
             yield sanitize_line(f"  | {item.last_action}", COLUMNS)
@@ -273,9 +284,11 @@ def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
 def _format_races(races: Sequence[WaitingTask]) -> Iterator[str]:
     for race in races[:ROWS_MAX]:
         label = "decide" if race.finding.needs_person else "race"
-        title = sanitize_line(race.title, TITLE_CHARS_MAX)
+        title = shorten_prose(race.title, TITLE_CHARS_MAX)
         yield f"{label:<8} task {shorten_id(race.task)} {title}"
-        lines = (*format_finding(race.finding), *format_choices(race.finding, queued=False))
+        lines = [*format_finding(race.finding), *format_choices(race.finding, queued=False)]
+        if not race.finding.needs_person:
+            lines += format_briefing(race.briefing, brief=True)
         yield from (f"  {line}" for line in lines)
     if len(races) > ROWS_MAX:
         yield f"… {len(races) - ROWS_MAX} more: `waggle status --json`"
@@ -350,12 +363,19 @@ def status(context: Context) -> StatusShape:
 
 
 def _list_races_with_findings(context: Context) -> tuple[WaitingTask, ...]:
-    races = [
-        WaitingTask(task=task, title=title, why=finding.line, finding=finding)
-        for task, title in list_open_races(context, frozenset()).items()
-        if (finding := leaderboard.load_finding(context.space, task)).line
-    ]
-    return tuple(sorted(races, key=lambda race: race.finding.sort_key))
+    races = []
+    for task, title in list_open_races(context, frozenset()).items():
+        finding = leaderboard.load_finding(context.space, task)
+        if finding.line:
+            briefing = leaderboard.load_briefing(
+                context.space, next(iter(finding.candidates), None)
+            )
+            races.append(
+                WaitingTask(
+                    task=task, title=title, why=finding.line, finding=finding, briefing=briefing
+                )
+            )
+    return tuple(sort_riskiest_first(races))
 
 
 def _find_latest_race(context: Context) -> LatestRace | None:

@@ -40,6 +40,7 @@ from waggle.utils.text import (
     format_truncated_list,
     sanitize_line,
     shorten_id,
+    shorten_prose,
 )
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.task_targets import load_targets
@@ -347,7 +348,7 @@ def _format_heading(label: str, task: WaitingTask) -> str:
 
 
 def _format_id_and_title(task: WaitingTask) -> str:
-    kind, title = "candidate" if task.result else "task", sanitize_line(task.title, TITLE_CHARS_MAX)
+    kind, title = "candidate" if task.result else "task", shorten_prose(task.title, TITLE_CHARS_MAX)
     return f"{kind} {shorten_id(task.result or task.task)} {title}"
 
 

@@ -162,7 +162,11 @@ def _list_overview(queue: QueueState, changes: Sequence[DescribedChange]) -> Ite
         subject, _ = split_message(queue, change.candidate)
         row = f"- {_format_grade(change.briefing)} · {escape_markdown(subject)}"
         review = change.briefing.review
-        asked = {"Check": review.check if review else "", "Question": change.finding.question}
+        asked = {
+            "Check": review.check if review else "",
+            "Question": change.finding.question,
+            "Defect": change.finding.own_defect,
+        }
         if text := "\n".join(f"{label}: {words}" for label, words in asked.items() if words):
             row += "\n" + indent(quote_as_text(text), "  ")
         yield row
@@ -196,6 +200,8 @@ def _list_approvals(change: DescribedChange) -> Iterator[str]:
         yield f"A model ({review.reviewer}) {review.decision} it."
     elif verdict and verdict.approved_by not in {"", OPENED_BY_TASK}:
         yield f"A model ({verdict.approved_by}) approved it."
+    elif change.candidate.is_review_owed:
+        yield "The reviewing agent has not seen it."
     if change.candidate.approved:
         yield "The person who runs waggle has approved it."
     else:

@@ -14,6 +14,7 @@ from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict
 from waggle.state.tasks import find_task
 from waggle.testrunner.verdicts.gate import record_verdict
 from waggle.utils.ids import get_writer_name
+from waggle.utils.text import truncate_at_word
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.workers.delivery import DeliveryContext, describe_rejection
 from waggle.worktree import commits
@@ -80,7 +81,7 @@ def _apply_vote(verdict: Verdict, vote: ReviewerVote | None) -> Verdict:
         return verdict
     if not vote.rejects:
         return replace(verdict, approved_by=vote.by.name)
-    reason = describe_rejection(vote)[:REASON_CHARS_MAX]
+    reason = truncate_at_word(describe_rejection(vote), REASON_CHARS_MAX)
     return replace(
         verdict, kind="failed", reason=reason, proving_tests=(), failing_tests=(), approved_by=""
     )
