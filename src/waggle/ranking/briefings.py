@@ -126,7 +126,10 @@ def _name_decision(score: int) -> Literal["approved", "rejected", "graded"]:
 def read_briefings(
     db: sqlite3.Connection, candidates: Collection[str], trusted: Collection[str]
 ) -> dict[str, Briefing]:
-    """Return the briefing of each of `candidates`, with reviews from `trusted` devices only."""
+    """Return the briefing of each of `candidates`, with reviews from `trusted` devices only.
+
+    As in `read_verdicts`, one device's rejection outlasts another's later approval.
+    """
     ids = (encode_json_array(candidates),)
     briefings = dict.fromkeys(candidates, Briefing())
     reports = db.execute(
@@ -136,7 +139,7 @@ def read_briefings(
         briefings[candidate] = msgspec.json.decode(body, type=Briefing)
     reviews = db.execute(
         "SELECT candidate, replica, body FROM json_each(?) JOIN agent_review ON candidate = value"
-        " ORDER BY at, replica",
+        " ORDER BY json_extract(body, '$.decision') = 'rejected', at, replica",
         ids,
     )
     for candidate, replica, body in reviews:

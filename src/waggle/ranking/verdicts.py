@@ -199,15 +199,20 @@ def store_verdict(tables: Tables, entry: Entry, candidate: str, verdict: Verdict
 def read_verdicts(
     db: sqlite3.Connection, candidates: Iterable[str], trusted: Iterable[str]
 ) -> dict[str, Verdict]:
-    """Return the latest verdict by a `trusted` device for each of `candidates` that has one."""
+    """Return the latest verdict by a `trusted` device for each of `candidates` that has one.
+
+    Devices that have not synced can both give an owed review. A rejection by either one stands.
+    """
     rows = db.execute(
         "SELECT candidate, replica, verdict FROM json_each(?) AS wanted"
         " JOIN candidate_verdict ON candidate = wanted.value ORDER BY at, replica",
         (encode_json_array(candidates),),
     )
     trusted = frozenset(trusted)
-    return {
-        candidate: _decode_verdict(verdict)
-        for candidate, replica, verdict in rows
-        if replica in trusted
-    }
+    verdicts: dict[str, Verdict] = {}
+    for candidate, replica, verdict in rows:
+        earlier = verdicts.get(candidate)
+        is_final = earlier and earlier.kind == "failed" and earlier.is_review_owed is False
+        if replica in trusted and not is_final:
+            verdicts[candidate] = _decode_verdict(verdict)
+    return verdicts

@@ -24,12 +24,14 @@ with open({path!r}, "a+") as calls:
     calls.seek(0)
     number = calls.read().count("review")
     calls.write("pair " if is_pair else "review ")
-print(f"CHOICE: Is -1 an error?\\n{{preferred}}" if is_pair else {answers!r}[number])
+print(f"{difference}\\n{{preferred}}" if is_pair else {answers!r}[number])
 """
 
 
-def write_reviewer(project, *answers):
-    script = REVIEWER.format(path=str(project.marks / "calls"), answers=answers)
+def write_reviewer(project, *answers, difference="CHOICE: Is -1 an error?"):
+    script = REVIEWER.format(
+        path=str(project.marks / "calls"), answers=answers, difference=difference
+    )
     return f"--reviewer={project.write_agent('critic', script)}"
 
 
@@ -125,3 +127,38 @@ def test_both_sides_of_an_open_choice_are_reviewed_for_the_person(project):
     assert "Is -1 an error?" in project.waggle("next").out
     assert (ran["landed"], ran["branch"]["counts"]) == ([], {"review": 1})
     assert list_calls(project) == ["pair", "pair", "review", "review"]
+
+
+def test_rejection_outlasts_a_later_review_on_a_device_that_had_not_synced(project):
+    other = project.clone()
+    project.trust_each_other(other)
+    options = *write_twins(project), write_reviewer(project, "APPROVE", "REJECT", "APPROVE")
+    race(project, *options)
+    leader, runner_up = get_leader_and_runner_up(project)
+    project.json("reject", leader, "--reason=no")
+    project.json("sync")
+    project.json("sync", cwd=other)
+    project.git("remote", "remove", "origin", cwd=other)
+    for clone in (project.repo_root, other):
+        project.waggle("work", "--agent=true", options[-1], *TEST, cwd=clone)
+    assert list_calls(project) == ["review"] * 3
+    project.git("remote", "add", "origin", str(project.directory / "hub.git"), cwd=other)
+    project.json("sync", cwd=other)
+    project.json("sync")
+    assert project.json("land")["results"] == []
+    assert "rejected by the agent" in project.waggle("show", runner_up).out
+
+
+def test_named_defect_replaces_the_earliest_candidate(project):
+    other = project.clone()
+    project.trust_each_other(other)
+    project.git("remote", "remove", "origin", cwd=other)
+    early = write_agent(project, "ann", "test_ann.py")
+    late = write_agent(project, "bob", "test_bob.py", "max(0, min(value, 10))")
+    project.waggle("work", early, *TEST)
+    project.waggle("work", late, *TEST, cwd=other)
+    project.git("remote", "add", "origin", str(project.directory / "hub.git"), cwd=other)
+    project.json("sync", cwd=other)
+    ran = race(project, early, write_reviewer(project, difference="DEFECT: -1 is kept."))
+    assert ran["started"] == 0
+    assert "max(0" in project.content("waggle/next", "dial.py")

@@ -32,7 +32,7 @@ from waggle.forge.hook_output import HOOK_OUTPUT_CHARS_MAX
 from waggle.forge.model import ReviewComment
 from waggle.forge.pull_actions import OpenPullRequest, PushBranch
 from waggle.forge.pull_stage import plan_pull_requests
-from waggle.ranking.verdicts import Verdict
+from waggle.ranking.verdicts import Verdict, VerdictRecord
 from waggle.workqueue.integration.forge_state import REVISION_FAILURES_MAX
 from waggle.workqueue.landing.landing import HookRejectedError
 
@@ -454,3 +454,33 @@ def test_pull_request_of_an_edited_issue_is_pending_until_it_is_revised(
     publish("hello\n")
     assert read_state() == ([], False)
     assert read_branch_file(device, get_only_pull(forge).branch, "greeting.txt") == "hello"
+
+
+UNREVIEWED = Verdict(kind="verified", is_review_owed=True)
+APPROVED = Verdict(kind="verified", is_review_owed=False, approved_by="critic")
+
+
+def test_conflicting_candidate_is_offered_only_after_its_review(
+    device: Device, forge: MemoryForge
+) -> None:
+    issue = forge.create_issue("Greet differently")
+    offer_one_change(device)
+    candidate = device.publish(issue, {"greeting.txt": "ho\n"}, verdict=UNREVIEWED)
+    settle(device)
+    assert len(list_open_pulls(forge)) == 1
+    device.append(VerdictRecord(candidate=candidate, verdict=APPROVED))
+    settle(device)
+    assert len(list_open_pulls(forge)) == 2
+
+
+def test_runner_up_of_a_closed_pull_request_waits_for_its_review(
+    device: Device, forge: MemoryForge
+) -> None:
+    issue, pull = offer_one_change(device)
+    runner_up = device.publish(issue, {"greeting.txt": "ho\n"}, verdict=UNREVIEWED)
+    forge.close_pull_request(pull.number)
+    settle(device)
+    assert not list_open_pulls(forge)
+    device.append(VerdictRecord(candidate=runner_up, verdict=APPROVED))
+    settle(device)
+    assert len(list_open_pulls(forge)) == 1
