@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from waggle.ranking.briefing_text import list_follow_ups
 from waggle.ranking.briefings import Briefing, ChangeReview
-from waggle.utils.text import ELLIPSIS, sanitize_line, truncate_at_word
+from waggle.utils.text import ELLIPSIS, count_columns, sanitize_line, shorten_prose
 
 COLUMNS_MIN = 60
 COLUMNS_MAX = 100
@@ -26,17 +26,29 @@ def get_output_columns() -> int:
 
 
 def wrap_untrusted(text: str, columns: int) -> list[str]:
-    """Return `text` as lines of at most `columns` characters that are safe to print."""
+    """Return `text` as lines that fit into `columns` and are safe to print."""
     import textwrap  # imported lazily, because `status` should start quickly
 
-    return textwrap.wrap(sanitize_line(text, len(text)), columns, break_on_hyphens=False)
+    text, chars_max = sanitize_line(text, len(text)), columns
+    while True:
+        lines = textwrap.wrap(text, chars_max, break_on_hyphens=False)
+        widest = max(map(count_columns, lines), default=0)
+        if widest <= columns:
+            return lines
+        chars_max = chars_max * columns // widest
+
+
+def shorten_to_columns(text: str, columns: int) -> str:
+    """Return untrusted `text` as one line that fits into `columns`."""
+    lines = (shorten_prose(text, chars_max) for chars_max in range(columns, 0, -1))
+    return next(line for line in lines if count_columns(line) <= columns)
 
 
 def keep_first_lines(lines: list[str], count: int, columns: int) -> list[str]:
     """Return the first `count` of `lines`, ending in an ellipsis if there are more."""
     kept = lines[:count]
     if kept and len(lines) > count:
-        kept[-1] = truncate_at_word(f"{kept[-1]}{ELLIPSIS}", columns)
+        kept[-1] = shorten_to_columns(f"{kept[-1]}{ELLIPSIS}", columns)
     return kept
 
 

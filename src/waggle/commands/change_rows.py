@@ -11,7 +11,12 @@ from typing import Protocol
 from msgspec import Struct
 
 from waggle.commands import verdict_text
-from waggle.commands.briefing_lines import get_output_columns, keep_first_lines, wrap_untrusted
+from waggle.commands.briefing_lines import (
+    get_output_columns,
+    keep_first_lines,
+    shorten_to_columns,
+    wrap_untrusted,
+)
 from waggle.ranking.briefing_text import (
     BriefedChange,
     format_line_counts,
@@ -19,11 +24,7 @@ from waggle.ranking.briefing_text import (
     list_follow_ups,
 )
 from waggle.ranking.verdicts import Verdict
-from waggle.utils.text import (
-    format_count,
-    shorten_id,
-    shorten_prose,
-)
+from waggle.utils.text import count_columns, format_count, shorten_id
 
 TITLE_CHARS_MIN = 20
 MARGIN_COLUMNS_MIN = 4
@@ -104,13 +105,14 @@ def format_change_rows(rows: Sequence[ChangeRow], lines_max: int | None = None) 
         for row, size in zip(rows, sizes, strict=True)
     ]
     titles = [_format_title(row, columns - max(map(len, ends))) for row in rows]
-    title_width = max(map(len, titles))
+    title_width = max(map(count_columns, titles))
     note_columns = columns - len("| ")
     notes = [_list_notes(row.change, note_columns) for row in rows]
     if lines_max is not None:
         _fit_notes(notes, lines_max - sum(1 + len(row.details) for row in rows))
     for index, row in enumerate(rows):
-        yield f"{grades[index]}{titles[index]:<{title_width}}{ends[index]}"
+        padding = " " * (title_width - count_columns(titles[index]))
+        yield f"{grades[index]}{titles[index]}{padding}{ends[index]}"
         for note in notes[index]:
             for line in keep_first_lines(note.lines, note.shown, note_columns):
                 yield f"{margin}| {line}"
@@ -140,7 +142,7 @@ def _format_title(row: ChangeRow, columns: int) -> str:
     if follow_ups := list_follow_ups(change.briefing):
         tags.append(format_count(len(follow_ups), "follow-up"))
     suffix = f" [{', '.join(tags)}]" if tags else ""
-    return shorten_prose(change.title, max(TITLE_CHARS_MIN, columns - len(suffix))) + suffix
+    return shorten_to_columns(change.title, max(TITLE_CHARS_MIN, columns - len(suffix))) + suffix
 
 
 def _list_notes(change: ListedChange, columns: int) -> list[_RowNote]:

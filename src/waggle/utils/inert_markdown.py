@@ -75,7 +75,7 @@ def _render_unlinked(token: Token) -> str:
     if token.type.endswith("break"):
         return "  \n"
     source = _render_leaf(token)
-    return source if source.startswith("`") else _HOST_MARKUP.sub("\\g<0>\u200b", source)
+    return source if source.startswith("`") else _HOST_MARKUP.sub(r"\g<0>&#8203;", source)
 
 
 def format_code_span(text: str) -> str:

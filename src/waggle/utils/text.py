@@ -83,12 +83,22 @@ def truncate_text(text: str, max_chars: int) -> str:
     return f"{text[:max_chars]}… ({excess} more characters)" if excess > 0 else text
 
 
+def count_columns(text: str) -> int:
+    """Return how many columns of a terminal `text` needs at most. A wide character takes two."""
+    if text.isascii():
+        return len(text)
+    from unicodedata import east_asian_width  # imported lazily: few commands need it
+
+    return len(text) + sum(east_asian_width(char) in {"W", "F"} for char in text)
+
+
 def truncate_at_word(text: str, chars_max: int) -> str:
     """Return at most `chars_max` characters of `text`. A cut follows a whole word if it can."""
     if len(text) <= chars_max:
         return text
     whole_words = re.match(r"(?s)(.*\S)\s", text[:chars_max])
-    if whole_words and chars_max - whole_words.end() <= WORD_CHARS_MAX:
+    is_wide = count_columns(text[chars_max - 1]) > 1  # such scripts can be cut anywhere
+    if whole_words and not is_wide and chars_max - whole_words.end() <= WORD_CHARS_MAX:
         return whole_words[1] + ELLIPSIS
     return text[: chars_max - 1] + ELLIPSIS
 

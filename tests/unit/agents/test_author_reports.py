@@ -30,7 +30,8 @@ def publish(space: LocalSpace, claims: Claims, flags: tuple[str, ...] = ()) -> s
 def test_secret_withholds_only_its_text(space: LocalSpace, secret: str) -> None:
     claims = add_report(space, Claims(), f"I used {secret}.", [f"Revoke {secret}", "Test it"])
     assert "withheld" in claims.report
-    assert ["withheld" in text for text in claims.follow_ups] == [True, False]
+    assert claims.follow_ups == ("Test it",)
+    assert "withheld a follow-up" in add_report(space, Claims(), "Done.", [secret]).report
     assert publish(space, claims)
 
 

@@ -102,3 +102,13 @@ def test_a_row_has_a_defect_unless_it_is_in_the_other_change(is_preferred):
     change = build_change(0, defect="Zero is missed.", is_first_preferred=is_preferred)
     text = "\n".join(format_landing(build_summary([change], tested=True), 0))
     assert ("| Defect: Zero is missed." in text) != is_preferred
+
+
+def test_wide_characters_take_two_columns():
+    changes = [build_change(0, "high", text="請" * 150), build_change(1, "low", text="a " * 80)]
+    lines = format_landing(build_summary(changes, tested=True), 24)
+    widened = [line.replace("請", "WW") for line in lines]
+    assert max(map(len, widened)) <= 100
+    wide, narrow = (line for line in widened if "Task" in line)
+    assert len(wide) == len(narrow)
+    assert "W" * 40 in wide

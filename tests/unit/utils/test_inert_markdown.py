@@ -84,7 +84,7 @@ def test_what_a_host_would_act_on_is_rewritten(text: str, expected: str) -> None
 
 
 def test_quoted_text_has_no_checkbox_or_emoji() -> None:
-    assert quote_as_text("- [x] `a` :ok:") == "> - \\[\u200bx\\] `a` \\:\u200bok:"
+    assert quote_as_text("- [x] `a` :ok:") == "> - \\[&#8203;x\\] `a` \\:&#8203;ok:"
 
 
 def test_deep_emphasis_is_rendered() -> None:

@@ -232,15 +232,16 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
     by = Agent(
         name=command.name, model=answer.summary.model or command.model, vendor=command.vendor
     )
+    follow_ups = [
+        clean_reason(text, FOLLOW_UP_CHARS_MAX) for text in parsed.follow_ups[:FOLLOW_UPS_MAX]
+    ]
     return ReviewerVote(
         rejects=rejects,
         by=by,
         reason=clean_reason(parsed.reason, REPORT_CHARS_MAX),
         risk=parsed.risk,
         check=clean_reason(parsed.check, CHECK_CHARS_MAX),
-        follow_ups=tuple(
-            clean_reason(text, FOLLOW_UP_CHARS_MAX) for text in parsed.follow_ups[:FOLLOW_UPS_MAX]
-        ),
+        follow_ups=tuple(text for text in follow_ups if text != DROPPED_REASON),
     )
 
 

@@ -510,7 +510,7 @@ def _format_latest_race(race: LatestRace) -> str:
     else:
         outcome = f"{sanitize_line(race.leads, 20)} leads" if race.leads else "no candidate passes"
     if race.verdict is not None:
-        outcome += f" ({format_label(race.verdict, accepted=race.approved or bool(race.taken))})"
+        outcome += f" ({format_label(race.verdict, accepted=race.approved)})"
     suffix = f": {outcome}: `waggle choose`"
     title_width = max(8, min(24, COLUMNS - len(suffix) - len(shorten_id(race.task)) - 1))
     return f"{shorten_id(race.task)} {sanitize_line(race.title, title_width)}{suffix}"
