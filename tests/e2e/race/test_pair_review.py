@@ -7,6 +7,8 @@ import sys
 
 from tests.support.race.workspace import FIX, TEST, Workspace
 
+from waggle.errors import EXIT_FAILED
+
 AGENT = """\
 open('shares.py', 'w').write('def half(total):\\n    return {body}\\n# Change 3\\n')
 test = 'from shares import half\\ndef test_odd():\\n    assert half(5) == {value}\\n'
@@ -126,3 +128,13 @@ def test_no_reviewer_is_kept_and_a_failed_review_only_warns(workspace: Workspace
     raced = workspace.race(*options, "--land")
     assert raced.result["landed"]
     assert "the leader was not graded" in raced.out
+
+
+def test_a_judges_rejection_stops_the_landing_until_a_person_approves(workspace: Workspace) -> None:
+    install_client(workspace, f"open('calc.py', 'w').write({FIX!r})", "It is wrong.\nREJECT")
+    options = ("--agent=claude", "--judge=claude", "--test", TEST, "--land")
+    raced = workspace.race(*options, status=EXIT_FAILED).result
+    assert "the judge rejected" in raced["not_landed"]
+    workspace.json("approve", raced["winner"]["id"])
+    resumed = workspace.waggle("race", "--resume", "--task", raced["task"], "--land", "--json")
+    assert resumed.result["landed"]

@@ -258,6 +258,7 @@ def _land_winner(
 
     outcome = leaderboard.rank_candidates(context.space, task.id, with_advice=False)
     open_choice = describe_open_choice(outcome)
+    review = result.winner.briefing.review if result.winner else None
     if outcome.finding.needs_person:
         reason = open_choice
     elif result.winner is None or not result.passed:
@@ -267,6 +268,9 @@ def _land_winner(
         reason = f"the candidates were not compared; `{resume}` tries again"
     elif open_choice:
         reason = open_choice
+    elif review and review.decision == "rejected" and result.winner.decision != "approved":
+        approve = f"waggle approve {shorten_id(result.winner.id)}"
+        reason = f"the judge rejected the leading candidate; `{approve}` overrules that"
     else:
         pending = settings.slow_commands
         if result.winner.verdict and len(result.winner.verdict.commands) < len(

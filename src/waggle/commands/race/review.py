@@ -111,7 +111,10 @@ def _find_ungraded_leader(space: LocalSpace, outcome: Outcome) -> BallotCandidat
 async def _grade_leader(
     space: LocalSpace, task: Task, reviewer: PairReviewer, outcome: Outcome
 ) -> None:
-    """Record a grade for the leader of `outcome`. A rejection becomes the highest risk."""
+    """Record a grade for the leader of `outcome`. A rejection becomes the highest risk.
+
+    Only a judge's rejection is recorded as one, which stops `--land`.
+    """
     leader = _find_ungraded_leader(space, outcome)
     if not (leader and leader.base and leader.commit and leader.verdict):
         return
@@ -133,5 +136,6 @@ async def _grade_leader(
         vote = replace(vote, risk="high", check=single_review.clean_reason(doubt))
     if task.body.electorate:  # an abstention would use up a designated voter's first vote
         vote = replace(vote, by=replace(vote.by, name="race-reviewer"))
-    single_review.record_review(space, leader.id, vote, is_advice=True, is_unranked=True)
+    is_advice = reviewer.is_adviser or not vote.rejects
+    single_review.record_review(space, leader.id, vote, is_advice=is_advice, is_unranked=True)
     space.commit_journal()
