@@ -162,3 +162,16 @@ def test_named_defect_replaces_the_earliest_candidate(project):
     ran = race(project, early, write_reviewer(project, difference="DEFECT: -1 is kept."))
     assert ran["started"] == 0
     assert "max(0" in project.content("waggle/next", "dial.py")
+
+
+def test_revision_of_a_reviewed_change_does_not_replace_it_without_a_review(project):
+    options = write_twins(project)[0], write_reviewer(project, "APPROVE", "APPROVE"), *TEST
+    project.waggle("work", *options)
+    original = project.json("next")["results"][0]["result"]
+    reviser = project.write_agent("reviser", "open('dial.py', 'a').write('LIMIT = 10')")
+    assert project.waggle("remark", original, "name the limit", "--agent", reviser).status == 0
+    assert project.json("next")["results"][0]["result"] == original
+    assert "has not seen" in project.waggle("reject", original, "--reason=no").out
+    assert project.json("next")["results"] == []
+    ran = project.waggle("work", *options, "--land", "--json").result
+    assert (ran["started"], len(ran["landed"]), list_calls(project)) == (0, 1, ["review"] * 2)

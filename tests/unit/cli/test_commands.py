@@ -30,7 +30,7 @@ def is_id(text: str) -> bool:
 CANDIDATE = {
     "id", "author", "commit", "size", "confidence", "checks", "tests", "tested", "breaks_edited",
     "taken_back", "edited_tests", "answers", "votes", "flags", "summary", "at",
-    "verdict", "decision", "denied_hosts",
+    "verdict", "decision", "denied_hosts", "briefing",
 }  # fmt: skip
 
 

@@ -37,6 +37,7 @@ from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import AttemptPlan, QueuedCandidate
+from waggle.workqueue.scheduling.leaderboard import load_briefing
 from waggle.workqueue.settings import policy
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, ReviewPolicy
 
@@ -107,11 +108,15 @@ def _build_delivery(
 ) -> Delivery:
     """Return a worker's delivery for `run`, with the dependencies and message of `previous`."""
     review = policy.read_policy(context.repository, tests.onto).policy
+    was_reviewed = load_briefing(context.space, previous.id).review is not None
     delivery_context = DeliveryContext(
         space=context.space,
         by=context.agent,
         tests=tests,
-        reviews=ReviewPolicy(explain_operator_review=review.explain_required_review),
+        reviews=ReviewPolicy(
+            explain_operator_review=review.explain_required_review,
+            is_deferred=was_reviewed or previous.is_review_owed,
+        ),
         listen=context.on_event,
         session=context.environ.get("WAGGLE_SESSION"),
     )

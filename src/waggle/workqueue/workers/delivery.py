@@ -68,6 +68,8 @@ class ReviewPolicy(Struct, frozen=True, kw_only=True):
     """The agent that `--reviewer` names."""
     pool: tuple[str, ...] = ()
     """Otherwise a known client among these agents does."""
+    is_deferred: bool = False
+    """Whether a candidate needs a review that only a later worker can give."""
     explain_operator_review: Callable[[Sequence[str]], str]
     """Returns why a change of the given paths needs the operator; "" if it does not."""
 
@@ -275,10 +277,12 @@ class Delivery:
         """Return the result after the review and the vote, unless the review can wait."""
         plan, verdict = self.plan, gate_result.verdict
         reviewer = self.context.reviews.select([plan.agent])
-        if reviewer is None or not _may_land(verdict):
+        if not _may_land(verdict):
             return gate_result, None
-        if plan.is_race:
+        if self.context.reviews.is_deferred or (reviewer and plan.is_race):
             return replace(gate_result, verdict=replace(verdict, is_review_owed=True)), None
+        if reviewer is None:
+            return gate_result, None
         vote = await self.context.request_review(
             reviewer,
             self.task,
