@@ -38,7 +38,8 @@ def test_one_approve_and_one_land_finish_the_queue(queue_project: QueueProject) 
         assert "invoices END\n" in text
         assert "\x1b" not in text
         assert f"waggle answer {tasks['price the order'][:8]}" in text
-    assert re.search(r"no code change: .*no test proves it\n +candidate \w+ export as CSV", status)
+        assert "export as CSV [no code change]" in text
+        assert "no test proves 2 changes" in text
     assert [title for title in tasks if branch.count(title) != 1] == []
 
     shown = run_and_read(queue_project, "show", tasks["greet with hi"])
@@ -69,7 +70,7 @@ def test_one_approve_and_one_land_finish_the_queue(queue_project: QueueProject) 
     run_and_read(queue_project, "answer", tasks["price the order"], "EUR")
     for text in (run_and_read(queue_project, "status"), run_and_read(queue_project, "next")):
         assert not re.search("review|currency", text)
-        assert "2 verified, 2 approved" in text
+        assert "2 verified, 2 approved by a person" in text
     assert len(queue_project.json("land")["results"]) == 6
 
 

@@ -262,7 +262,7 @@ def test_landed_commit_is_the_tested_one(queue_project: QueueProject) -> None:
     ).out
     for event in ("started", "done"):
         assert f"{event:<8} agent: open('a.txt', 'w')" in output, output
-    assert "tested together: they pass" in output
+    assert "ready to land, tested together" in output
     assert [*queue_project.worktrees.glob("*/worker-*/*")] == []
     tip = queue_project.git("rev-parse", "waggle/next")
     assert queue_project.json("land")["commit"] == tip
@@ -554,7 +554,7 @@ def test_approved_revision_replaces_a_landed_candidate_once_that_is_rejected(
     assert queue_project.json("approve", new)["landed"] == old
     queue_project.json("reject", old, "--reason", "once is too little")
     assert queue_project.json("next")["taken_back"] == [old]
-    assert "2 commits" in queue_project.waggle("status").out, "the revert is a commit of its own"
+    assert "2 changes" in queue_project.waggle("status").out, "the revert is a commit of its own"
     assert queue_project.content("waggle/next", "a.txt") == "xx"
 
 
