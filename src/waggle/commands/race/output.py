@@ -180,8 +180,8 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
             yield from (f"     caveat: {sanitize_line(caveat, 200)}" for caveat in caveats)
             yield from (f"     {line}" for line in format_sensitive_files(choice.obeyed))
             if candidate.briefing.review:  # Otherwise the report may be just a command's log.
-                for line in format_briefing(candidate.briefing, brief=True):
-                    yield f"     {line}"
+                briefing = format_briefing(candidate.briefing, brief=True)
+                yield from (f"     {line}" for line in briefing)
     if len(choice.places) > MAX_RANKS_SHOWN:
         yield f"     and {len(choice.places) - MAX_RANKS_SHOWN} more: `waggle choose`"
     best_failure = failures.get(shown[0].candidate.id) if shown else None
