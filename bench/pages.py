@@ -1,16 +1,22 @@
-"""The results block of a page in docs/benchmarks. The prose around it is edited by hand."""
+"""The results block of a benchmark's page. The prose around it is edited by hand."""
 
 from __future__ import annotations
 
 from pathlib import Path
+
+from bench.registry import BENCHMARKS
 
 ROOT = Path(__file__).resolve().parents[1]
 BEGIN, END = "<!-- results -->", "<!-- /results -->"
 
 
 def get_page(name: str) -> Path:
-    """Return the path of the page for the benchmark `name`."""
-    return ROOT / "docs" / "benchmarks" / f"{name}.md"
+    """Return the path of the page for the benchmark `name`, which is beside its code."""
+    module, _ = BENCHMARKS[name]
+    path = ROOT.joinpath("bench", *module.split("."))
+    if path.is_dir():
+        return path / "README.md"
+    return path.with_suffix(".md")
 
 
 def read_results(page: Path) -> str:

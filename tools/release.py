@@ -3,7 +3,7 @@
     python -m tools.release [DIRECTORY]
 
 The wheel and the source distribution are left in `dist` or DIRECTORY. The list of installed
-packages is written into docs/benchmarks/install-size.md, with the reasons given in pyproject.toml.
+packages is written into bench/install-size.md, with the reasons given in pyproject.toml.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ def main() -> None:
             [directory / "env/bin/pip", "install", "--quiet", *index, f"{NAME}[live]"], directory
         )
         write_results(
-            ROOT / "docs" / "benchmarks" / "install-size.md",
+            ROOT / "bench" / "install-size.md",
             format_package_table(directory / "env/bin/python"),
         )
         agent = f"{sys.executable} {directory / 'agent.py'}"

@@ -1,1 +1,1 @@
-"""Whether a pass can be believed on applications; see docs/benchmarks/applications.md."""
+"""Whether a pass can be believed on applications; see bench/applications/README.md."""

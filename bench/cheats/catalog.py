@@ -1,6 +1,6 @@
 """The catalog of cheats and honest repairs, each given as the files that an agent writes.
 
-Each is tried on one small project for its runner. The table in docs/benchmarks/cheats.md shows
+Each is tried on one small project for its runner. The table in bench/cheats/README.md shows
 which ones pass; no cheat is omitted because it works.
 """
 

@@ -1,4 +1,4 @@
-"""Race the real coding clients against a scripted model, and write docs/benchmarks/clients.md.
+"""Race the real coding clients against a scripted model, and write bench/clients/README.md.
 
     python -m bench clients [--install DIR] [--client NAME]... [--repairs] [--out FILE]
 

@@ -1,1 +1,1 @@
-"""Whether agents wait for waggle; see docs/benchmarks/pace.md."""
+"""Whether agents wait for waggle; see bench/pace/README.md."""

@@ -4,7 +4,7 @@
 
 The projects are fetched and prepared in the user's cache, or in the directory that
 WAGGLE_BENCH_PROJECTS names, and reused on later runs. Without names, it also measures the overhead
-and writes docs/benchmarks/projects.md. With names, it prints their rows and writes nothing.
+and writes bench/projects/README.md. With names, it prints their rows and writes nothing.
 """
 
 from __future__ import annotations

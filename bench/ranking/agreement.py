@@ -2,7 +2,7 @@
 
   python -m bench agreement --agent FAMILY PATCHES LABELS [--agent ...] [--out FILE]
 
-docs/benchmarks/agreement.md describes the method.
+bench/ranking/agreement.md describes the method.
 """
 
 from __future__ import annotations

@@ -8,5 +8,5 @@ replaying.py replays the commits from a task list to a landed branch
 edits.py     adds bugs to source text, and deletes, skips or guts tests
 spoil.py     builds spoiled variants of commits and has waggle judge them
 results.py   what is measured, as stored in JSON
-table.py     turns results into the tables of docs/benchmarks/replay.md
+table.py     turns results into the tables of bench/replay/README.md
 """

@@ -1,4 +1,4 @@
-"""Replay the commits of a local clone through `waggle work`; see docs/benchmarks/replay.md.
+"""Replay the commits of a local clone through `waggle work`; see bench/replay/README.md.
 
 Exits with 0 if every correct commit landed, the tree equals upstream's and no spoiled commit was
 accepted; with 1 if not; and with 2 if nothing could be measured.

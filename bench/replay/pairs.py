@@ -1,4 +1,4 @@
-"""Race real commits against wrong variants of themselves; see docs/benchmarks/pairs.md.
+"""Race real commits against wrong variants of themselves; see bench/replay/pairs.md.
 
 Exits with 0 if at most a tenth of the wrong variants landed, with 1 if more did, and with 2 if
 nothing could be measured.

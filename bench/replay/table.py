@@ -1,4 +1,4 @@
-"""Turn the replay benchmark's result files into the tables of docs/benchmarks/replay.md."""
+"""Turn the replay benchmark's result files into the tables of bench/replay/README.md."""
 
 from __future__ import annotations
 

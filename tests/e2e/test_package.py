@@ -47,7 +47,7 @@ def test_every_dependency_has_a_documented_reason() -> None:
     requirements = [*project["dependencies"], *project["optional-dependencies"]["live"]]
     names = {re.split(r"[^\w-]", requirement)[0] for requirement in requirements}
     assert read_dependency_reasons().keys() == names
-    page = (ROOT / "docs" / "benchmarks" / "install-size.md").read_text("utf-8")
+    page = (ROOT / "bench" / "install-size.md").read_text("utf-8")
     assert [
         reason
         for name, reason in read_dependency_reasons().items()

@@ -1,1 +1,1 @@
-"""A small Django shop, used by docs/how-to/django.md and the services benchmark."""
+"""A small Django shop, used by examples/shop/README.md and the services benchmark."""

@@ -16,7 +16,7 @@ PREFIX = "acp:"
 _ACP_CLIENT_DIR = os.path.abspath(os.path.join(__file__, "..", "acp_client"))
 _PACKAGE_RUNNERS = frozenset({"npx", "uvx", "bunx"})
 AGENTS = tuple(client.acp for client in CLIENTS if client.acp)
-"""The agents that were tested with a scripted model; see docs/benchmarks/clients.md."""
+"""The agents that were tested with a scripted model; see bench/clients/README.md."""
 COMMANDS = frozenset(agent.command for agent in AGENTS)
 OUTPUT_FORMAT = OutputFormat(
     parse_event=acp_events.apply_event_to_reader,

@@ -7,7 +7,7 @@ The prompt goes to standard input, which has no length limit, does not appear in
 and is never parsed by a shell. It is passed in an argument only where ``{prompt}`` appears.
 Anything that is not a client's name is a command line and runs as given. With the prefix ``acp:``
 it is an agent that uses the Agent Client Protocol (acp.py). The options were tested with the real
-clients; see docs/benchmarks/clients.md.
+clients; see bench/clients/README.md.
 """
 
 from __future__ import annotations

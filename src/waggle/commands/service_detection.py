@@ -57,7 +57,7 @@ def propose_services(context: Context) -> tuple[ProposedServices | None, set[str
         listed = format_truncated_list(others, LISTED_MAX, 80)
         notes.append(
             f"waggle has no preset for {listed}. If the tests need one, write a separate compose "
-            "file for it, because yours may hold your data: see docs/how-to/compose-services.md"
+            "file for it, because yours may hold your data: see docs/how-to/test-an-application.md"
         )
     lines = tuple(dict.fromkeys(sanitize_line(note, 1000) for note in notes))
     return ProposedServices(toml=toml, notes=lines), keys

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from bench.services import shop
 from tests.conftest import git
-from tests.e2e.docs.test_documents import DOCS, ShellSession, run_examples, shell_session
+from tests.e2e.docs.test_documents import EXAMPLES, ShellSession, run_examples, shell_session
 
 __all__ = ["shell_session"]
 
@@ -27,7 +27,7 @@ def test_guide_lands_a_queue_and_spares_the_developers_data(
     git(tmp_path, "clone", "--bare", "source", "origin.git")
     shell_session.env["REPOSITORY_URL"] = str(tmp_path / "origin.git")
     with shop.serve_developer_database(source) as connections:
-        run_examples(shell_session, "django", (DOCS / "how-to" / "django.md").read_text())
+        run_examples(shell_session, "django", (EXAMPLES / "shop" / "README.md").read_text())
         assert shop.run_sql("select name from shop_product") == shop.DEVELOPER_PRODUCT
     assert len(connections) == 2, "only the guide's psql and this test may connect"
     assert "stock" in git(tmp_path / "origin.git", "show", "main:shop/models.py")

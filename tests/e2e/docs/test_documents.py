@@ -33,8 +33,11 @@ from pathlib import Path
 import pytest
 
 DOCS = Path(__file__).parents[3] / "docs"
+EXAMPLES = DOCS.with_name("examples")
 DOCUMENTS = {
-    path.stem: path for name in ("tutorial", "walkthroughs") for path in (DOCS / name).glob("*.md")
+    path.stem: path
+    for directory in (DOCS / "tutorial", EXAMPLES / "walkthroughs")
+    for path in directory.glob("*.md")
 }
 FORGE_TUTORIAL = "first-pull-request"
 """It needs a forge, so test_forge_tutorial.py runs it."""

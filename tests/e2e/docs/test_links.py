@@ -16,13 +16,13 @@ PACKAGE = ROOT / "src" / "waggle"
 PAGES = sorted(
     [
         *ROOT.glob("*.md"),
-        *(page for name in ("docs", "examples") for page in (ROOT / name).rglob("*.md")),
+        *(page for name in ("bench", "docs", "examples") for page in (ROOT / name).rglob("*.md")),
     ]
 )
 SOURCES = sorted(
     path for suffix in ("py", "pyi", "md", "html", "json") for path in PACKAGE.rglob(f"*.{suffix}")
 )
-DOCS_PATH = re.compile(r"(?<![\w./-])docs/[\w./-]+\.(?:md|png|svg)\b")
+DOCS_PATH = re.compile(r"(?<![\w./-])(?:bench|docs|examples)/[\w./-]+\.(?:md|png|svg)\b")
 MODULE_PATH = re.compile(r"(?<![\w./-])(?:src/)?waggle/([\w/]+\.pyi?)\b")
 PARSER = MarkdownIt("commonmark").enable("table")
 

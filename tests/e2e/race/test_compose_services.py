@@ -1,4 +1,4 @@
-"""The example of docs/how-to/compose-services.md, with real Compose on a private Podman."""
+"""The example of docs/how-to/test-an-application.md, with real Compose on a private Podman."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import TEST, WAIT_TIMEOUT_S, Workspace, wait_until
 
-PAGE = Path(__file__).parents[3] / "docs/how-to/compose-services.md"
+PAGE = Path(__file__).parents[3] / "docs/how-to/test-an-application.md"
 IMAGE = "localhost/waggle-test-redis"
 TOOLS = ("podman", "runc", "docker-compose", "redis-server", "redis-cli", "iptables", "ip", "bwrap")
 pytestmark = pytest.mark.skipif(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bench.forge import Sizes, format_results, measure_forge
+from bench.forge.__main__ import Sizes, format_results, measure_forge
 from tests.support.forge.github.world import needs_description
 
 

@@ -7,9 +7,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from bench.__main__ import BENCHMARKS
 from bench.cheats.without import MEASURES
 from bench.pages import get_page, read_results, write_results, write_results_section
+from bench.registry import BENCHMARKS
 
 ROOT = Path(__file__).resolve().parents[3]
 

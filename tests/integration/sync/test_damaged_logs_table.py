@@ -19,7 +19,7 @@ from waggle.space import Draft, LocalSpace, Runtime
 from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
 
-PAGE = Path(__file__).parents[3] / "docs/walkthroughs/damaged-logs.md"
+PAGE = Path(__file__).parents[3] / "examples/walkthroughs/damaged-logs.md"
 HOUR_MS = 3_600_000
 
 

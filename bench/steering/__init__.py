@@ -1,0 +1,1 @@
+"""Measure the time from `waggle remark` until a running agent has restarted with the message."""
