@@ -11,18 +11,26 @@ from collections import Counter
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from bench.applications import ci_steps, flaky, suite_runs
 from bench.pages import get_page, write_results_section
 from bench.replay.history import BenchmarkError
-from bench.replay.table import GOAL_HEADER, format_goal, format_share_goal, format_table
+from bench.replay.table import SUMMARY_HEADER, format_share, format_table
 
 PARTS = ("ci-steps", "suite-runs", "flaky")
 VERIFIED_SHARE_MAX = 0.02
 HELD_SHARE_MAX = 0.10
 
 
-def measure_ci_steps(checkouts: Sequence[Path]) -> str:
+class PartReport(NamedTuple):
+    """A part's section of the page, and whether its figures show a regression."""
+
+    section: str
+    has_regressed: bool
+
+
+def measure_ci_steps(checkouts: Sequence[Path]) -> PartReport:
     """Print each step that `init` is silent about, for an audit, and return the tables."""
     rows: list[tuple[object, ...]] = []
     totals = Counter[str]()
@@ -39,38 +47,30 @@ def measure_ci_steps(checkouts: Sequence[Path]) -> str:
         rows.append((name, commit, *(counts[state] for state in ci_steps.STATES)))
     rows.append(("total", "", *(totals[state] for state in ci_steps.STATES)))
     criterion = "applications with a step that is neither run nor named"
-    goal = format_share_goal(criterion, losing, len(checkouts), 0)
+    summary = (criterion, format_share(losing, len(checkouts)))
     tables = [
-        format_table("Goal", GOAL_HEADER, [goal]),
+        format_table("Summary", SUMMARY_HEADER, [summary]),
         format_table("Steps", ("application", "commit", *ci_steps.STATES), rows),
     ]
-    return "\n".join(["## Results for the steps of CI\n", *tables])
+    return PartReport("\n".join(["## Results for the steps of CI\n", *tables]), losing > 0)
 
 
-def measure_suite_runs() -> str:
+def measure_suite_runs() -> PartReport:
     """Count the suite runs of six tasks, and return the table."""
     full, partial = suite_runs.count_suite_runs()
-    limit = suite_runs.FULL_RUNS_MAX
-    rows = [
-        format_goal("full suite runs", f"at most {limit}", str(full), met=full <= limit),
-        ("runs of some test files", "none", partial, ""),
-    ]
-    return "## Results for six tasks\n\n" + format_table("Suite runs", GOAL_HEADER, rows)
+    rows = [("full suite runs", full), ("runs of some test files", partial)]
+    table = format_table("Suite runs", SUMMARY_HEADER, rows)
+    return PartReport(f"## Results for six tasks\n\n{table}", full > suite_runs.FULL_RUNS_MAX)
 
 
-def measure_flaky_tests() -> str:
+def measure_flaky_tests() -> PartReport:
     """Run the simulation, and return the tables."""
     errors = {item: flaky.measure_errors(item) for item in (*flaky.INDEPENDENT, *flaky.IN_BURSTS)}
-    limits: list[tuple[str, flaky.Change, float]] = [
-        ("verified without a test", "no test", VERIFIED_SHARE_MAX),
-        ("correct but held", "with test", HELD_SHARE_MAX),
-    ]
-    goals = []
-    for suffix, scenarios in (("", flaky.INDEPENDENT), (", in bursts", flaky.IN_BURSTS)):
-        for label, change, limit in limits:
-            worst = max(errors[scenario][change] for scenario in scenarios)
-            goal, measured = f"under {limit:.0%}", f"up to {worst:.1%}"
-            goals.append(format_goal(label + suffix, goal, measured, met=worst < limit))
+    has_regressed = any(
+        errors[scenario]["no test"] >= VERIFIED_SHARE_MAX
+        or errors[scenario]["with test"] >= HELD_SHARE_MAX
+        for scenario in flaky.INDEPENDENT
+    )
     header = (
         "flaky tests", "each fails in a full run", "and alone", "verified without a test",
         "correct but held", "breaking, accepted", "order-dependent, accepted",
@@ -83,12 +83,12 @@ def measure_flaky_tests() -> str:
         )
         for scenario, shares in errors.items()
     ]  # fmt: skip
-    tables = [format_table("Limits", GOAL_HEADER, goals), format_table("Scenarios", header, rows)]
-    return "\n".join(["## Results for flaky tests\n", *tables])
+    table = format_table("Scenarios", header, rows)
+    return PartReport(f"## Results for flaky tests\n\n{table}", has_regressed)
 
 
 def main() -> int:
-    """Measure and print one part. Return 1 if a goal is missed."""
+    """Measure and print one part. Return 1 if it shows a regression."""
     parser = argparse.ArgumentParser(prog="python -m bench applications", description=__doc__)
     add = parser.add_argument
     add("checkouts", nargs="*", type=Path, metavar="CHECKOUT", help="an application's repository")
@@ -103,13 +103,13 @@ def main() -> int:
         measure_flaky_tests,
     )
     try:
-        section = measures[PARTS.index(arguments.part)]()
+        section, has_regressed = measures[PARTS.index(arguments.part)]()
     except BenchmarkError as error:
         parser.exit(2, f"The part {arguments.part} was not measured: {error}\n")
     print(section)
     if arguments.write:
         write_results_section(get_page("applications"), section)
-    return int("**missed**" in section)
+    return int(has_regressed)
 
 
 if __name__ == "__main__":

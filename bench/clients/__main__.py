@@ -47,8 +47,8 @@ _TABLE_HEADER = (
     "| Model | Resumes its conversation after a kill |"
 )
 _ERRORS_INTRODUCTION = (
-    "Each cell is the line that waggle printed when the benchmark ran. Most of the text is the "
-    "client's own error message."
+    "The model fails in six ways, and the benchmark prints what waggle reports. A run that is "
+    "*paused* can be resumed; *until reset* means that waggle also read when the limit ends."
 )
 CONCURRENCY = 8
 """Clients spend most of a failure scenario waiting."""
@@ -121,18 +121,29 @@ def render_results(reports: Sequence[ClientReport], missing: Mapping[str, str], 
     )
     lines += ["", *(f"Not tested: {client}, {reason}." for client, reason in missing.items())]
     lines += ["", "## Model errors", "", _ERRORS_INTRODUCTION, ""]
-    for failure, text in FAILURE_SCENARIOS.items():
-        heading = f"### {text[0].upper()}{text[1:]}"
-        screens = {
-            report.client: report.screens[failure]
-            for report in reports
-            if failure in report.screens
-        }
-        rows = {client: _format_row((client, text)) for client, text in screens.items()}
-        lines += [heading, "", "| Client | Message |", "|---|---|"]
-        lines += [*_merge_rows(old_rows.get(heading, {}), rows), ""]
+    lines.append(_format_row(("Client", *map(str.capitalize, FAILURE_SCENARIOS.values()))))
+    lines.append("|---" * (len(FAILURE_SCENARIOS) + 1) + "|")
+    failure_rows = {report.client: _format_failures(report) for report in reports if report.screens}
+    lines += [*_merge_rows(old_rows.get("## Model errors", {}), failure_rows), ""]
     _, heading, other_sections = before.partition("\n## Model errors\n")[2].partition("\n## ")
     return ("\n".join(lines) + heading + other_sections).strip()
+
+
+def _format_failures(report: ClientReport) -> str:
+    cells = [_summarize_failure(report.screens[failure]) for failure in FAILURE_SCENARIOS]
+    return _format_row((report.client, *cells))
+
+
+def _summarize_failure(line: str) -> str:
+    """Return the kind of pause that waggle's `line` reports. Any other line is kept whole."""
+    outcome = line.partition(" ")[2]
+    if outcome.startswith("paused until "):
+        return "paused until reset"
+    if outcome.startswith("paused: no answer from its model"):
+        return "paused after the timeout"
+    if outcome.startswith("paused: "):
+        return "paused"
+    return line
 
 
 def _build_cells(report: ClientReport) -> Sequence[str]:

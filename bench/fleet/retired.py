@@ -21,7 +21,6 @@ from waggle.state.task_entries import TaskAdd
 
 FEW, MANY, MANY_QUICK = 50, 5000, 300
 REPETITIONS = 3
-RATIO_GOAL, CPU_GOAL_S, MEMORY_GOAL_MB = 1.5, 10.0, 200
 _WAGGLE = (sys.executable, "-m", "waggle")
 
 
@@ -94,10 +93,6 @@ def _measure_fresh_worker(directory: Path, secret: str) -> tuple[float, float]:
     return clone_s + cpu_s, int(status.partition("VmHWM:")[2].split()[0]) * 1024 / 1e6
 
 
-def _format_goal(goal: str, *, is_met: bool) -> str:
-    return f"{goal}: {'met' if is_met else '**missed**'}"
-
-
 def measure(work_dir: Path, quick: bool) -> str:  # noqa: FBT001 - the signature of every section
     """Return the page section about retired workers."""
     fixtures.isolate_environment(work_dir)
@@ -112,13 +107,10 @@ def measure(work_dir: Path, quick: bool) -> str:  # noqa: FBT001 - the signature
             for _ in range(REPETITIONS)
         ]
         few_s, many_s = map(statistics.median, zip(*samples, strict=True))
-        goal = _format_goal(f"at most {RATIO_GOAL} times", is_met=many_s <= RATIO_GOAL * few_s)
         ratio = f"{many_s / few_s:.1f} times"
-        rows.append(f"| {label}, CPU | {few_s:.2f} s | {many_s:.2f} s ({ratio}) | {goal} |")
+        rows.append(f"| {label}, CPU | {few_s:.2f} s | {many_s:.2f} s ({ratio}) |")
     few_s, few_mb = _measure_fresh_worker(few_dir, few_secret)
     many_s, many_mb = _measure_fresh_worker(many_dir, many_secret)
-    cpu_goal = _format_goal(f"under {CPU_GOAL_S:.0f} s", is_met=many_s < CPU_GOAL_S)
-    memory_goal = _format_goal(f"under {MEMORY_GOAL_MB} MB", is_met=many_mb < MEMORY_GOAL_MB)
     table = "\n".join(rows)
     return f"""## Retired workers
 
@@ -129,9 +121,9 @@ both sides. `sync` and `status` run on the operator's clone (median of {REPETITI
 fresh worker is measured once, without a sandbox, from `git clone` until its first agent starts; its
 memory is the peak resident size of the waggle process.
 
-| | {FEW} retired | {many:,} retired | Goal |
-|---|---|---|---|
+| | {FEW} retired | {many:,} retired |
+|---|---|---|
 {table}
-| Fresh worker, CPU | {few_s:.1f} s | {many_s:.1f} s | {cpu_goal} |
-| Fresh worker, memory | {few_mb:.0f} MB | {many_mb:.0f} MB | {memory_goal} |
+| Fresh worker, CPU | {few_s:.1f} s | {many_s:.1f} s |
+| Fresh worker, memory | {few_mb:.0f} MB | {many_mb:.0f} MB |
 """

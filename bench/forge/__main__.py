@@ -219,7 +219,7 @@ def format_results(results: dict[ForgeKind, dict[str, Count]]) -> str:
         charged = max(row.full for name, row in results["github"].items() if "hour" in name)
         lines.append(
             f"\nAn idle hour uses {100 * charged / GITHUB_REQUESTS_PER_HOUR:.1f} % of GitHub's "
-            f"{GITHUB_REQUESTS_PER_HOUR:,} requests an hour. The goal is less than 5 %."
+            f"{GITHUB_REQUESTS_PER_HOUR:,} requests an hour."
         )
     return "\n".join(lines)
 

@@ -19,7 +19,7 @@ from bench.pace.project import Cost, PaceProject
 from bench.pages import get_page, read_results, write_results
 from bench.replay.history import BenchmarkError
 
-HEADER = "| What | Measured | Result | Goal | |\n|---|---|---|---|---|"
+HEADER = "| What | Measured | Result |\n|---|---|---|"
 SIZES = {
     "agent": (20, "the seconds that an agent takes (slots, chain)"),
     "suite": (10, "the seconds that the whole suite takes (slots, chain, moved)"),
@@ -38,20 +38,19 @@ QUEUE_STARTS = 2
 
 @dataclass(frozen=True)
 class PaceFigure:
-    """A row of the table. The goal is an upper limit for `value`."""
+    """A row of the table. A `value` above `limit` is a regression."""
 
     label: str
     measured: str
     value: float
-    goal: float
+    limit: float
 
     def __str__(self) -> str:
-        outcome = "met" if self.value <= self.goal else "**missed**"
-        return f"| {self.label} | {self.measured} | {self.value:.3g} | {self.goal:g} | {outcome} |"
+        return f"| {self.label} | {self.measured} | {self.value:.3g} |"
 
 
-def _compare(label: str, value: float, other: float, unit: str, goal: float) -> PaceFigure:
-    return PaceFigure(label, f"{value:.2f} against {other:.2f} {unit}", value / other, goal)
+def _compare(label: str, value: float, other: float, unit: str, limit: float) -> PaceFigure:
+    return PaceFigure(label, f"{value:.2f} against {other:.2f} {unit}", value / other, limit)
 
 
 def _measure_starts(args: Namespace, root: Path) -> Iterator[PaceFigure]:
@@ -79,14 +78,14 @@ def _measure_elapsed(args: Namespace, root: Path, *, is_chain: bool) -> Iterator
         root=root, program=args.waggle, agent_s=args.agent, suite_s=args.suite, review_s=args.review
     )
     if is_chain:
-        count, slots, goal, name = CHAIN_TASKS, 1, 1.2, f"a chain of {CHAIN_TASKS}"
+        count, slots, limit, name = CHAIN_TASKS, 1, 1.2, f"a chain of {CHAIN_TASKS}"
     else:
-        count, slots, goal, name = args.tasks, SLOTS, 0.8, f"{args.tasks} tasks on {SLOTS} slots"
+        count, slots, limit, name = args.tasks, SLOTS, 0.8, f"{args.tasks} tasks on {SLOTS} slots"
     script = project.measure_script(count, slots)
     project.add_tasks(count, is_chain=is_chain)
     worker = project.measure_worker("--jobs", str(SLOTS))
     label = f"Elapsed time of {name}, against the script"
-    yield _compare(label, worker.elapsed_s, script.elapsed_s, "s", goal)
+    yield _compare(label, worker.elapsed_s, script.elapsed_s, "s", limit)
 
 
 def _measure_moved(args: Namespace, root: Path) -> Iterator[PaceFigure]:
@@ -189,7 +188,7 @@ def _record(figure: PaceFigure) -> None:
 
 
 def main() -> int:
-    """Print each figure beside its goal, and return 1 if one misses it."""
+    """Print each figure, and return 1 if one exceeds its limit."""
     parser = argparse.ArgumentParser(prog="python -m bench pace", description=__doc__)
     parser.add_argument("mode", nargs="?", choices=MODES, help="default: all of them")
     own = str(Path(sys.executable).with_name("waggle"))
@@ -204,16 +203,18 @@ def main() -> int:
         parser.error("--tasks, --files, --history and --idle must be at least 1")
     args.waggle = os.path.abspath(program)
     is_standard = all(vars(args)[name] == parser.get_default(name) for name in ("waggle", *SIZES))
-    has_missed = False
+    has_regressed = False
     print(f"load before the run: {os.getloadavg()[0]:.2f}\n\n{HEADER}", flush=True)
     for mode in [args.mode] if args.mode else MODES:
         with tempfile.TemporaryDirectory(prefix="waggle-pace-") as directory:
             for figure in MODES[mode](args, Path(directory).resolve()):
                 print(figure, flush=True)
-                has_missed = has_missed or figure.value > figure.goal
+                if figure.value > figure.limit:
+                    print(f"this exceeds the limit of {figure.limit:g}", file=sys.stderr)
+                    has_regressed = True
                 if is_standard:
                     _record(figure)
-    return int(has_missed)
+    return int(has_regressed)
 
 
 if __name__ == "__main__":

@@ -80,7 +80,7 @@ def main() -> None:
             method = f"Measured in {time.monotonic() - began:.0f} s."
             machine = machine_info.format_machine_info(work, load_before)
             head = [method, "", *machine, ""]
-            text = [*head, *text, "", *section.format_markdown()]
+            text = [*head, *text, "", *section]
             write_results(OUT, "\n".join(text).replace(str(Path.home()), "~"))
     print("\n".join(text))
     sys.exit(not all(result.is_as_expected for result in results))

@@ -8,13 +8,11 @@ from pathlib import Path
 
 from bench.projects.prepare import commit_to_new_repository
 from bench.speed.commands import WAGGLE, run_process
-from bench.speed.table import Goal, Row, Section
 from bench.speed.timing import make_timer, measure_alternately, report_progress
 
 FILES = 20_000
 AGENTS = 4
 REPETITIONS = 3
-LIMIT = 1.5
 _FILES_PER_DIR = 100
 _TESTS = "test:\n\tsleep 1\n"
 _SETTING = (
@@ -25,8 +23,8 @@ _SETTING = (
 )
 
 
-def measure_overhead(directory: Path) -> Section:
-    """Measure the overhead in a new directory."""
+def measure_overhead(directory: Path) -> list[str]:
+    """Measure the overhead in a new directory, and return its section of the page."""
     report_progress("overhead")
     repository = _create_repository(directory / "project")
     race = [str(WAGGLE), "race", "change a line"]
@@ -39,14 +37,15 @@ def measure_overhead(directory: Path) -> Section:
         make_timer(lambda: run_process(race, repository)),
         make_timer(plain_git.run_once),
     )
-    row = Row(
-        label=f"`waggle race` with {AGENTS} agents",
-        measured=ours,
-        baseline=baseline,
-        baseline_label=f"{2 * AGENTS + 1} `git worktree add`, {AGENTS + 1} test runs",
-        goals=(Goal(limit=LIMIT),),
-    )
-    return Section(title="Overhead of a race", setting=_SETTING, rows=(row,))
+    return [
+        "## Overhead of a race",
+        "",
+        _SETTING,
+        "",
+        "| waggle | Baseline | Ratio | Repetitions |",
+        "|---|---|---|---|",
+        f"| {ours} | {baseline} | {ours.median / baseline.median:.2f} | {ours.n} |",
+    ]
 
 
 def _create_repository(repository: Path) -> Path:

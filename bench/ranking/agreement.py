@@ -33,9 +33,7 @@ from waggle.testrunner.comparison.agreement import build_source_change, measure_
 from waggle.testrunner.suites.suite_run import SuiteRun
 from waggle.testrunner.verdicts.verdict import Evidence, decide_verdict
 
-GOAL_POINTS = {3: 0.7, 5: 0.7}
-"""The lead over a random pick that is aimed at, by the number of agents."""
-GOAL_REVIEWED_PERCENT = 68
+TEAM_SIZES = (2, 3, 5)
 RESAMPLES = 2000
 Team = Sequence[RecordedAgent]
 Ratios = Sequence[tuple[float, float]]
@@ -162,34 +160,31 @@ def _split_teams(agents: Team, size: int) -> dict[str, list[Team]]:
     return {"any": teams, "different families": mixed}
 
 
-def _format_cells(ratios: Ratios, goal: float | None, sign: str) -> str:
+def _format_cells(ratios: Ratios, sign: str) -> str:
     value, low, high = estimate_percent(ratios)
-    result = "" if goal is None else f"{goal:{sign}}: {'met' if value >= goal else '**missed**'}"
-    return f"{value:{sign}.2f} | {low:{sign}.2f} to {high:{sign}.2f} | {result} |"
+    return f"{value:{sign}.2f} | {low:{sign}.2f} to {high:{sign}.2f} |"
 
 
 def format_leads(agents: Team, tasks: Sequence[RecordedTask]) -> Iterator[str]:
     """Yield the table of waggle's lead over a random pick."""
     yield "## Points over a random pick\n"
-    yield "| Agents | Teams | Points | 95 % interval | Goal |\n|---|---|---|---|---|"
-    for size in (2, *GOAL_POINTS):
+    yield "| Agents | Teams | Points | 95 % interval |\n|---|---|---|---|"
+    for size in TEAM_SIZES:
         for label, teams in _split_teams(agents, size).items():
             if teams:
                 leads = [sum(measure_lead(task, team) for team in teams) for task in tasks]
-                goal = GOAL_POINTS.get(size) if label == "any" else None
-                cells = _format_cells([(lead, len(teams)) for lead in leads], goal, "+")
+                cells = _format_cells([(lead, len(teams)) for lead in leads], "+")
                 yield f"| {size} | {label} ({len(teams)}) | {cells}"
 
 
 def format_review_order(agents: Team, tasks: Sequence[RecordedTask]) -> Iterator[str]:
     """Yield the table of the wrong winners that a person sees first."""
     yield "\n## Wrong changes in the half that is reviewed first, with 2 agents\n"
-    yield "| Teams | Percent | 95 % interval | Goal |\n|---|---|---|---|"
+    yield "| Teams | Percent | 95 % interval |\n|---|---|---|"
     for label, teams in _split_teams(agents, 2).items():
         orders = [measure_review_order(tasks, team) for team in teams]
         wrong = [[order[task.id] for order in orders if task.id in order] for task in tasks]
-        goal = GOAL_REVIEWED_PERCENT if label == "any" else None
-        cells = _format_cells([(sum(seen), len(seen)) for seen in wrong], goal, "")
+        cells = _format_cells([(sum(seen), len(seen)) for seen in wrong], "")
         yield f"| {label} ({len(teams)}) | {cells}"
 
 

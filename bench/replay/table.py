@@ -19,10 +19,8 @@ from bench.replay.results import (
     measure_suite_time,
 )
 
-REVIEW_SHARE_MAX = 0.10
-WASTED_SHARE_MAX = 0.03
-SUITE_RUNS_MAX = 2.2
-GOAL_HEADER = ("criterion", "goal", "measured", "result")
+SUMMARY_HEADER = ("criterion", "measured")
+NOT_MEASURED = "not measured"
 PURPOSES = ("base", "target", "old", "own", "selected", "probe", "mutated", "branch", "rerun")
 VERDICTS = ("verified", "unverified", "no_code_change", "needs_review", "failed", "none")
 Row = Sequence[object]
@@ -35,60 +33,44 @@ def format_table(title: str, header: Row, rows: Iterable[Row]) -> str:
     return f"### {title}\n\n" + "".join(f"| {' | '.join(map(str, line))} |\n" for line in lines)
 
 
-def format_goal(label: str, goal: str, measured: str | None, *, met: bool) -> Row:
-    """Return a row under `GOAL_HEADER`; `measured` is None if nothing was measured."""
-    if measured is None:
-        return label, goal, "", "not measured"
-    return label, goal, measured, "met" if met else "**missed**"
+def format_share(part: int, total: int) -> str:
+    """Return `part` of `total`, with its percentage."""
+    if not total:
+        return NOT_MEASURED
+    return f"{part} of {total} ({part / total:.1%})"
 
 
-def format_share_goal(label: str, part: int, total: int, share_max: float) -> Row:
-    """Return the row for the goal that `part` is at most `share_max` of `total`."""
-    goal = f"at most {share_max:.0%}" if share_max else "0"
-    measured = f"{part} of {total} ({part / total:.1%})" if total else None
-    return format_goal(label, goal, measured, met=part <= total * share_max)
-
-
-def _format_time_goal(label: str, queues: Sequence[QueueResult]) -> Row:
+def _format_mean_time(queues: Sequence[QueueResult]) -> str:
     times = [measure_suite_time(queue.runs) for queue in queues]
+    if not times or not all(times):
+        return NOT_MEASURED
     candidates = sum(queue.candidates for queue in queues)
     mean = sum(sum(time.values()) for time in times if time) / (candidates or 1)
-    measured = f"{mean:.2f}" if times and all(times) else None
-    return format_goal(label, f"at most {SUITE_RUNS_MAX}", measured, met=mean <= SUITE_RUNS_MAX)
+    return f"{mean:.2f}"
 
 
-def list_goals(queues: Sequence[QueueResult], spoiled: Sequence[SpoiledResult]) -> list[Row]:
-    """Return one row for each goal: its name, its limit, the measurement, and whether it is met."""
+def _format_summary(queues: Sequence[QueueResult], spoiled: Sequence[SpoiledResult]) -> str:
     declared = [queue for queue in queues if queue.dependencies != "none"]
     undeclared = [queue for queue in queues if queue.dependencies == "none"]
     commits = sum(len(queue.commits) for queue in queues)
+    lost = sum(queue.count("lost") for queue in queues)
     equal = sum(not queue.differing_files for queue in queues)
-    time_goal = "test time per candidate in full suite runs, dependencies"
-    return [
-        format_share_goal(
-            "correct commits that fail or never start",
-            sum(queue.count("lost") for queue in queues), commits, 0,
-        ),
-        format_goal(
-            "tree equals upstream's after approving", "every replay",
-            f"{equal} of {len(queues)}" if queues else None, met=equal == len(queues),
-        ),
-        format_share_goal(
-            "commits that need a person, with no reviewer",
-            sum(queue.approved for queue in queues), commits, REVIEW_SHARE_MAX,
-        ),
-        format_share_goal(
-            "wasted agent starts, dependencies declared",
-            sum(queue.wasted_starts for queue in declared),
-            sum(queue.starts for queue in declared), WASTED_SHARE_MAX,
-        ),
-        _format_time_goal(f"{time_goal} declared", declared),
-        *([_format_time_goal(f"{time_goal} not declared", undeclared)] if undeclared else []),
-        format_share_goal(
-            "sabotaged commits accepted without review",
-            sum(result.is_accepted for result in spoiled), len(spoiled), 0,
-        ),
-    ]  # fmt: skip
+    approved = sum(queue.approved for queue in queues)
+    starts = sum(queue.starts for queue in declared)
+    wasted = sum(queue.wasted_starts for queue in declared)
+    accepted = sum(result.is_accepted for result in spoiled)
+    time_label = "test time per candidate in full suite runs, dependencies"
+    rows = [
+        ("correct commits that fail or never start", format_share(lost, commits)),
+        ("tree equals upstream's after approving", format_share(equal, len(queues))),
+        ("commits that need a person, with no reviewer", format_share(approved, commits)),
+        ("wasted agent starts, dependencies declared", format_share(wasted, starts)),
+        (f"{time_label} declared", _format_mean_time(declared)),
+    ]
+    if undeclared:
+        rows.append((f"{time_label} not declared", _format_mean_time(undeclared)))
+    rows.append(("sabotaged commits accepted without review", format_share(accepted, len(spoiled))))
+    return format_table("Summary", SUMMARY_HEADER, rows)
 
 
 def _format_outcomes(replays: Sequence[Replay]) -> str:
@@ -116,7 +98,7 @@ def _format_landings(replays: Sequence[Replay]) -> str:
     rows = [
         (
             name, queue.rounds, queue.approved,
-            queue.runs_after_work if queue.runs else "not measured",
+            queue.runs_after_work if queue.runs else NOT_MEASURED,
             f"**no** ({len(queue.differing_files)} differ)" if queue.differing_files else "yes",
             f"{queue.messages_kept} of {queue.landed}",
             {None: "off", True: "yes", False: "**no**"}[queue.signed],
@@ -179,8 +161,7 @@ def format_report(results: Sequence[ProjectResult]) -> str:
         if result.queue
     ]
     spoiled = [variant for result in results for variant in result.spoiled or ()]
-    goals = list_goals([queue for _, queue in replays], spoiled)
-    sections = [format_table("Goals", GOAL_HEADER, goals)]
+    sections = [_format_summary([queue for _, queue in replays], spoiled)]
     if replays:
         formats = (_format_outcomes, _format_landings, _format_verdicts, _format_times)
         sections += [format_section(replays) for format_section in formats]

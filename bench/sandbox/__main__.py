@@ -28,7 +28,6 @@ from waggle.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import runner
 from waggle.worktree import run_dirs
 
-RATIO_GOAL = 1.5
 ANSWERS = ("good", "worse")
 """What each agent writes. Only the first passes, so there is no tie."""
 FILES_PER_PACKAGE = 60
@@ -154,9 +153,6 @@ def measure_race(repo_dir: Path, sizes: Sizes) -> list[str]:
     scans = len(re.findall(r"scanned \S*/node_modules:", log))
     reuses = len(re.findall(r"reused a copy of \S*/node_modules:", log))
     ratio, clones = copies_s / overlays_s, can_clone(repo_dir.parent)
-    outcome = "met" if ratio <= RATIO_GOAL else "**missed**"
-    if not clones or sizes != FULL:
-        outcome = "does not apply"
     return [
         "## A race with a large node_modules",
         "",
@@ -166,14 +162,14 @@ def measure_race(repo_dir: Path, sizes: Sizes) -> list[str]:
             f"a file system that {'can' if clones else 'cannot'} clone files."
         ),
         "",
-        "| Measure | Result | Goal |",
-        "|---|---|---|",
-        f"| With bubblewrap and overlays | {overlays_s:.1f} s | |",
-        f"| With copies | {copies_s:.1f} s | |",
-        f"| Added by copies | {copies_s - overlays_s:.1f} s | |",
-        f"| Ratio | {ratio:.2f} | at most {RATIO_GOAL} for 1 GB of clones: {outcome} |",
-        f"| Scans of node_modules | {scans} | 1: {'met' if scans == 1 else '**missed**'} |",
-        f"| Test runs that reused a copy | {reuses} | |",
+        "| Measure | Result |",
+        "|---|---|",
+        f"| With bubblewrap and overlays | {overlays_s:.1f} s |",
+        f"| With copies | {copies_s:.1f} s |",
+        f"| Added by copies | {copies_s - overlays_s:.1f} s |",
+        f"| Ratio | {ratio:.2f} |",
+        f"| Scans of node_modules | {scans} |",
+        f"| Test runs that reused a copy | {reuses} |",
     ]
 
 

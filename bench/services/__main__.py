@@ -35,7 +35,6 @@ from waggle.sandbox.service_spec import Service, Services
 from waggle.testrunner.runs import runner
 from waggle.worktree import run_dirs
 
-CPU_GOAL_S = 0.4
 PAIRS = 15
 CANDIDATES = 8
 RACES = 5
@@ -114,8 +113,7 @@ def measure_cost(directory: Path) -> list[str]:
         "",
         (
             f"PostgreSQL adds {added_s:.2f} s of CPU ({min(added):.2f} to {max(added):.2f} s). "
-            f"Goal: under {CPU_GOAL_S} s, {format_outcome(is_met=added_s < CPU_GOAL_S)}. The first "
-            f"run, which creates the cached cluster, took {first_s:.2f} s of CPU."
+            f"The first run, which creates the cached cluster, took {first_s:.2f} s of CPU."
         ),
     ]
 
@@ -155,7 +153,6 @@ def measure_agreement(directory: Path) -> list[str]:
         verdicts.update(map(format_verdict, list_candidates(result)))
         passing_agents += sum(run["status"] == "done" for run in result["runs"])
     total = CANDIDATES * RACES
-    is_met = list(verdicts.values()) == [total]
     return [
         "## Identical candidates",
         "",
@@ -163,10 +160,7 @@ def measure_agreement(directory: Path) -> list[str]:
         "|---|---|",
         *(f"| {verdict} | {count} |" for verdict, count in verdicts.most_common()),
         "",
-        (
-            f"Goal: {total} identical verdicts, {format_outcome(is_met=is_met)}. The agents' own "
-            f"test runs passed for {passing_agents} of {total}."
-        ),
+        f"The agents' own test runs passed for {passing_agents} of {total}.",
     ]
 
 
@@ -210,21 +204,15 @@ def measure_clients(directory: Path) -> list[str]:
             f"| {client} {PACKAGES[client].version} | {server} | {format_verdict(candidate)} |"
         )
     others, is_kept = len(connections) - 1, products == shop.DEVELOPER_PRODUCT  # One is `query`.
-    is_met = len(servers - {""}) == len(CLIENTS) + 1 and is_kept and not others
     return [
         *lines,
         "",
         (
             f"The developer's server, started at {developer_server}, received {others} connections "
-            f"during the race and {'kept' if is_kept else 'lost'} its row. Goal: a server for each "
-            f"client and no use of the developer's, {format_outcome(is_met=is_met)}."
+            f"during the race and {'kept' if is_kept else 'lost'} its row. The clients used "
+            f"{len(servers - {'', developer_server})} servers of their own."
         ),
     ]
-
-
-def format_outcome(*, is_met: bool) -> str:
-    """Return whether a goal was met, with a miss in bold."""
-    return "met" if is_met else "**missed**"
 
 
 PARTS = {"cost": measure_cost, "agreement": measure_agreement, "clients": measure_clients}

@@ -108,11 +108,10 @@ class Devices:
         self.measure(self.far, 1)
 
 
-def format_row(route: str, delays: list[float], goal: str, goal_s: float) -> str:
+def format_row(route: str, delays: list[float]) -> str:
     """Return a row of the table."""
-    outcome = f"{sum(delay < goal_s for delay in delays)} of {len(delays)}"
     times = f"{statistics.median(delays):.1f} s | {max(delays):.1f} s"
-    return f"| {route} | {times} | {goal} | {outcome} |"
+    return f"| {route} | {times} |"
 
 
 def main() -> None:
@@ -132,13 +131,12 @@ def main() -> None:
         over_git = devices.measure(devices.far, options.messages)
         devices.connect_directly()
         direct = devices.measure(devices.far, options.messages)
-    period = f"one sync period ({LOCAL_INTERVAL_S:g} s)"
     rows = [
-        "| Sender | Median | Slowest | Goal | Messages within the goal |",
-        "|---|---|---|---|---|",
-        format_row("the same device", local, "3 s", 3),
-        format_row("another device, with `waggle up`", direct, "5 s", 5),
-        format_row("another device, over git alone", over_git, period, LOCAL_INTERVAL_S),
+        "| Sender | Median | Slowest |",
+        "|---|---|---|",
+        format_row("the same device", local),
+        format_row("another device, with `waggle up`", direct),
+        format_row("another device, over git alone", over_git),
     ]
     print("\n".join(rows))
     write_results(options.out, "\n".join([*rows, "", *machine]))

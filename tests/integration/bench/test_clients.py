@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bench.clients.__main__ import ClientReport, render_results
+from bench.clients.__main__ import FAILURE_SCENARIOS, ClientReport, render_results
 from bench.clients.install import UNTESTED
 from bench.clients.race import RepairResult
 from bench.pages import get_page, read_results
@@ -21,7 +21,9 @@ def test_unmeasured_clients_keep_their_rows() -> None:
         seconds=1,
         status_text="",
     )
-    screens = {"limit": "gemini paused: a | b"}
+    screens = dict.fromkeys(FAILURE_SCENARIOS, "gemini paused: why") | {
+        "cut": "gemini crashed: a|b"
+    }
     tried = ClientReport(
         client="acp:gemini --acp", repair=repair, unsandboxed=repair, resumed=False, screens=screens
     )
@@ -29,6 +31,6 @@ def test_unmeasured_clients_keep_their_rows() -> None:
     changed = [new for old, new in zip(before, after, strict=True) if old != new]
     assert [line.rpartition(" | ")[0] for line in changed] == [
         "| acp:gemini --acp | 0.72.0 | yes | yes | yes | 7 | - | -",
-        "| acp:gemini --acp",
+        "| acp:gemini --acp" + " | paused" * 5,
     ]
-    assert changed[1].endswith("a \\| b |")
+    assert changed[1].endswith("| gemini crashed: a\\|b |")
