@@ -58,10 +58,10 @@ open(f"{name}.md", "w").write(f"{word} {number}\\n")
 os.write(note, json.dumps([int(device), began, time.time()]).encode())
 """
 WORKER = """import sys
-from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling import joining, retries
 speed = float(sys.argv.pop(1))
-scheduler.RETRY_DELAYS_MS = tuple(int(delay / speed) for delay in scheduler.RETRY_DELAYS_MS)
-scheduler.JOIN_DELAY_MS = int(scheduler.JOIN_DELAY_MS / speed)
+retries.RETRY_DELAYS_MS = tuple(int(delay / speed) for delay in retries.RETRY_DELAYS_MS)
+joining.JOIN_DELAY_MS = int(joining.JOIN_DELAY_MS / speed)
 from waggle.__main__ import main
 main()
 """

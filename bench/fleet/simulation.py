@@ -20,7 +20,8 @@ from waggle.sync.rate_limit import compute_worker_delay_s
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.model import LEASE_S, ClaimHolder, QueuedTask, QueueState
 from waggle.workqueue.scheduling.contention import Bid, Turn, decide_turn
-from waggle.workqueue.scheduling.scheduler import compute_task_states, list_startable_tasks
+from waggle.workqueue.scheduling.scheduler import compute_task_states
+from waggle.workqueue.scheduling.start_order import list_startable_tasks
 from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, RIVAL_WAIT_MS
 
 FLEET_SIZES = (10, 30, 100, 300, 1000)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import sys
 
 from waggle.workqueue.integration import loader
-from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling import retries
 
 SPEEDUP = 30
 
@@ -19,11 +19,11 @@ def shorten_pauses(attempts: int = 0) -> None:
     """Shorten retry pauses, and stop treating a quick failure as a usage limit."""
     overrides = [
         (
-            scheduler,
+            retries,
             "RETRY_DELAYS_MS",
-            tuple(pause // SPEEDUP for pause in scheduler.RETRY_DELAYS_MS),
+            tuple(pause // SPEEDUP for pause in retries.RETRY_DELAYS_MS),
         ),
-        (scheduler, "ATTEMPTS_MAX", attempts or scheduler.ATTEMPTS_MAX),
+        (retries, "ATTEMPTS_MAX", attempts or retries.ATTEMPTS_MAX),
         (loader, "EARLY_EXIT_MS", 0),
     ]
     for module, name, value in overrides:

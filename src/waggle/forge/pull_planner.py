@@ -47,7 +47,7 @@ from waggle.forge.round import format_marker
 from waggle.state.forge import CI_LABELS, format_review_label
 from waggle.state.forge_entries import ForgeFeedback, ForgePull
 from waggle.utils.text import format_count
-from waggle.workqueue.scheduling.scheduler import CLOSED_PULLS_MAX
+from waggle.workqueue.scheduling.retries import CLOSED_PULLS_MAX
 from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL, ForgeSettings
 
 _CLOSED_BATCH = "the batch's pull request was closed"

@@ -10,7 +10,7 @@ from tests.support.forge.pull_scenarios import list_comments
 
 import waggle
 from waggle.forge.tokens import TOKEN_VARIABLE
-from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling import retries
 
 
 def list_forge_findings(project: ForgeProject, token: str) -> list[tuple[str, str]]:
@@ -102,7 +102,7 @@ def test_renamed_repository_keeps_its_tasks(forge_project: ForgeProject) -> None
 def test_comment_on_a_failed_task_quotes_the_hook(
     forge_project: ForgeProject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 1)
+    monkeypatch.setattr(retries, "ATTEMPTS_MAX", 1)
     project, world = forge_project, forge_project.world
     project.activate_forge()
     issue = world.create_issue("Add notes")

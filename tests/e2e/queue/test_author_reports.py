@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from tests.support.race.workspace import InProcessWorkspace
 
-from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling import retries
 from waggle.workqueue.scheduling.leaderboard import load_briefing
 
 
@@ -37,7 +37,7 @@ def project(tmp_path, monkeypatch, capfd):
     created = ReportProject(tmp_path, monkeypatch, capfd)
     created.commit({"notes.md": "old\n"})
     created.json("init")
-    monkeypatch.setattr(scheduler, "RETRY_DELAYS_MS", (0, 0, 0))
+    monkeypatch.setattr(retries, "RETRY_DELAYS_MS", (0, 0, 0))
     yield created
     created.close()
 

@@ -16,7 +16,7 @@ from waggle.state.branch import TreeCheck
 from waggle.testrunner.suites.note_cache import TIMINGS
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.model import BranchPrefix
-from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling import retries
 from waggle.workqueue.workers import task_runner, worker
 from waggle.workqueue.workers.delivery import Delivery
 
@@ -110,7 +110,7 @@ def test_candidates_that_together_skip_a_test_are_not_merged(project: Project) -
 def test_a_worker_stops_after_two_tasks_that_share_the_targets_failure(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 3)
+    monkeypatch.setattr(retries, "ATTEMPTS_MAX", 3)
     project.commit({"other.py": "def broken(:\n"})
     for name in "abc":
         project.change({f"{name}.md": "x"})

@@ -29,7 +29,7 @@ from waggle.state.task_entries import TaskEdit
 from waggle.workqueue.integration import loader
 from waggle.workqueue.integration.forge_state import explain_failed_revision
 from waggle.workqueue.integration.model import QueueState
-from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling import retries
 from waggle.workqueue.workers import worker
 from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.worker_setup import WorkerOptions
@@ -122,7 +122,7 @@ def project(
     created = ForgeProject(tmp_path, monkeypatch, capfd)
     created.commit({"tests/check.py": CHECK_SCRIPT})
     created.json("init")
-    monkeypatch.setattr(scheduler, "RETRY_DELAYS_MS", (0, 0, 0))
+    monkeypatch.setattr(retries, "RETRY_DELAYS_MS", (0, 0, 0))
     monkeypatch.setattr(loader, "EARLY_EXIT_MS", 0)
     yield created
     created.close()

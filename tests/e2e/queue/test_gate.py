@@ -17,7 +17,7 @@ from waggle.errors import EXIT_FAILED
 from waggle.testrunner.suites.note_cache import TIMINGS
 from waggle.workqueue.integration import loader
 from waggle.workqueue.integration.model import NEWER_GATE
-from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling import retries
 from waggle.workqueue.workers import running_attempts
 
 TEST = f"{sys.executable} -B -m unittest discover -s tests -t ."
@@ -70,8 +70,8 @@ def project(
     queue_project = Project(tmp_path, monkeypatch, capfd)
     queue_project.commit(PROJECT)
     queue_project.json("init")
-    monkeypatch.setattr(scheduler, "RETRY_DELAYS_MS", (0, 0, 0))
-    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 1)
+    monkeypatch.setattr(retries, "RETRY_DELAYS_MS", (0, 0, 0))
+    monkeypatch.setattr(retries, "ATTEMPTS_MAX", 1)
     monkeypatch.setattr(loader, "EARLY_EXIT_MS", 0)
     yield queue_project
     queue_project.close()
@@ -160,7 +160,7 @@ def test_a_crashed_agents_stub_is_not_accepted(project: Project) -> None:
 def test_a_retry_that_adds_nothing_to_the_stub_needs_review(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 2)
+    monkeypatch.setattr(retries, "ATTEMPTS_MAX", 2)
     crash_once = "raise SystemExit('failed' + ':' not in os.environ['WAGGLE_PROMPT'])"
     project.change({"app.py": f"{APP}def export():\n    ...\n"}, then=crash_once)
     assert project.run_queue()["counts"] == {"review": 1}
@@ -294,7 +294,7 @@ def test_a_reviewers_approval_settles_a_review(project: Project) -> None:
 def test_the_operators_reason_reaches_the_next_attempt(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 2)
+    monkeypatch.setattr(retries, "ATTEMPTS_MAX", 2)
     save = "open('prompt.txt', 'w').write(os.environ['WAGGLE_PROMPT'])"
     task = project.change({"notes.md": "x"}, then=save)
     project.run_queue()
@@ -311,7 +311,7 @@ def test_the_operators_reason_reaches_the_next_attempt(
 def test_a_retry_finds_an_undeclared_predecessor_in_review(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 2)
+    monkeypatch.setattr(retries, "ATTEMPTS_MAX", 2)
     project.change({"schema.md": "x"}, "--review")
     project.task("open('uses.md', 'w').write(open('schema.md').read())")
     branch = project.run_queue()

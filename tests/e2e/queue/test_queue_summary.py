@@ -9,7 +9,7 @@ from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
 from tests.support.queue.queue_scenario import run_queue
 
 from waggle.commands.worker.summary import DAY_MS
-from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling import retries
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.worker import Worker
 
@@ -161,7 +161,7 @@ def test_worker_points_out_a_task_that_a_race_left_open(queue_project: QueueProj
 def test_idle_worker_says_when_it_retries(
     queue_project: QueueProject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(scheduler, "RETRY_DELAYS_MS", (DAY_MS,))
+    monkeypatch.setattr(retries, "RETRY_DELAYS_MS", (DAY_MS,))
     task = queue_project.task("open('tests/a', 'w'); raise SystemExit(3)")
     rounds_left = iter(range(2))
 

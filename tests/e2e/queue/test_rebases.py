@@ -11,7 +11,7 @@ from tests.support.race.workspace import InProcessWorkspace
 from waggle.agents.runs.rebases import apply_change, list_files_with_markers
 from waggle.git.locate import find_repository
 from waggle.workqueue.integration.model import QueuedTask
-from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling import retries
 from waggle.workqueue.scheduling.other_work import describe_other_tasks
 
 CLIENT = """
@@ -51,7 +51,7 @@ def project(tmp_path, monkeypatch, capfd):
     created.commit({"notes.md": "old\n", "guide.md": EXAMPLE})
     created.json("init")
     created.json("task", "add", "Write the notes")
-    monkeypatch.setattr(scheduler, "RETRY_DELAYS_MS", (0, 0, 0))
+    monkeypatch.setattr(retries, "RETRY_DELAYS_MS", (0, 0, 0))
     yield created
     created.close()
 

@@ -14,7 +14,7 @@ from waggle.errors import EXIT_FAILED
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.branch import TreeCheck, TreeClaim, list_open_tree_claims
-from waggle.workqueue.scheduling import scheduler
+from waggle.workqueue.scheduling import joining, retries
 from waggle.workqueue.workers import branch_gate
 
 AGENT = """
@@ -80,7 +80,7 @@ def queue_project(
     created = QueueProject(tmp_path, monkeypatch, capfd)
     created.commit({"tests/check.py": CHECK_SCRIPT, "numbers/one": "1\n"})
     created.json("init")
-    monkeypatch.setattr(scheduler, "RETRY_DELAYS_MS", (0, 0, 0))
+    monkeypatch.setattr(retries, "RETRY_DELAYS_MS", (0, 0, 0))
     monkeypatch.setattr(branch_gate, "RETRY_DELAY_S", 0.0)
     yield created
     created.close()
@@ -504,7 +504,7 @@ def test_idle_agent_joins_and_the_first_candidate_is_accepted(
     queue_project: QueueProject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The other agent is stopped, and its progress is saved."""
-    monkeypatch.setattr(scheduler, "JOIN_DELAY_MS", 0)
+    monkeypatch.setattr(joining, "JOIN_DELAY_MS", 0)
     was_here = str(queue_project.marks / "first")
     queue_project.task(
         "import os, signal; "

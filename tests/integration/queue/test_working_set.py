@@ -19,14 +19,14 @@ from waggle.view.trust import Trust
 from waggle.workqueue.integration import loader, refs
 from waggle.workqueue.integration.commit_message import REVERT_TRAILER
 from waggle.workqueue.integration.model import GATE_VERSION
-from waggle.workqueue.scheduling import scheduler, status_cache
+from waggle.workqueue.scheduling import joining, status_cache
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
 
 @pytest.fixture
 def life(world: World, monkeypatch: pytest.MonkeyPatch) -> ProjectLife:
     """A project with five landed tasks, of which all but the first and the last are settled."""
-    monkeypatch.setattr(scheduler, "RECENT_ATTEMPTS", 1)
+    monkeypatch.setattr(joining, "RECENT_ATTEMPTS", 1)
     monkeypatch.setattr(loader, "RECENT_RESULTS", 0)
     life = ProjectLife(world)
     for index in range(5):

@@ -10,7 +10,7 @@ import pytest
 from tests.support.forge.pull_simulation import PullSimulation
 
 from waggle.forge.pull_model import ObservedPull
-from waggle.workqueue.scheduling.scheduler import CLOSED_PULLS_MAX
+from waggle.workqueue.scheduling.retries import CLOSED_PULLS_MAX
 from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL, ForgeSettings
 
 PASSES_MAX = 6

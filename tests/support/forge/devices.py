@@ -31,8 +31,9 @@ from waggle.store.operator_key import derive_public_key
 from waggle.testrunner.comparison.contenders import list_uncompared_pairs
 from waggle.view.trust import Trust
 from waggle.workqueue.integration.loader import load_queue_state
+from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX
 from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passing_ids
-from waggle.workqueue.scheduling.scheduler import ATTEMPTS_MAX, ScheduledTask
+from waggle.workqueue.scheduling.scheduler import ScheduledTask
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 TESTS = ("true",)

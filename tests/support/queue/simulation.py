@@ -34,13 +34,13 @@ from waggle.workqueue.integration.model import (
     QueuedTask,
     QueueState,
 )
+from waggle.workqueue.scheduling.joining import list_joinable_tasks
 from waggle.workqueue.scheduling.scheduler import (
     ScheduledTask,
     compute_task_states,
     get_dependency_candidates,
-    list_joinable_tasks,
-    list_startable_tasks,
 )
+from waggle.workqueue.scheduling.start_order import list_startable_tasks
 
 MINUTE_MS = 60_000
 HOURS_MAX = 24

@@ -12,8 +12,9 @@ from waggle.workqueue.integration.branch import Branch, BranchCommit
 from waggle.workqueue.integration.loader import resolve_disagreements
 from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask, QueueState
 from waggle.workqueue.integration.target import Target
-from waggle.workqueue.scheduling.scheduler import are_tasks_entangled, compute_task_states
+from waggle.workqueue.scheduling.scheduler import compute_task_states
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.start_order import are_tasks_entangled
 from waggle.workqueue.workers.branch_gate import UNBATCHED_RUNS, Urgency, assess_urgency
 from waggle.workqueue.workers.worker_setup import WorkerOptions
 

@@ -1,7 +1,10 @@
 """What a worker does next: which task, which agent and which start commit.
 
-scheduler          a worker's decisions, as pure functions
-snapshot           that state together with the branches built from it
+scheduler          derives the state of each task
+retries            how often and how soon a task is tried again
+start_order        which tasks may start now, and in which order
+joining            when a second agent may attempt a running task
+snapshot           the queue's state together with the branches built from it
 target_queue       narrows the queue to one target
 working_set        leaves settled tasks out of a refresh
 landings           records what has landed on it
@@ -11,7 +14,7 @@ usage_limits       which clients are at a usage limit
 task_states        marks tasks as done or reopens them
 leaderboard        reads and ranks one task's candidates
 status_cache       the last snapshot, stored for commands that must be fast
-decision_log       explains those decisions in the debug log
+decision_log       explains a worker's decisions in the debug log
 attempt_planner    chooses the agent for a task's next attempt
 other_work         tells that agent about other tasks, and why it has to rebase
 start_point        chooses the commit that an attempt starts from

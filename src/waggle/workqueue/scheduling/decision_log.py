@@ -7,8 +7,9 @@ from collections.abc import Callable, Iterable
 from waggle.utils.debug import is_debug_enabled, log_debug, log_state_if_changed
 from waggle.utils.text import format_local_time
 from waggle.workqueue.integration.model import AttemptPlan, QueuedTask
-from waggle.workqueue.scheduling.scheduler import ScheduledTask, list_startable_tasks
+from waggle.workqueue.scheduling.scheduler import ScheduledTask
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.start_order import list_startable_tasks
 from waggle.workqueue.scheduling.start_point import StartPoint, find_start_point
 
 _COMPONENT = "scheduler"

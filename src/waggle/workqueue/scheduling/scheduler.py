@@ -1,4 +1,4 @@
-"""A worker's scheduling decisions, as pure functions of the queue's state and the branch.
+"""The state of each task and its next attempt, as pure functions of the queue and the branch.
 
 Task states are derived, never stored, so every device computes the same states from the same
 entries. Times are arguments, so a whole queue run can be simulated instantly.
@@ -6,16 +6,13 @@ entries. Times are arguments, so a whole queue run can be simulated instantly.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.grouping import group_by, group_pairs
-from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_count, shorten_id
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.merge_order import list_prerequisites
@@ -27,32 +24,14 @@ from waggle.workqueue.integration.model import (
     QueueState,
     describe_due_review,
 )
+from waggle.workqueue.scheduling import retries
 from waggle.workqueue.scheduling.rounds import AttemptRound, find_open_round
 
-ATTEMPTS_MAX = 3
-"""A task fails after this many failed attempts. Editing the task resets the count."""
-CLOSED_PULLS_MAX = 3
-"""A task also fails once people have closed this many of its pull requests."""
 _BROKEN = "the tests fail with what others pushed to its pull request"
-CONFLICTS_PER_FAILURE = 2
-"""This many passing candidates that cannot be merged count as one failed attempt."""
-KILLS_PER_FAILURE = 3
-"""This many attempts that were killed at the same checkpoint count as one failed attempt."""
-RETRY_DELAYS_MS = (60_000, 300_000, 1_800_000)
-"""The delay before a retry after a task's first, second and each later failure."""
-JOIN_DELAY_MS = 120_000
-"""No agent joins an attempt before this much time, so that quick tasks are not paid for twice."""
 REBASE_DELAY_MS = 60_000
 """The delay of a rebase while another candidate with the same conflict is being rebased. Two
 concurrent rebases would conflict with each other.
 """
-ENTANGLED_REBASES_MIN = 2
-ENTANGLED_SHARE = 1 / 3
-"""Tasks are not independent if this share of them needed a rebase."""
-DURATION_SAMPLES_MIN = 3
-"""The number of accepted attempts needed to estimate how long a client usually takes."""
-RECENT_ATTEMPTS = 20
-"""A client is judged by this many of its latest attempts with each outcome."""
 _STOPPED_REASON = "`waggle remark {} TEXT` continues it"
 
 TEXT_CHANGED_REASON = (
@@ -136,18 +115,12 @@ def compute_task_states(
         if item.state == "ready" and queue_state.tasks[task].is_stopped
     }
     active_rebases = map_exclusions_to_claimed_tasks(queue_state, branch)
-    return {
-        task: replace(
-            item,
-            ready_ms=now_ms + REBASE_DELAY_MS,
-            reason="waiting for another candidate to be rebased first",
-        )
-        if item.candidate_to_rebase
-        and item.state == "ready"
-        and branch.excluded[item.candidate_to_rebase] in active_rebases
-        else item
-        for task, item in states.items()
-    }
+    for task, item in states.items():
+        to_rebase = item.candidate_to_rebase
+        if to_rebase and item.state == "ready" and branch.excluded[to_rebase] in active_rebases:
+            reason = "waiting for another candidate to be rebased first"
+            states[task] = replace(item, ready_ms=now_ms + REBASE_DELAY_MS, reason=reason)
+    return states
 
 
 def _compute_review_task_states(
@@ -254,7 +227,7 @@ def _compute_task_state(  # noqa: PLR0911 - one return for each rule
             other for other in held_candidate.held_for if other not in branch.candidate_by_task
         )
         return ScheduledTask(task=task.id, state="waiting", waits_for=blockers)
-    if task.closed_pulls >= CLOSED_PULLS_MAX:
+    if task.closed_pulls >= retries.CLOSED_PULLS_MAX:
         reason = f"{task.closed_pulls} pull requests were closed without being merged"
         return ScheduledTask(task=task.id, state="failed", reason=reason)
     attempts = [attempt for attempt in attempts if not attempt.revises]
@@ -308,8 +281,8 @@ def _compute_unblocked_task_state(  # noqa: PLR0911 - one return for each rule
     conflicts_or_outdated = conflicts + sum(item.candidate in outdated for item in relevant)
     failures = (
         len(failed)
-        + _count_kills_without_progress(relevant)
-        + conflicts_or_outdated // CONFLICTS_PER_FAILURE
+        + retries.count_kills_without_progress(relevant)
+        + conflicts_or_outdated // retries.CONFLICTS_PER_FAILURE
     )
     holder = queue_state.holders.get(task.id)
     if holder is not None and holder.blocks_workers(now_ms):
@@ -322,22 +295,15 @@ def _compute_unblocked_task_state(  # noqa: PLR0911 - one return for each rule
         return ScheduledTask(task=task.id, state="needs_input", reason=question, failures=failures)
     excluded = sorted(
         (queue_state.candidates[item] for item in candidate_ids if item in branch.excluded),
-        key=_get_publish_time,
+        key=lambda item: item.at,
     )
     last = max(failed, key=lambda item: item.ended_ms, default=None)
     if futile := _fail_if_retry_is_futile(queue_state, branch, task, last, excluded):
         return replace(futile, failures=failures)
-    to_rebase = _find_candidate_to_rebase(attempts, excluded, conflicts)
-    reason = (
-        _strip_test_output_from_note(last.note)
-        if last
-        else branch.excluded[excluded[-1].id]
-        if conflicts
-        else TEXT_CHANGED_REASON
-        if outdated
-        else ""
-    )
-    if failures >= ATTEMPTS_MAX and to_rebase is None:
+    to_rebase = retries.find_candidate_to_rebase(attempts, excluded, conflicts)
+    conflict = branch.excluded[excluded[-1].id] if conflicts else None
+    reason = _explain_retry(last, conflict, is_outdated=bool(outdated))
+    if failures >= retries.ATTEMPTS_MAX and to_rebase is None:
         summary = format_count(len(failed) + conflicts, "attempt")
         summary += f", last: {reason}" if reason else ""
         if finding := queue_state.findings.get(task.id):
@@ -349,7 +315,7 @@ def _compute_unblocked_task_state(  # noqa: PLR0911 - one return for each rule
         task=task.id,
         state="ready",
         reason=reason,
-        ready_ms=_compute_retry_time_ms(failed, attempts) if to_rebase is None else 0,
+        ready_ms=retries.compute_retry_time_ms(failed, attempts) if to_rebase is None else 0,
         failures=failures,
         candidate_to_rebase=to_rebase,
     )
@@ -380,26 +346,13 @@ def _fail_if_retry_is_futile(
     return ScheduledTask(task=task.id, state="failed", reason=reason, shares_target_failure=True)
 
 
-def _compute_retry_time_ms(failed: Sequence[Attempt], attempts: Sequence[Attempt]) -> int:
-    """Return when a task may be retried after its `failed` attempts; 0 means immediately."""
-    # A delay lets transient errors pass, but it does not help after a rejection.
-    failure_times = [
-        attempt.ended_ms
-        for attempt in failed
-        if not attempt.is_rejected and not _ended_during_other_attempt(attempt, attempts)
-    ]
-    if not failure_times:
-        return 0
-    return max(failure_times) + RETRY_DELAYS_MS[min(len(failure_times), len(RETRY_DELAYS_MS)) - 1]
-
-
-def _get_publish_time(queued: QueuedCandidate) -> int:
-    return queued.at
-
-
-def _strip_test_output_from_note(note: str) -> str:
-    """Return a run's note without the test output that follows its first line."""
-    return note.partition("\n")[0].removesuffix(":")
+def _explain_retry(last_failure: Attempt | None, conflict: str | None, *, is_outdated: bool) -> str:
+    """Return why a task needs another attempt, or "" if nothing has gone wrong."""
+    if last_failure:  # test output follows the first line of its note
+        return last_failure.note.partition("\n")[0].removesuffix(":")
+    if conflict is not None:
+        return conflict
+    return TEXT_CHANGED_REASON if is_outdated else ""
 
 
 def _find_held_candidate(
@@ -445,154 +398,3 @@ def _describe_missing_dependencies(queue_state: QueueState, missing: Sequence[st
     if len(known) < len(missing):
         return "a dependency has not been synced to this device yet"
     return ""
-
-
-def _count_kills_without_progress(attempts: Iterable[Attempt]) -> int:
-    """Return the number of failures that repeated kills at the same checkpoint amount to."""
-    killed = Counter(attempt.checkpoint for attempt in attempts if attempt.outcome == "running")
-    return sum(count // KILLS_PER_FAILURE for count in killed.values())
-
-
-def _ended_during_other_attempt(attempt: Attempt, others: Iterable[Attempt]) -> bool:
-    """Return whether another attempt was still running when this one ended."""
-    return any(
-        timestamp_to_millis(other.at) < attempt.ended_ms < other.ended_ms for other in others
-    )
-
-
-def _find_candidate_to_rebase(
-    attempts: Iterable[Attempt], excluded: Iterable[QueuedCandidate], conflicts: int
-) -> str | None:
-    """Return the `excluded` candidate to rebase next: the winner, or else the latest one."""
-    tried = {item.rebases for item in attempts if item.outcome in {"done", "spent"}}
-    untried = [item for item in excluded if item.id not in tried]
-    if not untried:
-        return None
-    best = max(untried, key=lambda item: (item.approved, item.chosen, item.at, item.id))
-    # All candidates of a large race may conflict, and its winner still gets a rebase.
-    if conflicts >= ATTEMPTS_MAX * CONFLICTS_PER_FAILURE and not best.chosen:
-        return None
-    return best.id
-
-
-# --- choosing tasks and agents -------------------------------------------------------------------
-
-
-def get_task_sort_key(task: QueuedTask) -> tuple[int, int]:
-    """Return the key by which tasks start: priority, then the order in which they were written."""
-    return task.priority, task.at
-
-
-def list_startable_tasks(
-    queue_state: QueueState, states: Mapping[str, ScheduledTask], now_ms: int
-) -> list[ScheduledTask]:
-    """Return the tasks in `states` that an agent may start now, in the order to start them.
-
-    A retry waits until no earlier task is ready or running, because it may need one of them.
-    """
-    ready: list[ScheduledTask] = []
-    is_earlier_task_open = False
-    for task in sorted(
-        states.values(), key=lambda task: get_task_sort_key(queue_state.tasks[task.task])
-    ):
-        is_due = task.state == "ready" and task.ready_ms <= now_ms
-        if is_due and not (task.is_retry and is_earlier_task_open):
-            ready.append(task)
-        is_running = task.state == "running" and queue_state.holders[task.task].is_worker
-        is_earlier_task_open = is_earlier_task_open or is_running or task.state == "ready"
-    return ready
-
-
-def are_tasks_entangled(attempts: Iterable[Attempt], tasks: Collection[str]) -> bool:
-    """Return whether `tasks` needed so many rebases that starting one early wastes an agent run."""
-    rebased = {attempt.task for attempt in attempts if attempt.rebases and attempt.task in tasks}
-    return len(rebased) >= max(ENTANGLED_REBASES_MIN, len(tasks) * ENTANGLED_SHARE)
-
-
-def list_joinable_tasks(
-    queue_state: QueueState,
-    states: Mapping[str, ScheduledTask],
-    now_ms: int,
-    until_ms: int | None = None,
-) -> list[ScheduledTask]:
-    """Return the highest-priority running tasks that a second agent may attempt in parallel.
-
-    The first passing candidate is accepted, so this saves time when an agent would otherwise be
-    idle. `until_ms` is when the second agent would have to stop.
-    """
-    joinable = [task for task in states.values() if _may_join(queue_state, task, now_ms, until_ms)]
-    top_priority = min((queue_state.tasks[task.task].priority for task in joinable), default=0)
-    return [task for task in joinable if queue_state.tasks[task.task].priority == top_priority]
-
-
-def _may_join(
-    queue_state: QueueState, scheduled: ScheduledTask, now_ms: int, until_ms: int | None
-) -> bool:
-    holder, running = (
-        queue_state.holders.get(scheduled.task),
-        find_running_attempt(queue_state, scheduled.task),
-    )
-    if scheduled.state != "running" or holder is None or holder.is_joined or running is None:
-        return False
-    if scheduled.round or queue_state.tasks[scheduled.task].wants_answer:
-        return False  # the task says how many agents attempt it
-    if (
-        queue_state.tasks[scheduled.task].assignee
-        or queue_state.tasks[scheduled.task].is_stopped
-        or running.rebases
-        or scheduled.is_revision
-        or scheduled.failures + 2 > ATTEMPTS_MAX
-    ):
-        return False  # it is assigned, a rebase or a revision, or two more failures are too many
-    if any(
-        other.ended_ms > timestamp_to_millis(running.at)
-        for other in queue_state.attempts
-        if other.task == scheduled.task
-    ):
-        return False  # it was joined before
-    worked_ms, usual_ms = (
-        now_ms - holder.since_ms,
-        _get_median_duration_ms(queue_state, running.vendor),
-    )
-    if worked_ms < JOIN_DELAY_MS or usual_ms / 2 < worked_ms < usual_ms * 2:
-        return False  # it will probably finish before a second agent could
-    return until_ms is None or now_ms + (usual_ms or worked_ms) < until_ms
-
-
-def find_running_attempt(queue_state: QueueState, task: str) -> Attempt | None:
-    """Return the running attempt of the worker that claimed a task, or None if there is none."""
-    holder = queue_state.holders.get(task)
-    if holder is None or not holder.is_worker:
-        return None
-    replica = get_writer_replica(holder.writer)
-    running = (
-        attempt
-        for attempt in queue_state.attempts
-        if attempt.task == task and attempt.outcome == "running" and attempt.replica == replica
-    )
-    return max(running, key=lambda attempt: attempt.at, default=None)
-
-
-def _get_median_duration_ms(queue_state: QueueState, vendor: str) -> int:
-    """Return the median duration of a client's accepted attempts, or 0 if there are too few."""
-    done = (
-        item for item in queue_state.attempts if (item.vendor, item.outcome) == (vendor, "done")
-    )
-    recent = sorted(done, key=lambda item: item.ended_ms)[-RECENT_ATTEMPTS:]
-    durations = sorted(item.ended_ms - timestamp_to_millis(item.at) for item in recent)
-    return durations[len(durations) // 2] if len(durations) >= DURATION_SAMPLES_MIN else 0
-
-
-def has_started_since_claim(queue_state: QueueState, task: str, claims: Mapping[str, int]) -> bool:
-    """Return whether a device started a task after claiming it. `claims` maps devices to times.
-
-    The device may have learned too late that another claim was earlier. The earlier claim then
-    gives way.
-    """
-    return any(
-        attempt.task == task
-        and attempt.outcome == "running"
-        and attempt.at > claims[attempt.replica]
-        for attempt in queue_state.attempts
-        if attempt.replica in claims
-    )

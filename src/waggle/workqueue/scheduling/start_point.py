@@ -8,8 +8,9 @@ from msgspec.structs import replace
 from waggle.workqueue.integration.bisection import find_base_index
 from waggle.workqueue.integration.merge_order import list_prerequisites
 from waggle.workqueue.integration.model import BranchPrefix
-from waggle.workqueue.scheduling.scheduler import ScheduledTask, get_task_sort_key
+from waggle.workqueue.scheduling.scheduler import ScheduledTask
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.start_order import get_task_sort_key
 
 
 class StartPoint(Struct, frozen=True):

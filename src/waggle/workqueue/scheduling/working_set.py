@@ -30,7 +30,7 @@ from waggle.workqueue.integration.history import list_candidates_named_since
 from waggle.workqueue.integration.loader import list_flaky_tests
 from waggle.workqueue.integration.model import QueueState
 from waggle.workqueue.integration.task_targets import load_targets
-from waggle.workqueue.scheduling import scheduler, status_cache
+from waggle.workqueue.scheduling import joining, status_cache
 from waggle.workqueue.scheduling.status_cache import CachedTask
 from waggle.workqueue.scheduling.target_queue import TargetQueue
 
@@ -162,4 +162,4 @@ def _iter_samples(space: LocalSpace, queue: QueueState) -> Iterator[str]:
         lambda item: (item.vendor, item.replica == space.replica, item.outcome, item.at_limit),
     )
     for attempts in groups.values():
-        yield from (item.task for item in attempts[-scheduler.RECENT_ATTEMPTS :])
+        yield from (item.task for item in attempts[-joining.RECENT_ATTEMPTS :])

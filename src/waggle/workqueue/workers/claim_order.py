@@ -13,8 +13,8 @@ from waggle.utils.ids import get_writer_replica
 from waggle.workqueue.integration.model import LEASE_S, ClaimHolder, QueuedTask
 from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
 from waggle.workqueue.scheduling.rounds import AttemptRound
-from waggle.workqueue.scheduling.scheduler import has_started_since_claim
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.start_order import has_started_since_claim
 
 RIVAL_WAIT_MS = 20_000
 """How long the first claimant of a task waits for later ones to withdraw."""

@@ -17,17 +17,16 @@ from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, Qu
 from waggle.workqueue.scheduling import checkpoint_sync
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start
-from waggle.workqueue.scheduling.other_work import describe_other_tasks
-from waggle.workqueue.scheduling.rounds import AttemptRound
-from waggle.workqueue.scheduling.scheduler import (
+from waggle.workqueue.scheduling.joining import (
     JOIN_DELAY_MS,
-    ScheduledTask,
     find_running_attempt,
     list_joinable_tasks,
-    list_startable_tasks,
-    map_exclusions_to_claimed_tasks,
 )
+from waggle.workqueue.scheduling.other_work import describe_other_tasks
+from waggle.workqueue.scheduling.rounds import AttemptRound
+from waggle.workqueue.scheduling.scheduler import ScheduledTask, map_exclusions_to_claimed_tasks
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.start_order import list_startable_tasks
 from waggle.workqueue.scheduling.start_point import StartPoint, find_start_point
 from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
 from waggle.workqueue.workers.owed_reviews import select_reviewer

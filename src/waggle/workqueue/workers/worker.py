@@ -1,6 +1,6 @@
 """The worker, which takes tasks, runs agents on them, keeps the branch tested and lands it.
 
-There is no coordinator. Each worker reads the log, makes its own decisions (scheduler.py) and
+There is no coordinator. Each worker reads the log, makes its own decisions (scheduling/) and
 records what it does. Concurrent actions are resolved in the same way on every device, so any worker
 can die at any moment and the others continue.
 """
@@ -20,11 +20,8 @@ from waggle.utils.text import shorten_id
 from waggle.utils.waiting import wait_at_most
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
-from waggle.workqueue.scheduling.scheduler import (
-    are_tasks_entangled,
-    list_startable_tasks,
-)
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
+from waggle.workqueue.scheduling.start_order import are_tasks_entangled, list_startable_tasks
 from waggle.workqueue.scheduling.start_point import find_start_point
 from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency

@@ -20,17 +20,14 @@ from waggle.workqueue.integration.model import (
     QueuedTask,
     QueueState,
 )
-from waggle.workqueue.scheduling.scheduler import (
-    ATTEMPTS_MAX,
-    CONFLICTS_PER_FAILURE,
+from waggle.workqueue.scheduling.joining import (
     DURATION_SAMPLES_MIN,
     JOIN_DELAY_MS,
-    RETRY_DELAYS_MS,
-    compute_task_states,
-    has_started_since_claim,
     list_joinable_tasks,
-    list_startable_tasks,
 )
+from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX, CONFLICTS_PER_FAILURE, RETRY_DELAYS_MS
+from waggle.workqueue.scheduling.scheduler import compute_task_states
+from waggle.workqueue.scheduling.start_order import has_started_since_claim, list_startable_tasks
 from waggle.workqueue.scheduling.usage_limits import get_vendor_backoffs
 
 STEP = NewCommit(changes=(), message="", name="", email="", at_s=0)

@@ -1,0 +1,62 @@
+"""Which of the ready tasks may start now, and in which order."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+
+from waggle.workqueue.integration.model import (
+    Attempt,
+    QueuedTask,
+    QueueState,
+)
+from waggle.workqueue.scheduling.scheduler import ScheduledTask
+
+ENTANGLED_REBASES_MIN = 2
+ENTANGLED_SHARE = 1 / 3
+"""Tasks are not independent if this share of them needed a rebase."""
+
+
+def get_task_sort_key(task: QueuedTask) -> tuple[int, int]:
+    """Return the key by which tasks start: priority, then the order in which they were written."""
+    return task.priority, task.at
+
+
+def list_startable_tasks(
+    queue_state: QueueState, states: Mapping[str, ScheduledTask], now_ms: int
+) -> list[ScheduledTask]:
+    """Return the tasks in `states` that an agent may start now, in the order to start them.
+
+    A retry waits until no earlier task is ready or running, because it may need one of them.
+    """
+    ready: list[ScheduledTask] = []
+    is_earlier_task_open = False
+    for task in sorted(
+        states.values(), key=lambda task: get_task_sort_key(queue_state.tasks[task.task])
+    ):
+        is_due = task.state == "ready" and task.ready_ms <= now_ms
+        if is_due and not (task.is_retry and is_earlier_task_open):
+            ready.append(task)
+        is_running = task.state == "running" and queue_state.holders[task.task].is_worker
+        is_earlier_task_open = is_earlier_task_open or is_running or task.state == "ready"
+    return ready
+
+
+def are_tasks_entangled(attempts: Iterable[Attempt], tasks: Collection[str]) -> bool:
+    """Return whether `tasks` needed so many rebases that starting one early wastes an agent run."""
+    rebased = {attempt.task for attempt in attempts if attempt.rebases and attempt.task in tasks}
+    return len(rebased) >= max(ENTANGLED_REBASES_MIN, len(tasks) * ENTANGLED_SHARE)
+
+
+def has_started_since_claim(queue_state: QueueState, task: str, claims: Mapping[str, int]) -> bool:
+    """Return whether a device started a task after claiming it. `claims` maps devices to times.
+
+    The device may have learned too late that another claim was earlier. The earlier claim then
+    gives way.
+    """
+    return any(
+        attempt.task == task
+        and attempt.outcome == "running"
+        and attempt.at > claims[attempt.replica]
+        for attempt in queue_state.attempts
+        if attempt.replica in claims
+    )
