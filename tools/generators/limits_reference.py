@@ -83,7 +83,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         ),
         {
             "A plan": "agents.runs.query:ANSWER_BYTES_MAX",
-            "Tasks in a plan": "commands.worker.plan:PROPOSED_TASKS_MAX",
+            "Tasks in a plan": "taskfile.proposal:PROPOSED_TASKS_MAX",
             "The file `$WAGGLE_REPORT`": "worktree.agent_home:FILE_BYTES_MAX",
             "A final message": "clients.output.final_message:MESSAGE_CHARS_MAX",
             "Last lines of plain output in it": "clients.output.final_message:PLAIN_LINES_MAX",

@@ -5,6 +5,7 @@ source        reads a file or directory
 encoding      decodes its bytes
 limits        the limits on its size and nesting
 writer        appends the entries of an import
+proposal      the task file that an agent proposes for a goal
 
 Files that waggle did not render, which it leaves unchanged:
 

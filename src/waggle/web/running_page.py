@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterable, Sequence
 from msgspec.structs import replace
 
 from waggle.agents.races.running import RunningAgent, format_running_details, list_running_agents
+from waggle.agents.races.transcripts import hide_earlier_end, read_new_passages
 from waggle.agents.runs.checkpointer import find_unfinished_work
 from waggle.clients.output.transcript_render import select_transcript_page
 from waggle.commands.context import Context
-from waggle.commands.race.transcript import hide_earlier_end, read_new_passages
 from waggle.state import steering
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task
@@ -88,7 +88,11 @@ def _read_news(
     context: Context, task: Task, run: Run, offset: int, commit: str
 ) -> dict[str, object]:
     raw, offset = read_new_passages(
-        context, run, offset, OUTPUT_BYTES_MAX, is_growing=not hide_earlier_end(context, run).status
+        context.space,
+        run,
+        offset,
+        OUTPUT_BYTES_MAX,
+        is_growing=not hide_earlier_end(context.space, run).status,
     )
     page = select_transcript_page(raw[-PASSAGES_MAX:], OUTPUT_BYTES_MAX)
     work = find_unfinished_work(context.space, task, run)

@@ -1,10 +1,12 @@
 """The task queue: many tasks on many devices, merged into one tested integration branch.
 
 workers/        the worker: the process that runs agents and keeps the branch tested
+monitoring/     a worker's health, metrics and notifications
 effects/        tasks that run an effect once their dependencies have landed
 landing/        moving the target branch to the candidates that may land
 scheduling/     what a worker does next: which task, which agent and which start commit
 integration/    the integration branch: what is on it, what it is based on, and its tests
 settings/       the project's settings, and the options that add to them
+cleanup         which files the queue still needs, for `waggle clean`
 failure_counts  how often coordination failed, for `waggle stats`
 """

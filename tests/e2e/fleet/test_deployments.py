@@ -16,7 +16,7 @@ import yaml
 from tests.conftest import git
 
 from waggle.cli.click_app import try_parse_command
-from waggle.commands.worker.metrics_server import parse_listen_address
+from waggle.workqueue.monitoring.metrics_server import parse_listen_address
 
 ROOT = Path(__file__).parents[3]
 EXAMPLES = ROOT / "examples/fleet"

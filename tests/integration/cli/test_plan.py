@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from tests.support.race.workspace import Workspace
 
-from waggle.commands.worker.plan import PROPOSED_TASKS_MAX
+from waggle.taskfile.proposal import PROPOSED_TASKS_MAX
 
 PLAN = """Here is the plan:
 

@@ -7,7 +7,7 @@ broker_launcher  lets sandboxed agents reach waggle
 review           has an agent compare the candidates and grade the leader
 output           the result of a race and its summary
 stop             the `stop` command
-message          writes a message or a stop for a task's agents, and waits for them
+message          writes a message or a stop for a task's agents
 transcript       the `transcript` command
 clean            the `clean` command
 demo             the `demo` command

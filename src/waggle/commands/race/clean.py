@@ -3,25 +3,16 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
-from pathlib import Path
+from collections.abc import Iterator
 from typing import Annotated
 
-from waggle.agents.races import disk_usage
 from waggle.agents.races.disk_usage import RaceDiskUsage, list_race_disk_usage, remove_race_files
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
 from waggle.sandbox.services.host import stop_abandoned_services
-from waggle.space import LocalSpace
-from waggle.state.fields import WORKER_NAME_PREFIX
-from waggle.state.tasks import Task
-from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES
-from waggle.testrunner.suites import note_cache
 from waggle.utils.model import Model
 from waggle.utils.text import format_size, sanitize_line
-from waggle.workqueue.scheduling import status_cache
-from waggle.workqueue.scheduling.status_cache import is_worker_running
-from waggle.worktree.run_dirs import remove_run_dir
+from waggle.workqueue.cleanup import build_queue_check, sweep_caches
 
 DAY_MS = 24 * 60 * 60 * 1000
 
@@ -96,20 +87,20 @@ def clean(
     warnings = stop_abandoned_services(context.worktrees_dir, context.environ)
     trees = os.path.join(context.worktrees_dir, space.replica[:12])
     cutoff_ms = context.runtime.now_ms() - older * DAY_MS if older else float("inf")
-    usages = list_race_disk_usage(space, trees, _build_queue_check(space))
+    usages = list_race_disk_usage(space, trees, build_queue_check(space))
     leftovers = [race for race in usages if race.modified_ms < cutoff_ms]
     deletable = [race for race in leftovers if race.keep_reason is None]
     races = [_build_leftover_model(race) for race in leftovers]
-    cached, in_use = _sweep_caches(space, trees, cutoff_ms, delete=False)
+    cached, in_use = sweep_caches(space, trees, cutoff_ms, delete=False)
     table = "\n".join(_format_race_disk_usage(races, cached))
     free = cached + sum(race.size for race in deletable)
     given = 0
     if (deletable or cached) and (
         yes or context.confirm(f"{table}\nFree {format_size(free)}? Candidates and votes are kept.")
     ):
-        is_queued = _build_queue_check(space)  # the answer may have taken long
+        is_queued = build_queue_check(space)  # the answer may have taken long
         given = sum(race.size for race in deletable if remove_race_files(space, race, is_queued))
-        cached, in_use = _sweep_caches(space, trees, cutoff_ms, delete=True)
+        cached, in_use = sweep_caches(space, trees, cutoff_ms, delete=True)
         given += cached
         free = 0
     return Cleaned(
@@ -120,62 +111,6 @@ def clean(
         cached=cached,
         cached_in_use=in_use,
     )
-
-
-def _build_queue_check(space: LocalSpace) -> Callable[[Task], bool]:
-    """Return a function that tells whether a task is unfinished or waits to land."""
-    statuses = status_cache.list_statuses(space.store_dir)
-    unlanded = {candidate for status in statuses for candidate in status.results}
-    cached_tasks = status_cache.load_tasks(space.store_dir)
-
-    def is_queued(task: Task) -> bool:
-        if not statuses or not disk_usage.is_closed(space, task):
-            return True
-        cached = cached_tasks.get(task.id)
-        if cached is None or task.state != "done":
-            return False
-        return cached.state not in {"done", "dropped"} or cached.result in unlanded
-
-    return is_queued
-
-
-def _sweep_caches(
-    space: LocalSpace, trees: str, cutoff_ms: float, *, delete: bool
-) -> tuple[int, int]:
-    """Return the unused and the used bytes from before `cutoff_ms` that belong to no task.
-
-    With `delete`, remove the unused ones.
-    """
-    unused = in_use = 0
-    with note_cache.try_excluding_runners(space) as has_lock:
-        is_alone = has_lock and not is_worker_running(space.store_dir)
-        paths = note_cache.list_notes(space)
-        if is_alone:
-            paths += _list_worker_files(space, trees)
-        for path in map(str, paths):
-            size, modified_ms = disk_usage.measure_paths([path])
-            if modified_ms >= cutoff_ms:
-                continue
-            if is_alone or modified_ms < space.runtime.now_ms() - note_cache.IN_USE_S * 1000:
-                unused += size
-                if delete:
-                    remove_run_dir(path)
-            else:
-                in_use += size
-    return unused, in_use
-
-
-def _list_worker_files(space: LocalSpace, trees: str) -> list[Path]:
-    """Return the timings, stored runs, setup logs and environments that workers have left."""
-    logs = Path(space.get_run_path(""))
-    paths = [logs / note_cache.TIMINGS[0], logs / RUN_CACHE_NOTES]
-    paths += logs.glob(f"{WORKER_NAME_PREFIX}*")
-    for worker in Path(trees).glob(f"{WORKER_NAME_PREFIX}*"):
-        # A kept run needs its environment, and the next worker stops a killed one's processes.
-        is_needed = any(worker.glob("*/run-*")) or any(worker.glob("*.process"))
-        if not is_needed:
-            paths.append(worker)
-    return paths
 
 
 def _build_leftover_model(leftover: RaceDiskUsage) -> RaceLeftovers:

@@ -7,18 +7,17 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Annotated
 
-from waggle.agents.races import race_status, stop_requests
-from waggle.agents.races.running import list_running_agents
+from waggle.agents.races import race_status, recipients, stop_requests
 from waggle.commands.context import Context
 from waggle.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
 from waggle.commands.race import message
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.errors import WaggleError
-from waggle.state.runs import Run, RunStatus, list_race_tasks
+from waggle.state.runs import Run, RunStatus
 from waggle.state.steering import AgentStop
 from waggle.state.tasks import Task
 from waggle.utils.model import Model
-from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.utils.text import sanitize_line, shorten_id
 
 _FINISHED = "had already finished, so its work is still tested and may land"
 _OUTCOMES = {
@@ -92,8 +91,8 @@ def stop(
     another agent on the task until `waggle remark` or `waggle task edit` continues it.
     """
     space = context.space
-    stopped = context.resolve_task(task) if task else _find_running_task(context)
-    runs = message.list_addressed_runs(context, stopped, agent)
+    stopped = context.resolve_task(task) if task else recipients.find_task_to_stop(space)
+    runs = recipients.list_addressed_runs(space, stopped, agent)
     if not race_status.is_race_running(space, stopped.id):
         return _stop_queued_or_remote_task(context, stopped, agent)
     if agent is None:
@@ -101,12 +100,12 @@ def stop(
         # Once the race has taken the request, saving its agents' work may take any time.
         _wait_for_race(context, stopped, lambda: not os.path.exists(request_path))
         while race_status.is_race_running(space, stopped.id):
-            time.sleep(message.POLL_INTERVAL_S)
+            time.sleep(recipients.POLL_INTERVAL_S)
         stop_requests.pop_pending_requests(space, stopped.id)  # it may have exited without it
         return StoppedRace(task=stopped.id, agent=None, status=None, candidate=None)
 
     def read_run() -> Run:
-        return message.list_addressed_runs(context, stopped, agent)[-1]
+        return recipients.list_addressed_runs(space, stopped, agent)[-1]
 
     if runs[-1].is_pending:
         message.append_and_send(context, AgentStop(task=stopped.id, to=agent))
@@ -125,44 +124,18 @@ def stop(
 def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None) -> StoppedRace:
     """Write a stop to the log, and wait for the agents on this device."""
     space, name = context.space, shorten_id(task.id)
-    running = [item for item in list_running_agents(space, task.id) if agent in {None, item.agent}]
-    if not running and (
-        agent or task.state != "open" or task.id in list_race_tasks(space.refresh_view())
-    ):
-        raise _build_not_running_error(f"no race is running for task {name}, and no agent")
+    running = recipients.list_agents_to_stop(space, task, agent)
     _, waiting = message.append_and_send(context, AgentStop(task=task.id, to=agent))
-    _wait(context, lambda: not message.list_working_slots(context, task.id, agent))
+    _wait(context, lambda: not recipients.list_working_slots(space, task.id, agent))
     refresh_snapshot(context, task.id)
     notes = [f"task {name}: the stop is waiting for {waiting}"] if waiting else []
     notes += [
-        f"{message.format_names([item.agent])} {_OUTCOMES[item.phase]}"
+        f"{recipients.format_names([item.agent])} {_OUTCOMES[item.phase]}"
         for item in running
         if item.is_local
     ]
     notes.append(f"no worker starts task {name} until `waggle remark {name} TEXT` continues it")
     return StoppedRace(task=task.id, agent=agent, status=None, candidate=None, notes=tuple(notes))
-
-
-def _build_not_running_error(problem: str) -> WaggleError:
-    return WaggleError(
-        "not_found", f"{problem}; nothing was stopped", "`waggle status` shows what is running."
-    )
-
-
-def _find_running_task(context: Context) -> Task:
-    """Return the local race, or else the task that is running; raise `not_found`, `ambiguous`."""
-    running = [task.id for task in race_status.list_running_races(context.space)]
-    running = running or sorted({item.task for item in list_running_agents(context.space)})
-    if not running:
-        raise _build_not_running_error("no race is running, and no agent")
-    if len(running) > 1:
-        names = format_truncated_list([*map(shorten_id, running)], 5)
-        raise WaggleError(
-            "ambiguous",
-            f"{len(running)} tasks are running: {names}; nothing was stopped",
-            "Specify one with `waggle stop TASK`.",
-        )
-    return context.resolve_task(running[0])
 
 
 def _wait_for_race(context: Context, task: Task, is_done: Callable[[], bool]) -> None:
@@ -171,7 +144,7 @@ def _wait_for_race(context: Context, task: Task, is_done: Callable[[], bool]) ->
 
 def _wait(context: Context, is_done: Callable[[], bool]) -> None:
     """Wait until `is_done`; raise `busy` if that takes too long."""
-    if not context.run_async(message.wait_until(is_done)):
+    if not context.run_async(recipients.wait_until(is_done)):
         raise WaggleError(
             "busy",
             "the stop was requested, but the race or worker has not finished it",

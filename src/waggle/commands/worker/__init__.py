@@ -3,10 +3,6 @@
 work            `work`, which runs a worker
 config          its options, combined with the target's policy
 departure       a worker's last push, and the retirement of an invited one
-monitor         connects a worker to the next three modules
-metrics         its health and counters
-metrics_server  `/healthz` and `/metrics`
-notifier        the command of `--notify`
 plan            `plan`, in which an agent splits a goal into tasks
 pause           `pause` and `resume`
 answer          `answer`, the reply to an agent's question

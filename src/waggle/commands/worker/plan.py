@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shlex
 import tempfile
 from collections.abc import Collection, Iterator, Sequence
@@ -12,11 +11,10 @@ from hashlib import blake2b
 from typing import Annotated
 
 import msgspec
-from msgspec import Struct
 
 from waggle.agents import command_lines
 from waggle.agents.races import run_planning
-from waggle.agents.runs.query import ANSWER_BYTES_MAX, ClientAnswer, query_agent
+from waggle.agents.runs.query import query_agent
 from waggle.commands import allow_list, sandbox_options
 from waggle.commands.context import Context, Durable
 from waggle.commands.device.store_setup import ensure_store
@@ -30,50 +28,26 @@ from waggle.space import Draft
 from waggle.state.task_entries import TITLE_CHARS_MAX
 from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.importer import ImportOptions
-from waggle.taskfile.line import LineError, QueueLine, format_line, parse_line
+from waggle.taskfile.line import QueueLine
+from waggle.taskfile.proposal import (
+    PLAN_FILE,
+    PROPOSED_TASKS_MAX,
+    StoredProposal,
+    build_planning_prompt,
+    read_proposal,
+    save_plan,
+    select_lines,
+)
 from waggle.utils.files import read_cache_file, write_private_file
 from waggle.utils.grouping import group_by
 from waggle.utils.model import Model
-from waggle.utils.parsing import format_byte_limit
-from waggle.utils.text import escape_invisible, sanitize_line, shorten_id
+from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue.settings.policy import read_policy
 from waggle.worktree import commits
 
-PROPOSED_TASKS_MAX = 50
-"""The maximum number of tasks in a plan. Any further tasks are left out."""
 PLAN_TIMEOUT_S = 1800.0
 """The time limit for the planning agent."""
 PLANS_DIR = "plans"
-_PLAN_FILE = "waggle-plan.md"
-_PROMPT = """\
-Plan the work for this goal:
-
-{goal}
-
-Other agents will do the work, one per task and several in parallel. They cannot ask you questions.
-Inspect this repository without changing it. Write the tasks to a new file {file} in its root
-directory, one per line, like this:
-
-- [seq:1] add prices.py with load(path), which reads a price list from CSV, and test_prices.py
-- [seq:2] [depends:1] add the command `shop prices`, which prints that list, one price per line
-
-Each agent sees only its own line and the repository, so state what to do, where, and how to verify
-it. [depends:1,3] lists the tasks whose changes it needs; list only those that it really needs.
-Tasks that can run in parallel should change different files. Write as few tasks as the goal
-needs, at most {most}, and put nothing else in that file."""
-
-
-class StoredProposal(Struct, frozen=True, kw_only=True):
-    """An agent's proposal, as it is stored on disk."""
-
-    agent: str
-    lines: tuple[QueueLine, ...]
-    """Numbered from 1."""
-    not_read: tuple[UnimportedPart, ...]
-    left_out: int
-    tokens: int | None
-    cost_microusd: int | None
-    denied_hosts: tuple[str, ...] = ()
 
 
 class ProposedShape(Model, frozen=True, kw_only=True):
@@ -185,7 +159,7 @@ def plan(
     )
     if cached is None:
         write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
-        _save_plan(path, proposal.lines)
+        save_plan(path, proposal.lines)
     selected = (
         range(1, len(proposal.lines) + 1)
         if yes
@@ -239,101 +213,23 @@ def _request_proposal(
         "planning", f"{command_lines.resolve_agent_spec(spec).name} is inspecting the repository"
     )
     os.makedirs(os.path.dirname(path), exist_ok=True)
+    log_path = f"{path}.log"
     answer = context.run_async(
         query_agent(
             test_env,
             base,
             spec,
-            _PROMPT.format(goal=goal, file=_PLAN_FILE, most=PROPOSED_TASKS_MAX),
+            build_planning_prompt(goal),
             tempfile.mkdtemp(prefix="plan-", dir=context.worktrees_dir),
-            f"{path}.log",
+            log_path,
             timeout_s=PLAN_TIMEOUT_S,
             run_label="plan",
-            answer_file=_PLAN_FILE,
+            answer_file=PLAN_FILE,
             on_warning=lambda message: context.emit("warning", message),
         )
     )
     context.space.append(Draft(body=answer.build_cost_entry("plan")), context.agent)
-    if answer.is_too_long:
-        raise WaggleError(
-            "failed",
-            f"the plan of {answer.command.name} is larger than the limit of "
-            f"{format_byte_limit(ANSWER_BYTES_MAX)}",
-            f"Nothing was added. Plan a smaller goal. The agent's output is in {path}.log.",
-        )
-    proposal = parse_proposal(answer)
-    if answer.process_end.exit or not proposal.lines:
-        problem = (
-            f"exited with status {answer.process_end.exit}"
-            if answer.process_end.exit
-            else "proposed no tasks"
-        )
-        raise WaggleError(
-            "failed",
-            f"{proposal.agent} {problem}: {answer.summary.last_message or 'no output'}",
-            f"Nothing was added. The full output is in {path}.log.",
-        )
-    return proposal
-
-
-_NUMBERED_LINE = re.compile(r"(\d{1,3})[.)] (?:\[seq:\d+\] )?")
-"""The start of a line in a numbered list, which some agents write instead."""
-
-
-def parse_proposal(answer: ClientAnswer) -> StoredProposal:
-    """Parse an agent's answer into tasks, keeping only titles, dependencies and priorities.
-
-    An agent may not specify commands to run or assign agents, so such tags are dropped.
-    """
-    prompt_lines = _PROMPT.splitlines()  # some clients echo the prompt or repeat lines
-    output_lines = [
-        row for row in dict.fromkeys(answer.text.splitlines()) if row not in prompt_lines
-    ]
-    rows = [row for row in output_lines if row.startswith(("- ", "* ", "["))]
-    rows = rows or [
-        _NUMBERED_LINE.sub(r"- [seq:\1] ", row) for row in output_lines if _NUMBERED_LINE.match(row)
-    ]
-    lines, invalid = list[QueueLine](), list[UnimportedPart]()
-    for number, row in enumerate(rows[:PROPOSED_TASKS_MAX], 1):
-        try:
-            lines.append(_keep_allowed_task_fields(parse_line(row)))
-        except LineError as error:
-            invalid.append(UnimportedPart(line=number, text=row, reason=str(error)))
-    numbers = {line.seq: str(number) for number, line in enumerate(lines, 1) if line.seq}
-    return StoredProposal(
-        agent=answer.command.name,
-        lines=tuple(
-            msgspec.structs.replace(
-                line,
-                seq=str(number),
-                depends=tuple(
-                    numbers[dependency] for dependency in line.depends if dependency in numbers
-                ),
-            )
-            for number, line in enumerate(lines, 1)
-        ),
-        not_read=tuple(invalid),
-        left_out=max(0, len(rows) - PROPOSED_TASKS_MAX),
-        tokens=answer.summary.tokens,
-        cost_microusd=answer.summary.cost_microusd,
-        denied_hosts=answer.denied_hosts,
-    )
-
-
-def _keep_allowed_task_fields(line: QueueLine) -> QueueLine:
-    """Keep only the fields that an agent may set. Raise LineError if the title is invalid."""
-    title = escape_invisible(line.title)
-    if not title:
-        raise LineError("it has no title")
-    if len(title) > TITLE_CHARS_MAX:
-        raise LineError(f"it is longer than {TITLE_CHARS_MAX} characters")
-    return QueueLine(seq=line.seq, title=title, depends=line.depends, priority=line.priority)
-
-
-def _save_plan(path: str, lines: Sequence[QueueLine]) -> None:
-    """Write the lines as a task file."""
-    name = os.path.basename(path).removesuffix(".md")
-    write_private_file(path, "\n".join([f"# Plan {name}", "", *map(format_line, lines), ""]))
+    return read_proposal(answer, log_path)
 
 
 # --- selecting -----------------------------------------------------------------------------------
@@ -362,21 +258,11 @@ def _add_selected_tasks(
     selected: Collection[int],
     tests: tuple[str, ...],
 ) -> tuple[dict[str, str], list[UnimportedPart]]:
-    """Add the selected tasks, and return their ids by number and the rejected lines.
-
-    Dependencies on tasks that were not selected are dropped.
-    """
+    """Add the selected tasks, and return their ids by number and the rejected lines."""
     if not selected:
         return {}, []
-    selected_lines = [
-        msgspec.structs.replace(
-            line,
-            depends=tuple(dependency for dependency in line.depends if int(dependency) in selected),
-        )
-        for line in lines
-        if int(line.seq) in selected
-    ]
-    _save_plan(path, selected_lines)
+    selected_lines = select_lines(lines, selected)
+    save_plan(path, selected_lines)
     imported = import_queue_file(context, path, tests, ImportOptions(is_new_list=True))
     ids = group_by(imported.added, lambda task: context.resolve_task(task).body.title)
     ids_by_number = {

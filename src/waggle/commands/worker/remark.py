@@ -12,7 +12,8 @@ from typing import Annotated
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
-from waggle.agents.races import feedback, race_status, run_planning
+from waggle.agents.races import feedback, race_status, recipients, run_planning
+from waggle.agents.races.single_attempt import end_abandoned_runs
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.commands.race import message
@@ -23,7 +24,7 @@ from waggle.commands.results import lookup, output
 from waggle.commands.results.apply import find_leading_candidate
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.status_refresh import refresh_snapshot
-from waggle.commands.worker.single_run import end_abandoned_runs, run_single_attempt
+from waggle.commands.worker.single_run import run_single_attempt
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import format_writer
@@ -170,7 +171,7 @@ def _remark_on_task(
     runs = [run for run in list_runs(space.refresh_view(), task.id) if agent in {None, run.name}]
     if is_race and not any(run.is_pending for run in runs):
         return _revise_best_candidate(context, task, text, at, agent)
-    message.list_addressed_runs(context, task, agent)
+    recipients.list_addressed_runs(context.space, task, agent)
     joined = "\n\n".join(
         f"{place}: {part}" if place else part for part, place in zip_longest(text, at)
     )
@@ -181,12 +182,12 @@ def _remark_on_task(
         run_race_slots(context, task, ())
 
     def is_delivered() -> bool:
-        working = message.list_working_slots(context, task.id, agent)
-        return working <= message.list_receivers(context, task.id, sent)
+        working = recipients.list_working_slots(context.space, task.id, agent)
+        return working <= recipients.list_receivers(context.space, task.id, sent)
 
-    if not context.run_async(message.wait_until(is_delivered)):
+    if not context.run_async(recipients.wait_until(is_delivered)):
         waiting = "its race or worker, which is not responding"
-    receivers = message.list_receivers(context, task.id, sent)
+    receivers = recipients.list_receivers(context.space, task.id, sent)
     local_runs = race_status.select_runs(space, task, ())
     others = [run for run in local_runs if run.slot not in receivers and agent in {None, run.name}]
     if not (receivers or waiting):
@@ -266,7 +267,7 @@ def _revise_candidate(
     spec = _resolve_revising_agent(context, task, candidate_id, agent)
     comments = _build_review_comments(context, task, candidate_id, origin, text, at)
     if origin.worked or not race_status.is_race_running(context.space, task.id):
-        end_abandoned_runs(context, task)
+        end_abandoned_runs(context.space, task)
     slot = _record_comments_and_plan_run(
         context, comments, run_planning.build_next_run_plan(context.space, task.id, spec), origin
     )

@@ -1,21 +1,20 @@
-"""Run one agent as a worker would, so that its candidate can join the integration branch.
-
-The run holds the lock of the task's race, so that `waggle stop` and `waggle status` find it.
-"""
+"""Run one agent as a worker would, so that its candidate can join the integration branch."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 
 from waggle.agents.events import Event
-from waggle.agents.races import feedback, race_status, stop_requests
+from waggle.agents.races import feedback, race_status
 from waggle.agents.races.orchestration import get_race_dir
-from waggle.agents.races.race import explain_crash, remove_saved_run_dirs
+from waggle.agents.races.single_attempt import (
+    execute_with_lock,
+    record_stop,
+)
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.client_sandbox import create_login_manager
-from waggle.agents.runs.run_context import RunContext, RunOptions, build_agent_identity
+from waggle.agents.runs.run_context import RunContext, RunOptions
 from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.landing.suites import build_tests
@@ -28,12 +27,8 @@ from waggle.commands.test_config import (
     reuse_saved_options,
 )
 from waggle.errors import WaggleError
-from waggle.space import Draft
-from waggle.state.remarks import list_comments_for_run
-from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
+from waggle.state.runs import Run, list_worker_runs
 from waggle.state.tasks import Task
-from waggle.testrunner.comparison.differential import rerun_answered_questions
-from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import AttemptPlan, QueuedCandidate
@@ -61,7 +56,7 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
     finally:
         (run,) = race_status.select_runs(context.space, task, [slot])
         if run.status is None and not race_status.is_race_running(context.space, task.id):
-            _record_stop(context, run)
+            record_stop(context.space, run)
         context.space.commit_journal()
 
 
@@ -100,7 +95,7 @@ def _prepare_and_execute(context: Context, task: Task, run: Run, previous_candid
             publish=_build_delivery(context, task, run, previous, tests).publish,
             earlier=earlier,
         )
-        context.run_async(_execute_with_lock(attempt))
+        context.run_async(execute_with_lock(attempt))
 
 
 def _build_delivery(
@@ -130,53 +125,3 @@ def _build_delivery(
         message=previous.message,
     )
     return Delivery(delivery_context, task, run, plan)
-
-
-async def _execute_with_lock(attempt: AttemptRunner) -> None:
-    """Execute `attempt` and remove its directory. An error only leaves the run unfinished."""
-    space, task, run = attempt.space, attempt.task, attempt.run
-
-    async with stop_requests.hold_race(space, task.id), attempt.run_context.logins.keep_synced():
-        try:
-            await _execute(attempt)
-        except WaggleError as error:
-            text = f"{error.message}. {error.next_step}"
-            attempt.on_event(
-                Event(event="unfinished", task=task.id, slot=run.slot, agent=run.name, message=text)
-            )
-        finally:
-            os.remove(space.get_run_path(task.id, race_status.IN_PROGRESS_MARKER))
-
-
-async def _execute(attempt: AttemptRunner) -> None:
-    space, run, directory = attempt.space, attempt.run, attempt.options.directory
-    await asyncio.to_thread(clean_up_killed_runs, directory)
-    await attempt.execute(await attempt.get_or_create_worktree())
-    explain_crash(attempt)
-    await rerun_answered_questions(
-        attempt.run_context.test_env,
-        space,
-        attempt.task,
-        f"{space.replica}/{run.name}",
-        os.path.join(directory, f"ask-{run.label}"),
-    )
-    kept = [attempt.directory] if attempt.keep_reason else []
-    remove_saved_run_dirs(space.repository, directory, kept)
-
-
-def end_abandoned_runs(context: Context, task: Task) -> None:
-    """Mark a task's killed single runs as stopped. Raise `busy` if one may still be running."""
-    space = context.space
-    with race_status.lock_race(space, task.id):
-        for run in list_runs(space.refresh_view(), task.id, space.replica):
-            is_abandoned = run.status is None and not run.is_resumable_by_race
-            if is_abandoned and list_comments_for_run(
-                space.refresh_view(), task.id, space.replica, run.slot
-            ):
-                _record_stop(context, run)
-
-
-def _record_stop(context: Context, run: Run) -> None:
-    """End `run`, because neither a race nor a worker resumes it."""
-    body = RunEnd(task=run.task, slot=run.slot, status="stopped", note="it was stopped")
-    context.space.append(Draft(body=body), build_agent_identity(run, None))

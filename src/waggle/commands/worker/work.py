@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
-from typing import TypedDict
 
 import msgspec
 
@@ -35,20 +34,20 @@ from waggle.commands.worker.config import (
     resolve_policy,
 )
 from waggle.commands.worker.departure import Departure
-from waggle.commands.worker.monitor import WorkerMonitor, monitor_worker
 from waggle.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
-from waggle.ledger import factory, task_locks
 from waggle.sandbox.backend import describe_isolation
-from waggle.state.fields import read_write_ids
 from waggle.state.tasks import find_task
 from waggle.utils.local_time import find_next_time, list_instants
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.integration import target
-from waggle.workqueue.integration.model import LEASE_S
 from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.monitoring.metrics import WorkerMetrics
+from waggle.workqueue.monitoring.monitor import WorkerMonitor, monitor_worker
+from waggle.workqueue.monitoring.notifier import Notifier
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.workers.reservations import build_reservation_callbacks
 from waggle.workqueue.workers.shutdown import Shutdown
 from waggle.workqueue.workers.worker import Worker
 from waggle.workqueue.workers.worker_factory import WorkerFactory
@@ -139,7 +138,14 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
     .waggle.toml, labelled issues become tasks and their candidates become pull requests. A task
     that is assigned to an effect in this clone's effects.toml runs it, which needs no agent.
     """
-    with monitor_worker(context, request) as monitor:
+    metrics = WorkerMetrics(context.runtime.now_ms, request.health_timeout)
+    notifier = None
+    if request.notify:
+        warn = partial(context.emit, "warning")
+        notifier = Notifier(request.notify, context.cwd, context.environ, warn)
+    on_listening = partial(context.emit, "listening")
+    with monitor_worker(metrics, notifier, request.listen, on_listening) as monitor:
+        context.on_event = monitor.wrap_listener(context.on_event)
         until_ms = _parse_until(request.until, context.runtime.now_ms())
         enroll_or_ensure_store(context)
         departure = Departure(context)
@@ -223,37 +229,6 @@ def _warn_about_target(context: Context, onto: target.Target, *, is_requested: b
         context.emit("warning", f"{unused}. {config.advise_on_unused_settings()}")
 
 
-class _ReservationArgs(TypedDict, total=False):
-    reserve: Callable[[str], bool]
-    unreserve: Callable[[str], None]
-
-
-def _build_reservation_callbacks(context: Context, name: str) -> _ReservationArgs:
-    """Return callbacks that reserve tasks in the ledger, or none if there is no ledger.
-
-    With claims alone, two devices can start the same task at the same moment.
-    """
-    writer = f"{context.space.replica}/{name}"
-    try:
-        factory.open_ledger(context.space).get("task")
-    except WaggleError:
-        return {}
-
-    def reserve(task: str) -> bool:
-        with context.open_space() as space:
-            try:
-                write_ids = read_write_ids(space.refresh_view(), task)
-                return task_locks.TaskReserver(space, writer).reserve(task, LEASE_S, write_ids)[0]
-            except WaggleError:
-                return True  # the ledger is unreachable, so rely on claims
-
-    def unreserve(task: str) -> None:
-        with context.open_space() as space:
-            task_locks.release_task(space, task, writer)
-
-    return {"reserve": reserve, "unreserve": unreserve}
-
-
 def _wrap_listener_with_titles(context: Context) -> Callable[[Event], None]:
     """Return the context's listener, wrapped so that each event carries its task's title."""
     listen, titles = context.on_event, dict[str, str]()
@@ -312,7 +287,7 @@ async def _run_worker(
             context, onto=config.options.onto, labels=config.options.labels
         ),
         observe=monitor.observe,
-        **_build_reservation_callbacks(context, worker_factory.by.name),
+        **build_reservation_callbacks(context.space, context.open_space, worker_factory.by.name),
     )
     worker_factory.claim_primary_target(context.environ)
     announce_unrun_checks(

@@ -22,5 +22,6 @@ untrusted_tasks     the restrictions on work for tasks from a forge
 branch_gate         keeps the branch tested
 target_pace         notices a target that moves faster than its tests run
 claim_order         which worker gets a task that several have claimed
+reservations        reserves its tasks in the ledger
 tree_claims         lets only one device test each of its trees
 """

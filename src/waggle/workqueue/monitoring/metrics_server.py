@@ -11,9 +11,9 @@ from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 
-from waggle.commands.worker.metrics import WorkerMetrics
 from waggle.errors import WaggleError
 from waggle.utils.debug import log_debug
+from waggle.workqueue.monitoring.metrics import WorkerMetrics
 
 DEFAULT_HOST = "127.0.0.1"
 PORT_MAX = 65535

@@ -7,9 +7,9 @@ from tests.conftest import FakeClock
 from tests.support.fleet.metrics import fetch_page, read_metrics
 
 from waggle.agents.events import Event
-from waggle.commands.worker.metrics import WorkerMetrics
-from waggle.commands.worker.metrics_server import parse_listen_address, serve_metrics
 from waggle.errors import WaggleError
+from waggle.workqueue.monitoring.metrics import WorkerMetrics
+from waggle.workqueue.monitoring.metrics_server import parse_listen_address, serve_metrics
 
 
 def test_health_fails_while_the_loop_is_stuck_but_not_while_it_pauses() -> None:

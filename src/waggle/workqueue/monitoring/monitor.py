@@ -7,17 +7,15 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 from waggle.agents.events import Event
-from waggle.commands.context import Context
-from waggle.commands.worker.config import WorkRequest
-from waggle.commands.worker.metrics import WorkerMetrics
-from waggle.commands.worker.notifier import (
+from waggle.errors import WaggleError
+from waggle.utils.text import sanitize_line
+from waggle.workqueue.monitoring.metrics import WorkerMetrics
+from waggle.workqueue.monitoring.notifier import (
     MESSAGE_CHARS_MAX,
     NOTIFY_TIMEOUT_S,
     Notification,
     Notifier,
 )
-from waggle.errors import WaggleError
-from waggle.utils.text import sanitize_line
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
 INTERRUPTED_NOTIFY_WAIT_S = 2.0
@@ -39,13 +37,18 @@ class WorkerMonitor:
         self._candidates: set[str] = set()
         """This worker's candidates that have not been reported as needing a review."""
 
-    def record_event(self, event: Event) -> None:
-        """Count `event`, and remember the runs that may need a person."""
-        self._metrics.record_event(event)
-        if event.event == "ended" and event.question:
-            self._asking_tasks.add(event.task)
-        if event.event == "ended" and event.candidate:
-            self._candidates.add(event.candidate)
+    def wrap_listener(self, listen: Callable[[Event], None]) -> Callable[[Event], None]:
+        """Return `listen`, wrapped to count events and remember the runs that may need a person."""
+
+        def record_and_forward(event: Event) -> None:
+            self._metrics.record_event(event)
+            if event.event == "ended" and event.question:
+                self._asking_tasks.add(event.task)
+            if event.event == "ended" and event.candidate:
+                self._candidates.add(event.candidate)
+            listen(event)
+
+        return record_and_forward
 
     def wrap_sync(self, sync: Callable[[], float]) -> Callable[[], float]:
         """Return `sync`, wrapped so that the pause it asks for does not fail the health check."""
@@ -102,28 +105,25 @@ class WorkerMonitor:
 
 
 @contextmanager
-def monitor_worker(context: Context, request: WorkRequest) -> Iterator[WorkerMonitor]:
-    """Serve metrics and send notifications as `request` asks, including one for any error."""
-    metrics = WorkerMetrics(context.runtime.now_ms, request.health_timeout)
-    listen, notifier = context.on_event, None
-    if request.notify:
-        notifier = Notifier(
-            request.notify, context.cwd, context.environ, lambda text: context.emit("warning", text)
-        )
-    monitor, wait_s = WorkerMonitor(metrics, notifier), NOTIFY_TIMEOUT_S
+def monitor_worker(
+    metrics: WorkerMetrics,
+    notifier: Notifier | None,
+    address: str | None,
+    on_listening: Callable[[str], None],
+) -> Iterator[WorkerMonitor]:
+    """Yield a monitor, report any error to `notifier`, and close that afterwards.
 
-    def on_event(event: Event) -> None:
-        monitor.record_event(event)
-        listen(event)
-
-    context.on_event = on_event
+    With an `address`, serve `metrics` there and pass a message with the URL to `on_listening`.
+    """
+    monitor = WorkerMonitor(metrics, notifier)
+    wait_s = NOTIFY_TIMEOUT_S
     try:
         with ExitStack() as stack:
-            if request.listen is not None:
-                from waggle.commands.worker.metrics_server import serve_metrics
+            if address is not None:
+                from waggle.workqueue.monitoring.metrics_server import serve_metrics
 
-                url = stack.enter_context(serve_metrics(request.listen, metrics))
-                context.emit("listening", f"serving /healthz and /metrics at {url}")
+                url = stack.enter_context(serve_metrics(address, metrics))
+                on_listening(f"serving /healthz and /metrics at {url}")
             yield monitor
     except BaseException as cause:
         error = _convert_error(cause)

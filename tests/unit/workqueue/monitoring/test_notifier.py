@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.support.race.workspace import WAIT_TIMEOUT_S, is_alive, wait_until
 
-from waggle.commands.worker.notifier import Notification, Notifier
+from waggle.workqueue.monitoring.notifier import Notification, Notifier
 
 FINISHED = Notification(event="finished", message="done")
 
