@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import ast
 from collections.abc import Iterable, Iterator
-from itertools import pairwise
-from pathlib import Path
 
 from tools.generators.markdown import format_table
 
@@ -18,17 +15,21 @@ from waggle.commands.parameters import (
     Parameter,
     list_request_parameters,
 )
-from waggle.utils import clock
+
+_RUN_FLAGS = (
+    "--sandbox", "--no-sandbox", "--readable", "--writable", "--env", "--port", "--network",
+    "--timeout", "--silence-timeout", "--work", "--protect", "--results",
+)  # fmt: skip
+"""The options of `race` that other commands share, and that the page describes only once."""
 
 _PAGE = """\
 # Command line
 
 Written by `make generate` from the command declarations; do not edit.
 
-`waggle --help` shows the main commands, `waggle help TOPIC` shows one section of this page, and
-`waggle help COMMAND` or `waggle COMMAND -h` shows one command. Exit statuses are in the
-[error reference](errors.md), and the rules that `--rule` takes are in
-[Ranking](../concepts/ranking.md#custom-rules).
+`waggle help TOPIC` shows one section of this page, and `waggle help COMMAND` shows one command. See
+also the [exit statuses](errors.md), the [limits](limits.md) and the rules that
+[`--rule`](../concepts/ranking.md#custom-rules) takes.
 
 {overview}
 
@@ -45,21 +46,22 @@ log omits the environment and redacts credentials.
 
 ### Options for writes
 
+A write is eventually consistent: it is immediately durable on this device, and reaches the others
+later. A command with strong consistency consults the ledger, so it acts once across all devices.
+
 {write_options}
 
 ### Options for reads
 
+A read is causally consistent: it can wait for everything that a session has seen.
+
 {read_options}
 
-### Consistency
+### Options for agents and tests
 
-Commands that involve other devices state their consistency:
+Each command lists which of these it takes.
 
-| Consistency | Guarantee |
-| --- | --- |
-| eventual | A write is immediately durable on this device, and eventually reaches all others. |
-| causal | A read can wait for everything that a session has seen. |
-| strong | The ledger is consulted, so the action happens once across all devices. |
+{run_options}
 
 {topics}
 
@@ -70,10 +72,6 @@ published its own. `--verbose` has no effect for it. It can use `waggle help` an
 commands, and no others:
 
 {race_commands}
-
-## Limits
-
-{limits}
 """
 
 
@@ -102,31 +100,64 @@ def _describe_parameter(parameter: Parameter) -> str:
         text += "; repeatable"
     if parameter.flag and parameter.required:
         text += "; required"
-    if type(parameter.default) in {int, float, str} and parameter.default != "":
+    has_default = type(parameter.default) in {int, float, str} and parameter.default != ""
+    if has_default and "(default: " not in text:
         text += f" (default: {parameter.default})"
     return text
 
 
+def _format_parameter(parameter: Parameter) -> str:
+    return f"- {_format_usage(parameter)}: {_describe_parameter(parameter)}"
+
+
 def _format_parameters(parameters: Iterable[Parameter]) -> str:
-    rows = [(_format_usage(parameter), _describe_parameter(parameter)) for parameter in parameters]
-    return format_table(("Argument or option", "Description"), rows)
+    return "\n".join(map(_format_parameter, parameters))
+
+
+def _list_run_options() -> list[Parameter]:
+    by_flag = {option.flag: option for option in list_request_parameters(load_command("race"))}
+    return [by_flag[flag] for flag in _RUN_FLAGS]
+
+
+def _format_command_parameters(operation: AnyOperation) -> Iterator[str]:
+    """Yield a list item for each parameter of `operation`, and links for the shared options."""
+    # Whole items are compared, because a flag such as --port means something else to some commands.
+    shared_items = {_format_parameter(option) for option in _list_run_options()}
+    shared_flags = []
+    for parameter in list_request_parameters(operation):
+        item = _format_parameter(parameter)
+        if item in shared_items:
+            shared_flags.append(f"`{parameter.flag}`")
+        else:
+            yield item
+    if shared_flags:
+        flags = ", ".join(shared_flags)
+        yield f"- {flags}: see the [options for agents and tests](#options-for-agents-and-tests)"
+    if operation.writes:
+        yield "- [Options for writes](#options-for-writes)"
+    elif operation.reads:
+        yield "- [Options for reads](#options-for-reads)"
+
+
+def _get_implied_consistency(operation: AnyOperation) -> str:
+    """Return the consistency that the page's shared sections already state for `operation`."""
+    if operation.writes:
+        return "eventual"
+    if operation.reads:
+        return "causal"
+    return "local"
 
 
 def _format_command(operation: AnyOperation) -> Iterator[str]:
     """Yield the paragraphs of a command's section."""
     yield f"### waggle {operation.name}"
     yield from operation.help_paragraphs
-    yield f"    {operation.example}"
-    if parameters := list_request_parameters(operation):
-        yield _format_parameters(parameters)
-    notes = []
-    if operation.writes or operation.reads:
-        access = "writes" if operation.writes else "reads"
-        notes.append(f"Takes the [options for {access}](#options-for-{access}).")
-    if operation.consistency != "local":
-        notes.append(f"Consistency: {operation.consistency}.")
-    if notes:
-        yield " ".join(notes)
+    if operation.example != f"waggle {operation.name}":
+        yield f"    {operation.example}"
+    if items := list(_format_command_parameters(operation)):
+        yield "\n".join(items)
+    if operation.consistency != _get_implied_consistency(operation):
+        yield f"Consistency: {operation.consistency}."
 
 
 def _format_topics() -> Iterator[str]:
@@ -135,15 +166,6 @@ def _format_topics() -> Iterator[str]:
         yield topic.introduction
         for name in _list_commands(topic):
             yield from _format_command(load_command(name))
-
-
-def _list_limits() -> Iterator[tuple[str, str, str]]:
-    """Yield the name, value and docstring of each documented limit."""
-    body = ast.parse(Path(clock.__file__).read_text(encoding="utf-8")).body
-    for statements in pairwise(body):
-        match statements:
-            case ast.Assign(targets=[ast.Name(id=name)]), ast.Expr(ast.Constant(str(docstring))):
-                yield f"`{name}`", f"{getattr(clock, name):,}", " ".join(docstring.split())
 
 
 def generate_cli_reference() -> str:
@@ -156,7 +178,7 @@ def generate_cli_reference() -> str:
         common_options=_format_parameters(COMMON_OPTIONS),
         write_options=_format_parameters(WRITE_OPTIONS),
         read_options=_format_parameters(READ_OPTIONS),
+        run_options=_format_parameters(_list_run_options()),
         topics="\n\n".join(_format_topics()),
         race_commands=_link_commands(name for name in COMMAND_NAMES if load_command(name).in_race),
-        limits=format_table(("Limit", "Value", "Description"), _list_limits()),
     )

@@ -21,10 +21,14 @@ _FACT_IMPORT = "commands.facts.import_export"
 _NESTING = "utils.parsing:NESTING_MAX"
 _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     "Tasks and arguments": (
-        "",
+        (
+            "A prompt that does not fit in its log entry is attached to it as a file, and agents\n"
+            "get all of it. A prompt that is read from `@FILE` has that argument's lower limit."
+        ),
         {
             "A task's title": "state.task_entries:TITLE_CHARS_MAX",
-            "A task's prompt": "state.task_entries:TEXT_CHARS_MAX",
+            "A task's prompt, by default": "utils.clock:CONTENT_BYTES_MAX",
+            "The part of it in the log entry": "state.task_entries:TEXT_CHARS_MAX",
             "Labels of a task": "state.task_entries:LABELS_MAX",
             "Dependencies of a task": "state.task_entries:DEPENDS_MAX",
             "A review comment": "state.remarks:TEXT_CHARS_MAX",
@@ -36,7 +40,6 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "Front matter of a task": "taskfile.formats.backlog:FRONT_MATTER_CHARS_MAX",
             "Values in a JSON task file": "taskfile.limits:JSON_VALUES_MAX",
             "Cells in a CSV task file": "taskfile.limits:CSV_CELLS_MAX",
-            "One log entry": "utils.clock:ENTRY_BYTES_MAX",
         },
     ),
     "Facts": (
@@ -184,7 +187,20 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "A form in the web UI": "web.app:FORM_BYTES_MAX",
             "A message between sync daemons": "sync.wire:MESSAGE_BYTES_MAX",
             "A response from etcd": "ledger.etcd_backend:RESPONSE_BYTES_MAX",
-            "Nesting in a log entry": "log.chain:NESTING_MAX",
+        },
+    ),
+    "The log": (
+        (
+            "An entry that is dated further ahead counts as being in the future. A check keeps\n"
+            "the end of its output, and a full journal is committed to git."
+        ),
+        {
+            "One entry": "utils.clock:ENTRY_BYTES_MAX",
+            "Nesting in an entry": "log.chain:NESTING_MAX",
+            "The name of an agent, session, model or vendor": "utils.clock:NAME_CHARS_MAX",
+            "A timestamp's lead over the clock": "utils.clock:DRIFT_MS_MAX",
+            "The output that a check stores": "utils.clock:TAIL_BYTES_MAX",
+            "Uncommitted entries in the journal": "utils.clock:AUTO_COMMIT_ENTRIES",
         },
     ),
 }
@@ -205,6 +221,8 @@ def _format_limit(constant: str) -> str:
     value: int = pkgutil.resolve_name(f"waggle.{constant}")
     if "BYTES" in constant:
         return format_byte_limit(value)
+    if "_MS_" in constant:
+        return f"{value // 1000:,} seconds"
     if "NESTING" in constant or "DEPTH" in constant:
         return f"{value:,} levels"
     return f"{value:,} characters" if "CHARS" in constant else f"{value:,}"

@@ -49,7 +49,7 @@ Empty fields are omitted, and text beyond 20,000 characters is truncated with a 
 The announcement of the first push of the log follows the text, and is in the field `notices`.
 
 Most calls run one at a time, and finish once they have started, even if they are cancelled. The
-long-running tools, {long_tools}, run concurrently with other calls and stop when they are
+long-running tools ({long_tools}) run concurrently with other calls and stop when they are
 cancelled. `check` runs tests and takes as long as they do. A client that requests progress is
 notified when `check` starts a command, when `sync` finishes a remote, and every 20 s while a call
 is running.
@@ -62,21 +62,15 @@ Resources are read-only JSON documents.
 
 ## Errors
 
-A failed call has `isError`, the message as text, and this structured content:
+A failed call, including one with an unknown or invalid argument, has `isError` and the message as
+text. Its structured content has the [usual `error` object](errors.md#error-format), whose `next`
+names tools, except that `waggle X` means a shell command.
 
-```json
-{{"error": {{"code": "limit", "message": "…", "happened": "no", "fault": "caller", "next": "…"}}}}
-```
-
-`happened` says whether the call took effect (`no`, `maybe` or `yes`). `next` is a safe next step.
-It names tools, except that `waggle X` means a shell command. The codes are listed in the
-[error reference](errors.md). An unknown or invalid argument gives the same kind of error.
-
-Other failures are JSON-RPC errors. Those for a tool or resource have the fields above in `data`.
+Other failures are JSON-RPC errors. Those for a tool or resource have the same fields in `data`.
 
 | Failure | Code |
 |---|---|
-| A line is not JSON, or exceeds 16 MiB, 64 levels of nesting or about 100,000 values. | -32700 |
+| A line is not JSON, or exceeds a [limit](limits.md#messages). | -32700 |
 | A message is not a request. | -32600 |
 | A tool or cursor is unknown, or a required field of `_meta` is missing. | -32602 |
 | A resource does not exist. | -32002 after `initialize`, otherwise -32602 |
@@ -104,7 +98,7 @@ def generate_mcp_reference() -> str:
     return _PAGE.format(
         tool_count=len(tools),
         tokens=TOOLS_TOKENS_MAX,
-        long_tools=" and ".join(f"`{name}`" for name in sorted(LONG)),
+        long_tools=", ".join(f"`{name}`" for name in sorted(LONG)),
         tools=format_table(("Tool", "Description", "Arguments"), tools),
         resources=format_table(("URI", "Description"), resources),
     )

@@ -52,7 +52,7 @@ ProtectOpt = Annotated[
 ResultsOpt = Annotated[
     tuple[str, ...], opt("glob of the JUnit XML or TAP reports that the tests write", "GLOB")
 ]
-FROM_FILE_HELP = "; @FILE reads it from a file (up to 10 MiB)"
+FROM_FILE_HELP = "; @FILE reads it from a file (up to 1 MiB)"
 PromptOpt = Annotated[str | None, opt(f"the full prompt for agents{FROM_FILE_HELP}", "TEXT")]
 BaseOpt = Annotated[str | None, opt("the commit to start from (default: HEAD)", "COMMIT")]
 AnswerOpt = Annotated[bool, opt("ask for an answer in text, and discard changes to files")]
