@@ -1,7 +1,7 @@
 """The finding: what a task's candidates show about each other, in one line.
 
-Every interface prints this line and sorts by this key. docs/concepts/ranking.md has the rules as a
-table.
+Every interface prints this line and sorts by this key. docs/reference/ranking-rules.md has the
+rules as a table.
 """
 
 from __future__ import annotations

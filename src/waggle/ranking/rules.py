@@ -1,6 +1,6 @@
 """Ranking rules: pure functions that give each candidate a sort key. Higher keys rank first.
 
-Every rule is an entry of `RULES`, and docs/concepts/ranking.md lists them. A rule that takes a
+Every rule is in `RULES`, and docs/reference/ranking-rules.md lists them. A rule that takes a
 number is written like `threshold(3)`.
 """
 

@@ -1,6 +1,6 @@
 """A slow and obvious reference implementation of the ranking, computed from raw entries.
 
-It is written from the definitions (docs/concepts/ranking.md), not from the code that it checks.
+It is written from docs/reference/ranking-rules.md, not from the code that it checks.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Keeps a worker's latest test runs, so that neither it nor its successor repeats one."""
+"""Keeps a worker's latest test runs, so that neither it nor its successor repeats one.
+
+A successor does repeat a run that timed out, was killed or failed a test that it has to pass,
+because the user may have repaired the machine in between.
+"""
 
 from __future__ import annotations
 

@@ -2,7 +2,8 @@
 
 The full run has the candidate's code and the target's tests. If it had the candidate's tests, a new
 test file could patch a bug away, and if it had those of the queue, one task could plant that file
-for the next. Pure.
+for the next. A derived result never counts as a test of its tree: the branch is tested in full
+before it lands. Pure.
 """
 
 from __future__ import annotations

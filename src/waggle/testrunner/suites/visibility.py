@@ -1,4 +1,7 @@
-"""Decide whether the tests saw a change, and confirm a suspicion by corrupting files."""
+"""Decide whether the tests saw a change, and confirm a suspicion by corrupting files.
+
+A read alone proves little, because tools such as spell checkers read files that no test uses.
+"""
 
 from __future__ import annotations
 
