@@ -19,7 +19,8 @@ from msgspec import Struct
 
 from bench.replay.history import BenchmarkError, build_environment
 from waggle.commands.context import Context
-from waggle.commands.test_detection import build_proposal, read_checkout_policy
+from waggle.project.detection import build_proposal
+from waggle.project.policy_sources import read_checkout_policy
 from waggle.system import create_runtime
 from waggle.testrunner.discovery.ci_coverage import ProjectCheck
 
@@ -119,6 +120,6 @@ def measure_checkout(checkout: Path) -> tuple[str, list[tuple[ListedStep, str]]]
         shutil.copytree(checkout, root, symlinks=True, ignore=ignore, dirs_exist_ok=True)
         output = run_program(root, sys.executable, "-P", "-m", "waggle", "init").splitlines()
         context = Context(cwd=directory, environ=build_environment(), runtime=create_runtime())
-        checks = build_proposal(context, read_checkout_policy(context)).checks
+        checks = build_proposal(context.checkout, read_checkout_policy(context.checkout)).checks
         states = [(step, find_state(step, checks, output)) for step in list_steps(root)]
         return run_program(root, "git", "rev-parse", "HEAD")[:12], states

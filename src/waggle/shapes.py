@@ -89,7 +89,6 @@ from waggle.commands.members.trust import (
     TrustDecisionRecorded,
     TrustDecisionShape,
 )
-from waggle.commands.proposed_tests import ProposedServices, ProposedTests
 from waggle.commands.queue_notices import QueueNotice
 from waggle.commands.race.clean import Cleaned, LeftShape, RaceLeftovers
 from waggle.commands.race.message import SentMessage
@@ -162,6 +161,7 @@ from waggle.git.remote_errors import RemoteProblem, Trouble
 from waggle.log.invitations import Enroll, Invite, Revoke
 from waggle.logstore.tips import Finding
 from waggle.onboarding.installer import Change
+from waggle.project.proposals import ProposedServices, ProposedTests
 from waggle.ranking.briefings import Briefing, ChangeReview
 from waggle.ranking.candidates import AttachedCommits, Brought, Candidate
 from waggle.ranking.checks import Check

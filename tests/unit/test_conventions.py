@@ -57,6 +57,11 @@ def test_no_function_is_longer_than_70_lines_and_most_are_below_40() -> None:
     assert statistics.quantiles(lengths.values(), n=10)[-1] <= FUNCTION_LINES_90TH_MAX
 
 
+def test_no_source_module_is_named_like_a_test() -> None:
+    # Test runners, editors and coverage tools recognize tests by their file names.
+    assert [get_relative_name(path) for path in SOURCE.rglob("test_*.py")] == []
+
+
 def test_each_package_docstring_lists_its_modules() -> None:
     for package in sorted(SOURCE.iterdir()):
         index = package / "__init__.py"

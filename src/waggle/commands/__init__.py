@@ -16,12 +16,8 @@
   change_rows      the list of changes, the riskiest first
   forge_config     the [forge] settings, and the driver for them
   forge_links      each task's issue and pull request
-  allow_list       the network allow-list that applies to a command
-  local_servers    warns about the user's own servers that agents can reach
-  sandbox_options  the sandbox in which commands run programs
-  test_config      the test environment, from options, saved settings and .waggle.toml
-  settings_file    edits .waggle.toml in the working tree
-  task_tests       the test suite of one task
+  sandbox_options  the options of the commands that run programs
+  task_tests       compares a task's candidates after a test run
 
 Each subpackage holds the commands for one subject:
 

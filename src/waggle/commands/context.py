@@ -34,17 +34,19 @@ from waggle.utils.clock import CONTENT_BYTES_HARD_MAX
 from waggle.utils.ids import normalize_id_prefix
 from waggle.utils.model import Model
 from waggle.utils.parsing import (
-    InputLimitError,
     decode_json,
-    read_limited,
 )
 from waggle.utils.text import shorten_id
-from waggle.utils.user_dirs import get_cache_dir, get_home_dir
+from waggle.utils.user_dirs import (
+    create_worktrees_dir,
+)
+from waggle.utils.user_files import read_user_file
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
     from waggle.agents.events import Event, EventName
+    from waggle.project.checkout import Checkout
     from waggle.state.tasks import Task
 
 B = TypeVar("B", bound=Body)
@@ -82,13 +84,6 @@ class Durable(Model, frozen=True, kw_only=True):
 
     journal: bool = True
     frame: bool = False
-
-
-def get_worktrees_dir(environ: Mapping[str, str]) -> str:
-    """Return the directory for agent and test worktrees, which may not exist yet."""
-    cache = get_cache_dir(environ)
-    configured = environ.get("WAGGLE_WORKTREES")
-    return os.path.abspath(configured or os.path.join(cache, "waggle", "worktrees"))
 
 
 class Executable(Protocol):
@@ -230,20 +225,7 @@ class Context:
 
     def read_file(self, path: str, bytes_max: int = CONTENT_BYTES_HARD_MAX) -> bytes:
         """Return the content of a file that the caller named; raise `not_found`, `limit`."""
-        path = os.path.join(self.cwd, path)
-        try:
-            with open(path, "rb") as file:
-                return read_limited(file, bytes_max)
-        except InputLimitError as error:
-            raise WaggleError(
-                "limit", f"cannot read {path}: {error}", "Specify a smaller file."
-            ) from error
-        except OSError as error:
-            raise WaggleError(
-                "not_found",
-                f"cannot read {path}: {error.strerror}",
-                "Specify a readable file.",
-            ) from error
+        return read_user_file(os.path.join(self.cwd, path), bytes_max)
 
     def expand_file_argument(self, text: str) -> str:
         """Return `text`, or the file's content if it is `@FILE`; raise `not_found`, `invalid`."""
@@ -259,22 +241,24 @@ class Context:
             ) from error
 
     @property
-    def subdirectory(self) -> str:
-        """The current directory relative to the working tree's root; "" at the root."""
-        root = self.cwd_repository.work_tree
-        relative = (
-            os.path.relpath(os.path.realpath(self.cwd), os.path.realpath(root)) if root else ""
+    def checkout(self) -> Checkout:
+        """Where the command was started, which decides the project settings that apply."""
+        from waggle.project.checkout import Checkout
+
+        return Checkout(
+            repository=self.repository,
+            cwd_repository=self.cwd_repository,
+            cwd=self.cwd,
+            environ=self.environ,
+            on_event=self.on_event,
         )
-        return "" if relative == os.curdir or relative.startswith(os.pardir) else relative
+
+    @property
+    def subdirectory(self) -> str:
+        return self.checkout.subdirectory
 
     def make_command_portable(self, command: str, directory: str = "") -> str:
-        """Rewrite `command` so that any device can run it in `directory`; raise `invalid`."""
-        from waggle.testrunner.runs.command_paths import make_command_portable
-
-        roots = self.repository.work_tree, self.cwd_repository.work_tree
-        home = get_home_dir(self.environ)
-        up = os.path.relpath(os.curdir, directory or os.curdir)
-        return make_command_portable(command, tuple(filter(None, roots)), home, relative_root=up)
+        return self.checkout.make_command_portable(command, directory)
 
     def make_cwd_command_portable(self, command: str) -> str:
         """Make a command typed in the current directory portable; raise `invalid`."""
@@ -485,24 +469,12 @@ class Context:
 
     @property
     def worktrees_dir(self) -> str:
-        """The directory for worktrees: in the user's cache, outside every repository.
-
-        Raises `environment` if it cannot be created.
-        """
-        directory = get_worktrees_dir(self.environ)
-        try:
-            os.makedirs(directory, exist_ok=True)
-        except OSError as error:
-            raise WaggleError(
-                "environment",
-                f"cannot create {directory} for agent and test worktrees: {error.strerror}",
-                "Nothing was started. Set WAGGLE_WORKTREES to a writable directory.",
-            ) from error
-        return directory
+        """The directory for worktrees, which is created if necessary."""
+        return create_worktrees_dir(self.environ)
 
     def is_task_from_this_device(self, task: Task) -> bool:
         """Return whether `task` was added on this device. Only such tasks' commands run here."""
-        return task.by.startswith(f"{self.space.replica}/")
+        return task.is_from(self.space.replica)
 
     def append(
         self, body: B, *extra_bodies: Body, content: Mapping[str, bytes] | None = None

@@ -78,6 +78,10 @@ class Task(Struct, frozen=True, kw_only=True):
         """The text that agents receive."""
         return self.body.prompt or self.body.title
 
+    def is_from(self, replica: str) -> bool:
+        """Return whether the device `replica` added this task."""
+        return self.by.startswith(f"{replica}/")
+
 
 # --- Tables --------------------------------------------------------------------------------------
 # The entries' content is stored in the tables of fields.py and in `task_bound`, which are pure

@@ -20,5 +20,6 @@ spelling      file names on disks that ignore case or Unicode normalization
 sqlite        SQLite connections, disposable databases, inter-process locks
 text          sanitizing untrusted text; formatting sizes, times and ids
 user_dirs     the user's home and cache directories
+user_files    reading a file that the user provides
 waiting       waiting in an event loop for a limited time
 """

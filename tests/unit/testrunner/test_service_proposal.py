@@ -10,8 +10,9 @@ import pytest
 from tests.support.testrunner.sample_projects import write_project
 
 from waggle.commands.context import Context
-from waggle.commands.service_detection import propose_services
-from waggle.commands.test_detection import propose_test_settings
+from waggle.project.checkout import Checkout
+from waggle.project.detection import propose_test_settings
+from waggle.project.service_detection import propose_services
 from waggle.sandbox.service_spec import Service, TrySettings
 from waggle.system import create_runtime
 from waggle.workqueue.settings.policy import WorkPolicy, parse_policy
@@ -32,15 +33,15 @@ services:
 DATABASE = {"compose.yaml": "services: {db: {image: postgres, ports: ['5432:5432']}}"}
 
 
-def make_context(root: Path, files: dict[str, str]) -> Context:
+def make_checkout(root: Path, files: dict[str, str]) -> Checkout:
     write_project(root, files)
     subprocess.run(["git", "init", "-q", str(root)], check=True)
-    return Context(cwd=str(root), environ={}, runtime=create_runtime())
+    return Context(cwd=str(root), environ={}, runtime=create_runtime()).checkout
 
 
 def propose(root: Path, files: dict[str, str]) -> tuple[WorkPolicy, str]:
     """Return the settings with the proposal pasted at their end, and the notes."""
-    proposal, _ = propose_services(make_context(root, files))
+    proposal, _ = propose_services(make_checkout(root, files))
     assert proposal is not None
     assert HIDDEN not in repr(proposal)
     pasted = f"{files.get('.waggle.toml', '')}\n{proposal.toml}"
@@ -86,7 +87,7 @@ STORE=store
 def test_proposed_tests_keep_their_paths(tmp_path: Path) -> None:
     entry = '{ run = "jest", paths = ["web/**"] }'
     files = {".waggle.toml": f"tests = [{entry}]", ".gitlab-ci.yml": "types: {script: mypy .}"}
-    proposal = propose_test_settings(make_context(tmp_path, files))
+    proposal = propose_test_settings(make_checkout(tmp_path, files))
     assert proposal
     assert proposal.toml == f'tests = [{entry}, "mypy ."]\n'
 
@@ -114,9 +115,9 @@ def test_check_is_proposed_with_its_services(file: str, image: str, tmp_path: Pa
     job = {"services": {"db": {"image": image}}, "env": env, "steps": [{"run": "bin/rails test"}]}
     gitlab = {"services": [image], "test": {"variables": env, "script": ["bin/rails test"]}}
     document = {"on": "push", "jobs": {"test": job}} if file == WORKFLOW else gitlab
-    context = make_context(tmp_path, {file: json.dumps(document)})
-    proposal, keys = propose_services(context)
-    before, after = (propose_test_settings(context, services=item) for item in ((), keys))
+    checkout = make_checkout(tmp_path, {file: json.dumps(document)})
+    proposal, keys = propose_services(checkout)
+    before, after = (propose_test_settings(checkout, services=item) for item in ((), keys))
     assert proposal
     assert before
     assert after

@@ -17,7 +17,6 @@ from typing import Annotated, cast
 
 import msgspec
 
-from waggle.commands.allow_list import read_checkout_file
 from waggle.commands.context import Context
 from waggle.commands.device.checks import (
     client_logins,
@@ -50,11 +49,8 @@ from waggle.commands.sandbox_options import (
     PortOpt,
     ReadableOpt,
     SandboxOpt,
-    SandboxOptions,
     WritableOpt,
-    build_test_environment,
 )
-from waggle.commands.test_detection import find_packages, read_committed_policy
 from waggle.errors import ERROR_KINDS, WaggleError
 from waggle.git.locate import Repository
 from waggle.git.refusals import COMMIT_CAUSES
@@ -69,13 +65,16 @@ from waggle.git.subprocess_git import GitFailedError
 from waggle.git.transport import PrefixSupport, Transport, probe_ref_prefixes
 from waggle.logstore.archive import ArchiveReader
 from waggle.logstore.tips import get_verified_seq
+from waggle.project.detection import find_packages
+from waggle.project.policy_sources import read_checkout_file, read_committed_policy
+from waggle.project.sandbox_access import SandboxOptions, build_test_environment
 from waggle.sandbox.backend import SandboxChoice
 from waggle.space import LocalSpace, Runtime
 from waggle.store.journal import JOURNAL_FILE
 from waggle.store.unpushed import list_withheld_commits, summarize_withheld
 from waggle.sync.replication_status import RemoteStatus, load_remote_statuses
 from waggle.utils.model import Model
-from waggle.workqueue.settings.test_config import TestOptions
+from waggle.workqueue.settings.suite_config import TestOptions
 
 DEFAULT_TIMEOUT_S = 120
 """The released default of --timeout. As a limit it would fail settings that work in the queue."""
@@ -266,7 +265,11 @@ def _check_remotes_and_devices(context: Context, remote_names: tuple[str, ...]) 
 def _create_store_for_tests(context: Context, tests: tuple[str, ...], setup: str | None) -> None:
     """Create the store, which keeps the logs, if the project may have tests to run."""
     with suppress(WaggleError):  # the checks report what prevents it
-        if tests or read_checkout_file(context) or find_packages(context, "", setup):
+        if (
+            tests
+            or read_checkout_file(context.checkout)
+            or find_packages(context.checkout, "", setup)
+        ):
             ensure_store(context)
 
 
@@ -276,7 +279,7 @@ def _check_settings(
     """Verify the settings in the working tree, unless an error in them is `reported` already."""
     if any(finding.severity == "error" for finding in reported):
         return
-    content = read_checkout_file(context)
+    content = read_checkout_file(context.checkout)
     yield from settings.verify_settings(context, content, options, runs_tests=runs_tests)
     yield from settings.check_settings_apply(context, content)
 
@@ -294,11 +297,11 @@ def _run_sandbox_checks(
         writable=options.writable,
         readable=options.readable,
         variables=options.env,
-        ports=(*read_committed_policy(context).ports, *options.port),
+        ports=(*read_committed_policy(context.checkout).ports, *options.port),
         choice=cast("SandboxChoice | None", options.sandbox),
     )
     try:
-        test_env = build_test_environment(context, access)
+        test_env = build_test_environment(context.checkout, context.runtime, access)
         report = protection.build_report(test_env.sandbox)
         findings += protection.check_protection(test_env.sandbox)
         if starts_clients:

@@ -13,20 +13,20 @@ from msgspec.structs import replace
 
 from waggle.agents.races.run_planning import anchor_command_paths
 from waggle.agents.runs.query import ClientAnswer, query_agent
-from waggle.commands.allow_list import announce_allow_list
 from waggle.commands.context import Context
 from waggle.commands.device import draft_rules
 from waggle.commands.device.checks.findings import Diagnosis, format_diagnoses, make_error
 from waggle.commands.device.checks.settings import verify_settings
 from waggle.commands.device.init_result import DraftedSettings, Initialised
-from waggle.commands.settings_file import LocalPolicyFile, edit_settings
-from waggle.commands.test_config import build_environment, collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
 from waggle.onboarding.draft_prompt import FEEDBACK, PROMPT, REFERENCE_PATH
+from waggle.project.allow_list import announce_allow_list
+from waggle.project.precedence import build_environment, collect_test_options, resolve_test_config
+from waggle.project.settings_file import LocalPolicyFile, edit_settings
 from waggle.space import Draft
 from waggle.utils.files import decode_text, read_file, write_private_file
 from waggle.workqueue.settings.policy import POLICY_FILE, parse_policy
-from waggle.workqueue.settings.test_config import TestOptions
+from waggle.workqueue.settings.suite_config import TestOptions
 from waggle.worktree.commits import resolve_head_commit
 
 DRAFT_ROUNDS_MAX = 3
@@ -44,9 +44,9 @@ class SettingsDrafter:
         self.file = file
         self.base = resolve_head_commit(context.repository)
         self.agent = anchor_command_paths(agent, context.repository, self.base, context.cwd)
-        options = collect_test_options(context, request, TestOptions)
-        self.config = resolve_test_config(context, options)
-        self.test_env = build_environment(context, self.config)
+        options = collect_test_options(context.cwd, request, TestOptions)
+        self.config = resolve_test_config(context.checkout, context.space, options)
+        self.test_env = build_environment(context.checkout, context.space, self.config)
         sandbox = self.test_env.sandbox
         if not sandbox.capabilities.runs_unattended:
             raise WaggleError(
@@ -54,7 +54,7 @@ class SettingsDrafter:
                 "nothing was started: a draft runs only in a sandbox, and none is in use",
                 "`waggle doctor --quick` says how to get one. Or use `waggle init --write`.",
             )
-        announce_allow_list(context, sandbox)
+        announce_allow_list(context.checkout, sandbox)
         self.directory = tempfile.mkdtemp(prefix="draft-", dir=context.repository.store_dir)
         self.draft_path = os.path.join(self.directory, "waggle.toml")
         self.log_path = os.path.join(self.directory, "agent.log")

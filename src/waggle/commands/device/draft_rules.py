@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from waggle.commands.settings_file import edit_settings
 from waggle.errors import WaggleError
+from waggle.project.settings_file import edit_settings
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.runs.reads import claims_to_run_code
 from waggle.utils.files import decode_text

@@ -13,13 +13,13 @@ from waggle.commands.device.init_result import Initialised, format_init
 from waggle.commands.device.store_setup import create_store
 from waggle.commands.operation import operation, opt
 from waggle.commands.sandbox_options import EnvOpt, PortOpt, ReadableOpt, SandboxOpt, WritableOpt
-from waggle.commands.service_detection import propose_services
-from waggle.commands.settings_file import LocalPolicyFile, add_settings
-from waggle.commands.test_detection import propose_test_settings
 from waggle.errors import WaggleError
 from waggle.git.remote import find_remotes
 from waggle.git.subprocess_git import Git
 from waggle.onboarding.installer import plan_edits
+from waggle.project.detection import propose_test_settings
+from waggle.project.service_detection import propose_services
+from waggle.project.settings_file import LocalPolicyFile, add_settings
 from waggle.store import config
 from waggle.view.trust import format_trust_command
 
@@ -73,7 +73,7 @@ def init(context: Context, request: InitRequest) -> Initialised:
     commit it yourself. The sandbox options apply only to --draft.
     """
     _require_valid_request(context, request)
-    file = LocalPolicyFile(context) if request.edits_settings else None
+    file = LocalPolicyFile(context.repository.work_tree) if request.edits_settings else None
     result = _set_up_device(context, request.remote, request.agent, remove=request.remove)
     if file is None:
         return result
@@ -122,7 +122,7 @@ def _set_up_device(
         files = agent_plan.apply()
         return Initialised(store=repository.store_dir, files=files, notes=agent_plan.notes)
     owner, created, public_key = create_store(context)
-    services, service_keys = propose_services(context)
+    services, service_keys = propose_services(context.checkout)
     remotes = _add_remotes(context, remote)
     has_remote = bool(remotes) or "origin" in Git(repository.git_dir).run_text("remote").split()
     # The first push is announced too, but by then it is too late to change the setting.
@@ -136,7 +136,7 @@ def _set_up_device(
         trust_command=format_trust_command(owner.replica) if has_remote else None,
         files=agent_plan.apply() if agent_plan else [],
         notes=(*(agent_plan.notes if agent_plan else ()), *(_PUSH_NOTES if will_push else ())),
-        proposal=propose_test_settings(context, services=service_keys),
+        proposal=propose_test_settings(context.checkout, services=service_keys),
         services=services,
     )
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from waggle.commands.device.checks.findings import Diagnosis, format_diagnoses
-from waggle.commands.proposed_tests import ProposedServices, ProposedTests
 from waggle.onboarding.draft_prompt import REFERENCE_PATH
 from waggle.onboarding.installer import Change
+from waggle.project.proposals import ProposedServices, ProposedTests
 from waggle.utils.model import Model
 from waggle.utils.text import escape_invisible
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Annotated
 
-from waggle.commands.allow_list import find_head_commit
 from waggle.commands.context import Context
 from waggle.commands.operation import operation, opt
-from waggle.commands.sandbox_options import load_services
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import Git
+from waggle.project.policy_sources import find_head_commit
+from waggle.project.sandbox_access import load_services
 from waggle.sandbox.service_spec import Services
 from waggle.sandbox.services import host
 from waggle.utils.model import Model
@@ -98,7 +98,7 @@ def services(
     if allow and context.in_race:
         raise WaggleError("not_allowed", f"nothing was allowed: {_RACE_REFUSAL}", "Ask the user.")
     warnings = tuple(host.stop_abandoned_services(context.worktrees_dir, context.environ))
-    table = load_services(context, _resolve_commit(context, commit))
+    table = load_services(context.checkout, _resolve_commit(context, commit))
     if table is None:
         return ServiceList(services=[], allow_command=None, warnings=warnings)
     if allow:
@@ -123,7 +123,7 @@ def _resolve_commit(context: Context, revision: str | None) -> str | None:
             f"{revision!r} is not a commit in this repository; nothing was allowed",
             "Run `git fetch`, or name a branch or commit that exists here.",
         )
-    return None if commit == find_head_commit(context) else commit
+    return None if commit == find_head_commit(context.checkout) else commit
 
 
 def _describe_service(context: Context, table: Services, name: str) -> DeclaredService:

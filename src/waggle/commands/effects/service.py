@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from waggle.commands.context import Context, get_worktrees_dir
+from waggle.commands.context import Context
 from waggle.commands.landing.background_sync import try_sync
 from waggle.space import LocalSpace
 from waggle.state.tasks import Task
 from waggle.utils.text import sanitize_line, shorten_id
+from waggle.utils.user_dirs import get_worktrees_dir
 from waggle.workqueue.effects.service import EffectContext
 
 

@@ -13,8 +13,8 @@ from waggle.commands import forge_config
 from waggle.commands.context import Context
 from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import operation, opt
-from waggle.commands.settings_file import LocalPolicyFile, SettingsTable, edit_settings
 from waggle.errors import WaggleError
+from waggle.project.settings_file import LocalPolicyFile, SettingsTable, edit_settings
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
 from waggle.workqueue.settings import policy
@@ -100,7 +100,7 @@ def forge_init(
     options = {"kind": kind, "url": url, "repository": repository, "label": label, "mode": mode}
     requested = {name: value for name, value in options.items() if value is not None}
     _require_valid_settings(requested)
-    file = LocalPolicyFile(context)
+    file = LocalPolicyFile(context.repository.work_tree)
     remote_url = forge_config.read_remote_url(context.repository)
     config = forge_config.load_forge_config(context)
     existing = file.policy.forge or config.active

@@ -15,8 +15,8 @@ from waggle.commands.forge import rounds
 from waggle.commands.forge.rounds import ForgeSynced, RoundOptions
 from waggle.commands.landing.suites import build_hook_sandbox
 from waggle.commands.operation import operation, opt
-from waggle.commands.test_config import load_or_create_work_settings
 from waggle.errors import EXIT_PARTIAL, WaggleError
+from waggle.project.precedence import load_or_create_work_settings
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
@@ -73,7 +73,9 @@ def forge_sync(
             "Then run the command again.",
         )
     ensure_store(context)
-    work = replace(load_or_create_work_settings(context), onto=config.target.name)
+    work = replace(
+        load_or_create_work_settings(context.checkout, context.space), onto=config.target.name
+    )
     options = RoundOptions(
         forge=settings,
         work=work,

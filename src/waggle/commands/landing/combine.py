@@ -12,11 +12,12 @@ from waggle.agents.runs.publish import Claims, publish_commit
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.results import lookup
-from waggle.commands.task_tests import build_task_suite, compare_with_rivals
+from waggle.commands.task_tests import compare_with_rivals
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.log.entry import format_writer
 from waggle.merge.tree_diff import FileEntry
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
+from waggle.project.task_suite import build_task_suite
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.sandbox.scratch_dir import ScratchDir
@@ -91,7 +92,7 @@ def combine(
     base = task.body.base or candidate_a.base or ""
     origin = Origin(base=base, name=f"combined-{commit[:12]}")
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
-        suite = build_task_suite(context, task, directory)
+        suite = build_task_suite(context.checkout, context.space, task, directory)
         judgement = context.run_async(judge_candidate(suite, task, commit, origin))
         authors = " and ".join(
             format_writer(candidate.author, context.space.replica)

@@ -38,9 +38,9 @@ from waggle.commands.queue_notices import (
 from waggle.commands.results.lookup import load_candidate, refuse_text
 from waggle.commands.shared_files.candidate_edits import apply_shared_edits
 from waggle.commands.status_refresh import refresh_snapshot
-from waggle.commands.test_config import load_or_create_work_settings
 from waggle.errors import AmbiguousError, NotFoundError, WaggleError
 from waggle.git.subprocess_git import Git
+from waggle.project.precedence import load_or_create_work_settings
 from waggle.ranking.candidates import get_task_id
 from waggle.space import Draft
 from waggle.state.branch import TreeCheck
@@ -88,7 +88,7 @@ def refresh_queue_snapshot(
     context: Context, onto: str = "", *, is_complete: bool = True
 ) -> Snapshot:
     """Rebuild `waggle/next` from the local log and return the snapshot."""
-    settings = load_or_create_work_settings(context, onto)
+    settings = load_or_create_work_settings(context.checkout, context.space, onto)
     if onto and {*load_targets(context.space).by_task.values()} == {settings.onto}:
         saved_settings.claim_primary_target(context.space, settings.onto, context.environ)
     snapshot = saved_settings.take_snapshot_with_required_tests(
@@ -281,7 +281,7 @@ def _choose_branch_argument(argument: str | None, option: str | None) -> str:
 def _land_snapshot(context: Context, snapshot: Snapshot, *, run_hooks: bool) -> Landed:
     """Move the target of `snapshot` to its tested tip."""
     target, candidates = snapshot.target, snapshot.branch.candidates
-    settings = load_or_create_work_settings(context, target.selector)
+    settings = load_or_create_work_settings(context.checkout, context.space, target.selector)
     report = _build_branch_report(context, snapshot)
     commit = _land_commits_on_target(
         context, target, snapshot.tip, candidates, settings, run_hooks=run_hooks
@@ -301,7 +301,9 @@ def _count_forge_candidates(snapshot: Snapshot) -> int:
 
 def _build_branch_report(context: Context, snapshot: Snapshot) -> Landed:
     """Describe landing the whole branch in `snapshot` with its own commit ids."""
-    commands = load_or_create_work_settings(context, snapshot.target.selector).branch_tests
+    commands = load_or_create_work_settings(
+        context.checkout, context.space, snapshot.target.selector
+    ).branch_tests
     return replace(
         _build_empty_report(snapshot),
         commit=snapshot.tip,
@@ -338,7 +340,7 @@ def _take_tested_snapshot(context: Context, onto: str, *, moves_target: bool = F
 
     return landing_plan.take_tested_snapshot(
         refresh=refresh,
-        load_settings=partial(load_or_create_work_settings, context, onto),
+        load_settings=partial(load_or_create_work_settings, context.checkout, context.space, onto),
         run_tests=partial(_run_and_record_tests, context),
         sync=lambda: sync_and_get_next_delay(context, {}),
         may_be_behind=may_be_behind,
@@ -504,7 +506,7 @@ def _push_branch(
     )
     environments, directory = open_hook_environments(
         context,
-        load_or_create_work_settings(context, snapshot.target.selector),
+        load_or_create_work_settings(context.checkout, context.space, snapshot.target.selector),
         snapshot.target.commit,
     )
     commit = context.run_async(
@@ -538,7 +540,7 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         context.repository,
         snapshot,
         candidate,
-        load_or_create_work_settings(context, snapshot.target.selector),
+        load_or_create_work_settings(context.checkout, context.space, snapshot.target.selector),
         partial(_run_and_record_tests, context),
     )
     return replace(

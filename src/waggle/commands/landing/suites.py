@@ -6,13 +6,13 @@ import os
 from functools import partial
 
 from waggle.commands.context import Context
-from waggle.commands.task_tests import build_task_suite
-from waggle.commands.test_config import (
+from waggle.errors import WaggleError
+from waggle.project.precedence import (
     build_environment,
     resolve_test_config,
     reuse_saved_options,
 )
-from waggle.errors import WaggleError
+from waggle.project.task_suite import build_task_suite
 from waggle.space import Draft
 from waggle.state.tasks import Task
 from waggle.testrunner.runs.runner import TestEnvironment
@@ -43,8 +43,13 @@ async def build_tests_and_run_baseline(
     cannot run on this machine.
     """
     directory = os.path.join(context.worktrees_dir, context.space.replica[:12], name)
-    config = resolve_test_config(context, reuse_saved_options(context, settings), target_commit)
-    test_env = build_environment(context, config, runs_queue_branch=True)
+    config = resolve_test_config(
+        context.checkout,
+        context.space,
+        reuse_saved_options(context.checkout, context.space, settings),
+        target_commit,
+    )
+    test_env = build_environment(context.checkout, context.space, config, runs_queue_branch=True)
     tests = build_tests(context, test_env, config.settings, directory)
     if not tests.has_result_for(target_commit):
         context.emit("testing", f"the target at {target_commit[:12]}, which has no baseline yet")
@@ -55,7 +60,7 @@ async def build_tests_and_run_baseline(
 async def require_winner_to_pass_clean(context: Context, task: Task, base: str, tip: str) -> None:
     """Raise `failed` if `tip`, which won the race `task`, needs the user's ignored code to pass."""
     directory = os.path.join(context.worktrees_dir, context.space.replica[:12], "land")
-    runner = build_task_suite(context, task, directory)
+    runner = build_task_suite(context.checkout, context.space, task, directory)
     stored = load_current_baseline(context.space, task.id, runner.env_key)
     if stored.keys() >= {*runner.commands}:
         runner.adopt_baseline(base, stored)
@@ -79,9 +84,11 @@ def build_hook_sandbox(
     context: Context, settings: WorkSettings, target_commit: str
 ) -> TestEnvironment:
     """Return the sandbox in which commit hooks run on changes for `target_commit`."""
-    options = reuse_saved_options(context, settings, requires_variables=False)
-    config = resolve_test_config(context, options, target_commit)
-    return build_environment(context, config, runs_queue_branch=True)
+    options = reuse_saved_options(
+        context.checkout, context.space, settings, requires_variables=False
+    )
+    config = resolve_test_config(context.checkout, context.space, options, target_commit)
+    return build_environment(context.checkout, context.space, config, runs_queue_branch=True)
 
 
 def open_hook_environments(

@@ -18,18 +18,18 @@ from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.agents.races.race import Race
 from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
 from waggle.agents.runs.run_context import RunOptions
-from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.landing.background_sync import sync_while_running
 from waggle.commands.race.broker_launcher import BrokerLauncher
 from waggle.commands.race.request import RaceRequest, merge_saved_request
-from waggle.commands.test_config import build_environment, collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
+from waggle.project import allow_list
+from waggle.project.precedence import build_environment, collect_test_options, resolve_test_config
 from waggle.sandbox.backend import describe_isolation
 from waggle.state.tasks import Task
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.text import shorten_id
-from waggle.workqueue.settings.test_config import TestConfig, TestOptions
+from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 
 
 class RaceEnvironment(Struct, frozen=True, kw_only=True):
@@ -42,8 +42,8 @@ class RaceEnvironment(Struct, frozen=True, kw_only=True):
 
 def resolve_race_config(context: Context, request: RaceRequest) -> TestConfig:
     """Return the test environment for `request`. The race's task has the commands."""
-    options = collect_test_options(context, request, TestOptions)
-    return resolve_test_config(context, replace(options, setup=None))
+    options = collect_test_options(context.cwd, request, TestOptions)
+    return resolve_test_config(context.checkout, context.space, replace(options, setup=None))
 
 
 def build_race_environment(
@@ -56,13 +56,15 @@ def build_race_environment(
     directory = resolve_hidden_tests_dir(
         context.repository, context.cwd, request.exam, request.exam_files
     )
-    test_env = build_environment(context, config, task=task)
-    allow_list.announce_allow_list(context, test_env.sandbox)
+    test_env = build_environment(context.checkout, context.space, config, task=task)
+    allow_list.announce_allow_list(context.checkout, test_env.sandbox)
     if directory is None:
         return RaceEnvironment(config=config, test_env=test_env)
     return RaceEnvironment(
         config=config,
-        test_env=build_environment(context, config, task=task, hidden=(directory,)),
+        test_env=build_environment(
+            context.checkout, context.space, config, task=task, hidden=(directory,)
+        ),
         hidden_tests=HiddenTests(tests=request.exam, directory=directory, test_env=test_env),
     )
 

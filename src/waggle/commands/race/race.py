@@ -33,9 +33,9 @@ from waggle.commands.race.review import describe_open_choice, rank_race, review_
 from waggle.commands.results import choose, last_shown
 from waggle.commands.results.question import QuestionShape, ask_questions
 from waggle.commands.tasks.output import build_claim_release
-from waggle.commands.test_config import collect_test_options, warn_about_unused_settings
-from waggle.commands.test_detection import announce_unrun_checks
 from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.project.detection import announce_unrun_checks
+from waggle.project.precedence import collect_test_options, warn_about_unused_settings
 from waggle.ranking.outcome import Outcome
 from waggle.space import Draft
 from waggle.state.runs import Run, list_runs
@@ -49,7 +49,7 @@ from waggle.testrunner.suites.untested import describe_untested_parts
 from waggle.utils.text import shorten_id
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.scheduling import leaderboard
-from waggle.workqueue.settings.test_config import TestOptions
+from waggle.workqueue.settings.suite_config import TestOptions
 from waggle.worktree import run_dirs
 from waggle.worktree.diff import format_change_size
 
@@ -216,12 +216,12 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
         request = _prepare_next_race(context, known_id, request)
     config = resolve_race_config(context, request)
     environment = build_race_environment(context, config, request, known_id)
-    warn_about_unused_settings(context)
+    warn_about_unused_settings(context.checkout)
     task = resumed_task or create_race(context, request)
     save_request(context, task, request)
     commands = (*task.body.tests, *config.settings.slow_commands)
     if not task.body.wants_answer:
-        announce_unrun_checks(context, commands, task.body.setup or config.settings.setup)
+        announce_unrun_checks(context.checkout, commands, task.body.setup or config.settings.setup)
     try:
         running_race, touched = run_race(context, task, request, environment)
     except WaggleError as error:
@@ -278,7 +278,7 @@ def _land_winner(
         ):
             pending = (*settings.commands, *pending)  # a skipped one may need the others
         work_settings = msgspec.structs.replace(
-            collect_test_options(context, options, WorkSettings),
+            collect_test_options(context.cwd, options, WorkSettings),
             tests=settings.commands,
             slow_tests=tuple(dict.fromkeys(pending)),
             setup=settings.setup,

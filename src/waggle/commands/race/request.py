@@ -20,7 +20,6 @@ from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
 from waggle.agents.settings_files import RACE_REQUEST_FILE
 from waggle.clients import CLIENTS
-from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt
 from waggle.commands.sandbox_options import (
@@ -35,8 +34,9 @@ from waggle.commands.sandbox_options import (
     WritableOpt,
 )
 from waggle.commands.tasks import add, edit
-from waggle.commands.test_config import collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
+from waggle.project import allow_list
+from waggle.project.precedence import collect_test_options, resolve_test_config
 from waggle.sandbox.symlinks import is_package_environment
 from waggle.space import Draft
 from waggle.state.runs import list_runs
@@ -48,7 +48,7 @@ from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.settings.policy import SECONDS_MAX
-from waggle.workqueue.settings.test_config import TestOptions
+from waggle.workqueue.settings.suite_config import TestOptions
 from waggle.worktree import commits
 
 
@@ -208,7 +208,9 @@ def _fill_in_project_commands(context: Context, body: TaskAdd) -> TaskAdd:
     if body.wants_answer:
         return body
     options = TestOptions(tests=body.tests, setup=body.setup)
-    settings = resolve_test_config(context, options, detect_in=context.subdirectory).settings
+    settings = resolve_test_config(
+        context.checkout, context.space, options, detect_in=context.subdirectory
+    ).settings
     return msgspec.structs.replace(body, tests=settings.commands, setup=settings.setup)
 
 
@@ -411,9 +413,9 @@ def find_race_to_resume_and_add_agents(context: Context, request: RaceRequest) -
 def save_request(context: Context, task: Task, request: RaceRequest) -> None:
     """Save a race's options so that it can be resumed, and for `check` and `combine`."""
     os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
-    allow_list.save_race_hosts(context, task, request.network)
+    allow_list.save_race_hosts(context.space, task, request.network)
     # Earlier versions reject options that they do not know, so unused ones are left out.
-    paths = collect_test_options(context, request, TestOptions)
+    paths = collect_test_options(context.cwd, request, TestOptions)
     options = msgspec.structs.asdict(request) | {  # A later command may run in another directory.
         "writable": paths.writable,
         "readable": paths.readable,

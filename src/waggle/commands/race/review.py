@@ -17,8 +17,8 @@ from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
 from waggle.agents.reviews.pair_review import PairReviewer, find_pair_to_review, review_pairs
 from waggle.commands.context import Context
 from waggle.commands.race.request import RaceRequest
-from waggle.commands.task_tests import build_task_suite
 from waggle.errors import WaggleError
+from waggle.project.task_suite import build_task_suite
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import is_passing
@@ -81,7 +81,9 @@ def describe_open_choice(outcome: Outcome) -> str:
 def build_pair_reviewer(context: Context, task: Task, spec: str) -> PairReviewer:
     """Return the agent `spec` as a reviewer in the environment of the race for `task`."""
     directory = get_race_dir(context.worktrees_dir, context.space, task)
-    suite = build_task_suite(context, task, os.path.join(directory, ENVIRONMENTS_DIR))
+    suite = build_task_suite(
+        context.checkout, context.space, task, os.path.join(directory, ENVIRONMENTS_DIR)
+    )
     return PairReviewer(
         spec=spec,
         by=context.agent,

@@ -10,8 +10,9 @@ from waggle.agents.reviews import judging
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 from waggle.commands.results import lookup
-from waggle.commands.task_tests import build_task_suite, compare_with_rivals
+from waggle.commands.task_tests import compare_with_rivals
 from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.project.task_suite import build_task_suite
 from waggle.ranking import candidates
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.checks import Check
@@ -130,7 +131,8 @@ def check(
     _require_allowed_commands(context, task, tests)
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(
-            context,
+            context.checkout,
+            context.space,
             task,
             directory,
             tests=tests,

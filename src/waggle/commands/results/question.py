@@ -19,10 +19,10 @@ from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.commands.context import Context
 from waggle.commands.operation import TaskWithCandidatesArg, operation, opt
 from waggle.commands.results import last_shown, lookup
-from waggle.commands.task_tests import build_task_suite
 from waggle.errors import WaggleError
 from waggle.log import statements
 from waggle.log.entry import Agent
+from waggle.project.task_suite import build_task_suite
 from waggle.ranking.tiebreak import Answer, Question, get_latest_answer_time
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.space import Draft
@@ -139,7 +139,9 @@ def _prepare_test_environment(context: Context, task: Task) -> TestEnvironment:
         context.worktrees_dir, context.space.replica[:12], task.id[:16], ENVIRONMENTS_DIR
     )
     return asyncio.run(
-        build_task_suite(context, task, directory).environments.prepare(task.body.base or "")
+        build_task_suite(context.checkout, context.space, task, directory).environments.prepare(
+            task.body.base or ""
+        )
     )
 
 

@@ -14,12 +14,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.events import Event, EventName
-from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation
 from waggle.commands.results import lookup
-from waggle.commands.task_tests import build_task_suite, load_task_options
 from waggle.errors import EXIT_FAILED, WaggleError, wrap_unexpected_error
+from waggle.project import allow_list
+from waggle.project.policy_sources import find_head_commit, read_checkout_file
+from waggle.project.task_suite import build_task_suite, load_task_options
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.candidates import get_task_id
 from waggle.sandbox.backend import describe_isolation
@@ -106,15 +107,17 @@ def _load_commit(context: Context, name: str) -> BallotCandidate:
 
 def find_try_settings(context: Context, policy_commit: str | None = None) -> TrySettings | None:
     """Return [try] of `policy_commit` or the user's last commit, or else of the working tree."""
-    commit = policy_commit or allow_list.find_head_commit(context)
+    commit = policy_commit or find_head_commit(context.checkout)
     committed = policy.read_policy(context.repository, commit).policy.try_ if commit else None
-    return committed or policy.parse_policy(allow_list.read_checkout_file(context)).policy.try_
+    return committed or policy.parse_policy(read_checkout_file(context.checkout)).policy.try_
 
 
 def _set_up_task(context: Context, task_id: str, directory: str) -> _TaskSetup:
     """Return how the task's candidates run, and warn about what they can reach."""
     task = context.resolve_task(task_id)
-    settings = find_try_settings(context, load_task_options(context, task)[1])
+    settings = find_try_settings(
+        context, load_task_options(context.checkout, context.space, task)[1]
+    )
     if settings is None:
         raise WaggleError(
             "not_found",
@@ -122,7 +125,9 @@ def _set_up_task(context: Context, task_id: str, directory: str) -> _TaskSetup:
             'Add three lines to it: `[try]`, `run = "COMMAND {port}"` with the command that starts '
             "your application, and `port = 8000`.",
         )
-    suite = build_task_suite(context, task, os.path.join(directory, shorten_id(task.id)))
+    suite = build_task_suite(
+        context.checkout, context.space, task, os.path.join(directory, shorten_id(task.id))
+    )
     sandbox = suite.environments.base_env.sandbox
     application.require_usable_port(sandbox, settings)
     if sandbox.capabilities.has_private_network:  # what agents can reach does not apply
@@ -131,7 +136,7 @@ def _set_up_task(context: Context, task_id: str, directory: str) -> _TaskSetup:
         for warning in (*abandoned, *checks.list_service_warnings(sandbox)):
             context.emit("warning", warning)
     else:
-        allow_list.announce_allow_list(context, sandbox)
+        allow_list.announce_allow_list(context.checkout, sandbox)
     if not sandbox.capabilities.hides_files:
         context.emit("warning", f"Applications run like agents. {describe_isolation(sandbox)}")
     for port in sandbox.policy.ports:

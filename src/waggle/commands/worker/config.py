@@ -26,9 +26,9 @@ from waggle.commands.sandbox_options import (
     TimeoutOpt,
     WritableOpt,
 )
-from waggle.commands.test_config import collect_test_options, resolve_test_config
 from waggle.errors import WaggleError
 from waggle.ledger.requests import load_task_offers
+from waggle.project.precedence import collect_test_options, resolve_test_config
 from waggle.sandbox.base import require_on_path
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.work_settings import WorkSettings
@@ -189,7 +189,7 @@ def resolve_policy(
 def build_work_settings(context: Context, request: WorkRequest, onto: str) -> WorkSettings:
     """Return the options in `request` that later commands on the queue reuse."""
     settings = collect_test_options(
-        context, msgspec.structs.replace(request, onto=onto), WorkSettings
+        context.cwd, msgspec.structs.replace(request, onto=onto), WorkSettings
     )
     added_setup = context.make_cwd_command_portable(request.setup) if request.setup else ""
     return msgspec.structs.replace(settings, added_setup=added_setup)
@@ -232,7 +232,7 @@ def create_worker_factory(
         test_env,
         arguments,
         resolve_policy=partial(resolve_policy, context, request),
-        resolve_tests=partial(resolve_test_config, context, detect_in=""),
+        resolve_tests=partial(resolve_test_config, context.checkout, context.space, detect_in=""),
         open_brokers=partial(BrokerLauncher, context),
         listen=context.on_event,
         now_ms=context.runtime.now_ms,

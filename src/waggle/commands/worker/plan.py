@@ -15,13 +15,15 @@ import msgspec
 from waggle.agents import command_lines
 from waggle.agents.races import run_planning
 from waggle.agents.runs.query import query_agent
-from waggle.commands import allow_list, sandbox_options
+from waggle.commands import sandbox_options
 from waggle.commands.context import Context, Durable
 from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.sandbox_options import SandboxOpt
 from waggle.commands.taskfile.import_tasks import import_queue_file
 from waggle.errors import EXIT_PARTIAL, WaggleError
+from waggle.project import allow_list
+from waggle.project.sandbox_access import SandboxOptions, build_test_environment
 from waggle.sandbox.backend import describe_isolation
 from waggle.sandbox.network.hosts import describe_denied_hosts
 from waggle.space import Draft
@@ -155,7 +157,7 @@ def plan(
         context.expand_file_argument(goal),
         agent,
         path,
-        sandbox_options.SandboxOptions(choice=sandbox, network=network, ports=port),
+        SandboxOptions(choice=sandbox, network=network, ports=port),
     )
     if cached is None:
         write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
@@ -192,7 +194,7 @@ def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> 
 
 
 def _request_proposal(
-    context: Context, goal: str, agent: str, path: str, options: sandbox_options.SandboxOptions
+    context: Context, goal: str, agent: str, path: str, options: SandboxOptions
 ) -> StoredProposal:
     """Ask an agent for tasks. Raise `failed` if it fails or proposes none."""
     if not goal.strip():
@@ -204,9 +206,9 @@ def _request_proposal(
         options = msgspec.structs.replace(
             options, env=read_policy(context.repository, base).policy.env
         )
-    test_env = sandbox_options.build_test_environment(context, options)
+    test_env = build_test_environment(context.checkout, context.runtime, options)
     spec = run_planning.anchor_command_paths(agent, context.repository, base, context.cwd)
-    allow_list.announce_allow_list(context, test_env.sandbox)
+    allow_list.announce_allow_list(context.checkout, test_env.sandbox)
     if not test_env.sandbox.capabilities.hides_files:
         context.emit("warning", describe_isolation(test_env.sandbox))
     context.emit(

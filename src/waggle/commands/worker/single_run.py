@@ -15,18 +15,18 @@ from waggle.agents.races.single_attempt import (
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.client_sandbox import create_login_manager
 from waggle.agents.runs.run_context import RunContext, RunOptions
-from waggle.commands import allow_list
 from waggle.commands.context import Context
 from waggle.commands.landing.suites import build_tests
 from waggle.commands.race.broker_launcher import BrokerLauncher
 from waggle.commands.race.launch import announce_runs
-from waggle.commands.test_config import (
+from waggle.errors import WaggleError
+from waggle.project import allow_list
+from waggle.project.precedence import (
     build_environment,
     load_queue_settings,
     resolve_test_config,
     reuse_saved_options,
 )
-from waggle.errors import WaggleError
 from waggle.state.runs import Run, list_worker_runs
 from waggle.state.tasks import Task
 from waggle.workqueue.integration.branch_tests import QueueTests
@@ -62,12 +62,16 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
 
 def _prepare_and_execute(context: Context, task: Task, run: Run, previous_candidate: str) -> None:
     space = context.space
-    settings, onto = load_queue_settings(context, task.id)
+    settings, onto = load_queue_settings(context.checkout, context.space, task.id)
     config = resolve_test_config(
-        context, reuse_saved_options(context, settings), onto, detect_in=""
+        context.checkout,
+        context.space,
+        reuse_saved_options(context.checkout, context.space, settings),
+        onto,
+        detect_in="",
     )
-    base_env = build_environment(context, config, task=task.id)
-    allow_list.announce_allow_list(context, base_env.sandbox)
+    base_env = build_environment(context.checkout, context.space, config, task=task.id)
+    allow_list.announce_allow_list(context.checkout, base_env.sandbox)
     options = RunOptions(
         directory=get_race_dir(context.worktrees_dir, space, task),
         jobs=1,

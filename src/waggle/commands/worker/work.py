@@ -12,7 +12,7 @@ import msgspec
 
 from waggle.agents.events import Event
 from waggle.agents.races.event_log import wrap_with_event_log
-from waggle.commands import allow_list, forge_config
+from waggle.commands import forge_config
 from waggle.commands.answer_status import list_answers_since, read_decisions
 from waggle.commands.answer_text import BRIEF, SUMMARY, TaskAnswers, format_answered_task
 from waggle.commands.context import Context
@@ -25,8 +25,6 @@ from waggle.commands.landing.background_sync import send_own_log
 from waggle.commands.landing.output import BranchShape, build_branch_model, format_branch_status
 from waggle.commands.members.enroll import enroll_or_ensure_store, sync_and_check_invitation
 from waggle.commands.operation import operation
-from waggle.commands.test_config import build_environment, resolve_test_config
-from waggle.commands.test_detection import announce_unrun_checks
 from waggle.commands.worker.config import (
     WorkRequest,
     build_work_settings,
@@ -35,6 +33,9 @@ from waggle.commands.worker.config import (
 )
 from waggle.commands.worker.departure import Departure
 from waggle.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
+from waggle.project import allow_list
+from waggle.project.detection import announce_unrun_checks
+from waggle.project.precedence import build_environment, resolve_test_config
 from waggle.sandbox.backend import describe_isolation
 from waggle.state.tasks import find_task
 from waggle.utils.local_time import find_next_time, list_instants
@@ -172,8 +173,12 @@ def _process_queue(
     for command in loaded_policy.policy.tests:
         context.emit("tests", f"from {policy.POLICY_FILE}", command=command)
     settings = build_work_settings(context, request, onto.name)
-    test_env = build_environment(context, resolve_test_config(context, settings, onto.commit))
-    allow_list.announce_allow_list(context, test_env.sandbox)
+    test_env = build_environment(
+        context.checkout,
+        context.space,
+        resolve_test_config(context.checkout, context.space, settings, onto.commit),
+    )
+    allow_list.announce_allow_list(context.checkout, test_env.sandbox)
     if not test_env.sandbox.capabilities.hides_files:
         context.emit("warning", describe_isolation(test_env.sandbox))
     context.emit_web_link()
@@ -291,7 +296,7 @@ async def _run_worker(
     )
     worker_factory.claim_primary_target(context.environ)
     announce_unrun_checks(
-        context, config.tests.branch_commands, effective_policy.setup, effective_policy
+        context.checkout, config.tests.branch_commands, effective_policy.setup, effective_policy
     )
     worker = Worker(worker_context, config, onto)
     has_remote = bool(context.space.list_log_remotes())

@@ -13,7 +13,7 @@ import msgspec
 from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.sqlite import hold_lock
 from waggle.workqueue.integration.target_files import get_target_file
-from waggle.workqueue.settings.test_config import TestOptions
+from waggle.workqueue.settings.suite_config import TestOptions
 
 _SETTINGS_FILE = "work.json"
 

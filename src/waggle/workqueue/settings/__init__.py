@@ -1,10 +1,10 @@
 """The project's settings, and the options that add to them.
 
-policy          the project's settings in .waggle.toml
-forge_settings  its [forge] table
-env_table       its [env] table
-test_config     the test environment as one value, and its options
-git_policy      signing and sign-off
-ci_files        the files that configure a team's CI
-test_entries    test commands with their paths
+policy           the project's settings in .waggle.toml
+forge_settings   its [forge] table
+env_table        its [env] table
+suite_config     the test environment as one value, and its options
+git_policy       signing and sign-off
+ci_files         the files that configure a team's CI
+command_entries  test commands with their paths
 """

@@ -38,12 +38,12 @@ from waggle.utils.text import (
     shorten_id,
 )
 from waggle.workqueue.settings import env_table
+from waggle.workqueue.settings.command_entries import GLOBS_MAX, read_test_entries
 from waggle.workqueue.settings.forge_settings import (
     ForgeSettings,
     find_invalid_setting,
     list_missing_settings,
 )
-from waggle.workqueue.settings.test_entries import GLOBS_MAX, read_test_entries
 from waggle.worktree.commits import open_common_git, read_blobs
 
 POLICY_FILE = ".waggle.toml"

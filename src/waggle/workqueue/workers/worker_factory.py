@@ -29,7 +29,7 @@ from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
-from waggle.workqueue.settings.test_config import TestConfig, TestOptions
+from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 from waggle.workqueue.workers.delivery import DeliveryContext, ReviewPolicy
 from waggle.workqueue.workers.task_runner import AttemptContext, ClosableBrokers
 from waggle.workqueue.workers.worker_setup import WorkerConfig, WorkerOptions

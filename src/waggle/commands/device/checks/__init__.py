@@ -12,5 +12,5 @@ forge      the forge's settings, the token and the label
 ci_steps   the state of every step of the project's CI
 client_logins  whether each installed client is logged in inside the sandbox
 settings       whether the project's settings can judge a change, by running them
-test_reports   the findings of that run
+baseline       the findings of that run
 """

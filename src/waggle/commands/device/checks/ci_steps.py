@@ -6,7 +6,7 @@ from itertools import groupby
 
 from waggle.commands.context import Context
 from waggle.commands.device.checks.findings import Diagnoses, make_ok, make_warning
-from waggle.commands.test_detection import build_proposal, describe_check, summarize_unrun_checks
+from waggle.project.detection import build_proposal, describe_check, summarize_unrun_checks
 from waggle.utils.text import sanitize_line
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 
@@ -22,7 +22,7 @@ A key is FILE/JOB/STEP; FILE/JOB skips the rest of a job, and FILE the rest of a
 
 def check_ci_steps(context: Context, settings: WorkPolicy) -> Diagnoses:
     """Yield the steps that `settings` settle, those that are not run, and unused keys."""
-    checks = build_proposal(context, settings).checks
+    checks = build_proposal(context.checkout, settings).checks
     for state in ("no check", "run", "skipped"):
         settled = [check for check in checks if check.state == state]
         for (job, reason), group in groupby(settled, lambda check: (check.job_key, check.reason)):

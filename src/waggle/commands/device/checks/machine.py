@@ -8,7 +8,6 @@ import shutil
 from contextlib import suppress
 from tempfile import gettempdir
 
-from waggle.commands.context import get_worktrees_dir
 from waggle.commands.device.checks.findings import (
     DeviceState,
     Diagnoses,
@@ -20,6 +19,7 @@ from waggle.commands.device.store_setup import UNSAFE_FILESYSTEMS, get_filesyste
 from waggle.git.subprocess_git import Git
 from waggle.testrunner.ecosystems.readers.shell import parse_script
 from waggle.utils.text import format_truncated_list
+from waggle.utils.user_dirs import get_worktrees_dir
 
 DISK_BYTES_LOW = 512 * 1024 * 1024
 DISK_BYTES_FULL = 64 * 1024 * 1024

@@ -13,16 +13,17 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from waggle.commands import allow_list
 from waggle.commands.context import Context
-from waggle.commands.device.checks import test_reports
+from waggle.commands.device.checks import baseline
+from waggle.commands.device.checks.baseline import CODE
 from waggle.commands.device.checks.ci_steps import check_ci_steps
 from waggle.commands.device.checks.findings import Diagnoses, Diagnosis, make_error, make_warning
 from waggle.commands.device.checks.presets import check_presets
-from waggle.commands.device.checks.test_reports import CODE
-from waggle.commands.test_config import build_environment, resolve_test_config
-from waggle.commands.test_detection import find_packages
 from waggle.errors import WaggleError
+from waggle.project import allow_list
+from waggle.project.detection import find_packages
+from waggle.project.policy_sources import find_head_commit
+from waggle.project.precedence import build_environment, resolve_test_config
 from waggle.sandbox.services.checks import require_usable_services
 from waggle.testrunner.changes.checkout import write_tree
 from waggle.testrunner.runs.runner import TestEnvironment
@@ -31,7 +32,7 @@ from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_te
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
-from waggle.workqueue.settings.test_config import TestConfig, TestOptions
+from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 from waggle.worktree import commits, run_dirs
 
 LOGS = "doctor"
@@ -62,7 +63,9 @@ def verify_settings(
             findings += check_presets(context, settings)
             head = commits.resolve_head_commit(context.cwd_repository)
             commit = _commit_settings(context, head, content)
-            config = resolve_test_config(context, replace(options, tests=settings.tests), commit)
+            config = resolve_test_config(
+                context.checkout, context.space, replace(options, tests=settings.tests), commit
+            )
             findings += _check_tests(context, config, commit)
     except WaggleError as error:
         if error.code == "interrupted":
@@ -81,7 +84,7 @@ def _apply_options(context: Context, settings: WorkPolicy, options: TestOptions)
     setup = options.setup or settings.setup
     tests = options.tests or settings.tests
     if not tests:
-        packages = find_packages(context, context.subdirectory, setup)
+        packages = find_packages(context.checkout, context.subdirectory, setup)
         tests = tuple(package.command for package in packages if package.is_run)
     return replace(settings, tests=tests, setup=setup)
 
@@ -115,7 +118,7 @@ def check_settings_apply(context: Context, content: bytes) -> Diagnoses:
     if remote and git.find_commit(f"refs/remotes/{remote}/{branch}"):
         next_step = f"Commit it to {branch} and push it, or pull if yours is out of date."
         branch = f"{remote}/{branch}"
-    if not _has_settings(context, allow_list.find_head_commit(context) or "HEAD", content):
+    if not _has_settings(context, find_head_commit(context.checkout) or "HEAD", content):
         message = f"your {POLICY_FILE} is not committed, so races and workers do not use it yet"
         yield make_warning("settings", message, next_step)
     elif not _has_settings(context, branch, content):
@@ -125,8 +128,10 @@ def check_settings_apply(context: Context, content: bytes) -> Diagnoses:
 
 def _check_tests(context: Context, config: TestConfig, commit: str) -> Diagnoses:
     """Run the baseline of `commit`, and report each command and what a worker would do."""
-    test_env = build_environment(context, config)
-    committed_hosts = allow_list.resolve_allowed_hosts(context, config.options.network, None)
+    test_env = build_environment(context.checkout, context.space, config)
+    committed_hosts = allow_list.resolve_allowed_hosts(
+        context.checkout, config.options.network, None
+    )
     if committed_hosts is not None:  # an uncommitted file cannot widen the allow-list
         test_env = test_env.with_allowed_hosts(committed_hosts)
     require_usable_services(test_env.sandbox)
@@ -139,9 +144,9 @@ def _check_tests(context: Context, config: TestConfig, commit: str) -> Diagnoses
             if error.code == "interrupted":
                 raise
             problem = error
-        yield from test_reports.report_baseline(tests, problem)
+        yield from baseline.report_baseline(tests, problem)
         if problem is None:
-            yield from test_reports.check_any_test_ran(tests, commit)
+            yield from baseline.check_any_test_ran(tests, commit)
 
 
 @contextmanager

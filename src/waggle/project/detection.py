@@ -9,10 +9,14 @@ from itertools import groupby
 
 from msgspec import structs
 
-from waggle.commands.allow_list import read_checkout_file
-from waggle.commands.context import Context
-from waggle.commands.proposed_tests import ProposedTests
+from waggle.agents.events import Event
 from waggle.errors import WaggleError
+from waggle.project.checkout import Checkout
+from waggle.project.policy_sources import (
+    read_checkout_policy,
+    read_committed_policy,
+)
+from waggle.project.proposals import ProposedTests
 from waggle.testrunner.changes.relative_paths import strip_leading_cd
 from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck
 from waggle.testrunner.discovery.detect import (
@@ -34,57 +38,46 @@ DETAILED_MAX = 25
 
 
 def detect_test_commands(
-    context: Context, near: str = "", setup: str | None = None
+    checkout: Checkout, near: str = "", setup: str | None = None
 ) -> tuple[str, ...]:
     """Detect the project's test commands, report them and return them.
 
     Tests in the directory `near` are preferred. `setup` is the command that prepares them.
     """
-    root = context.repository.work_tree
-    packages = [package for package in find_packages(context, near, setup) if package.is_run]
+    root = checkout.repository.work_tree
+    packages = [package for package in find_packages(checkout, near, setup) if package.is_run]
     if root is None or not packages:
         message = (
             "no tests were found, so candidates will not be tested; specify a command with --test"
         )
-        context.emit("warning", message)
+        checkout.warn(message)
         return ()
     for package in packages:
-        context.emit("tests", package.reason, command=package.command)
-        project = Project(root, context.environ).enter(package.directory)
+        announce_test_command(checkout, package.command, package.reason)
+        project = Project(root, checkout.environ).enter(package.directory)
         command = strip_leading_cd(package.directory, package.command)
         if build := suggest_build_options(project, command):
             message = "compiled code is tested as it is built now; if agents may change it, pass"
-            context.emit("warning", f"{message} {build}")
-    return tuple(context.make_command_portable(package.command) for package in packages)
+            checkout.warn(f"{message} {build}")
+    return tuple(checkout.make_command_portable(package.command) for package in packages)
 
 
-def find_packages(context: Context, near: str, setup: str | None) -> list[PackageTests]:
+def announce_test_command(checkout: Checkout, command: str, reason: str) -> None:
+    """Tell the user that `command` tests the project, and the `reason` for choosing it."""
+    checkout.on_event(Event(event="tests", task="", message=reason, command=command))
+
+
+def find_packages(checkout: Checkout, near: str, setup: str | None) -> list[PackageTests]:
     """Return the tests of the committed packages in the project around the directory `near`."""
-    root = context.repository.work_tree
+    root = checkout.repository.work_tree
     if root is None:
         return []
     try:
-        files = commits.list_file_changes(context.repository, None, "HEAD")
+        files = commits.list_file_changes(checkout.repository, None, "HEAD")
     except WaggleError:  # there is no commit yet
         files = []
     tracked = [file.path for file in files]
-    return find_package_tests(Project(root, context.environ), near, setup, tracked)
-
-
-def read_committed_policy(context: Context) -> policy.WorkPolicy:
-    """Return the settings in the last commit, or the defaults if there are no valid ones."""
-    try:
-        return policy.read_policy(context.repository, "HEAD").policy
-    except WaggleError:  # There is no commit yet, or a run will report the invalid settings.
-        return policy.WorkPolicy()
-
-
-def read_checkout_policy(context: Context) -> policy.WorkPolicy:
-    """Return the settings in the working tree, or the committed ones if those are invalid."""
-    try:
-        return policy.parse_policy(read_checkout_file(context)).policy
-    except (WaggleError, OSError):  # a run will report it
-        return read_committed_policy(context)
+    return find_package_tests(Project(root, checkout.environ), near, setup, tracked)
 
 
 def list_service_keys(settings: policy.WorkPolicy) -> set[str | int]:
@@ -96,13 +89,13 @@ def list_service_keys(settings: policy.WorkPolicy) -> set[str | int]:
 
 
 def build_proposal(
-    context: Context, settings: policy.WorkPolicy, services: Collection[str | int] = ()
+    checkout: Checkout, settings: policy.WorkPolicy, services: Collection[str | int] = ()
 ) -> Proposal:
     """Return the state of each check under `settings`, or under the detected tests if it has none.
 
     `services` are the `list_service_keys` of services that are about to be declared.
     """
-    packages = find_packages(context, "", settings.setup)
+    packages = find_packages(checkout, "", settings.setup)
     tests = settings.tests or [package.command for package in packages if package.is_run]
     inits = [item.init for item in settings.services.values() if item.init and item.init_for_tests]
     current = CheckSettings(
@@ -113,18 +106,18 @@ def build_proposal(
         skipped=settings.skipped,
         services={*services, *list_service_keys(settings)},
     )
-    project = Project(context.repository.work_tree or os.devnull, context.environ)
+    project = Project(checkout.repository.work_tree or os.devnull, checkout.environ)
     return propose_tests(project, packages, current, policy.COMMANDS_MAX)
 
 
 def propose_test_settings(
-    context: Context, services: Collection[str | int] = ()
+    checkout: Checkout, services: Collection[str | int] = ()
 ) -> ProposedTests | None:
     """Return the settings that add the project's other checks, or None in a bare repository."""
-    if context.repository.work_tree is None:
+    if checkout.repository.work_tree is None:
         return None
-    configured = read_checkout_policy(context)
-    proposal = build_proposal(context, configured, services)
+    configured = read_checkout_policy(checkout)
+    proposal = build_proposal(checkout, configured, services)
     unrun = [check for check in proposal.checks if check.state == "not run"]
     added = tuple(describe_check(check) for check in unrun if not check.reason)
     toml = ""
@@ -184,18 +177,18 @@ def summarize_unrun_checks(checks: Sequence[ProjectCheck]) -> str:
 
 
 def announce_unrun_checks(
-    context: Context,
+    checkout: Checkout,
     commands: Sequence[str],
     setup: str | None,
     settings: policy.WorkPolicy | None = None,
 ) -> None:
     """Print one line if a check is neither skipped nor run by the test `commands` or `setup`."""
     settings = structs.replace(
-        settings or read_committed_policy(context),
+        settings or read_committed_policy(checkout),
         tests=tuple(commands) or ("",),  # a run without tests does not run the detected ones
         slow_tests=(),
         setup=setup,
     )
-    checks = build_proposal(context, settings).checks
+    checks = build_proposal(checkout, settings).checks
     if unrun := [check for check in checks if check.state == "not run"]:
-        context.emit("warning", f"{summarize_unrun_checks(unrun)}; see `waggle doctor --quick`")
+        checkout.warn(f"{summarize_unrun_checks(unrun)}; see `waggle doctor --quick`")

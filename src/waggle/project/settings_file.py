@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping, MutableMapping
 from contextlib import suppress
 from typing import Any
 
-from waggle.commands.context import Context
 from waggle.errors import WaggleError
 from waggle.utils.files import decode_text, open_atomic_write
 from waggle.utils.parsing import parse_toml
+from waggle.utils.user_files import read_user_file
 from waggle.workqueue.settings.policy import POLICY_FILE, parse_policy
 
 SettingsTable = MutableMapping[str, Any]
@@ -19,9 +19,8 @@ SettingsTable = MutableMapping[str, Any]
 class LocalPolicyFile:
     """The file as it was when a command started. Opening it raises `environment` or `invalid`."""
 
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._work_tree = context.repository.work_tree
+    def __init__(self, work_tree: str | None) -> None:
+        self._work_tree = work_tree
         self._path = os.path.join(self._work_tree or "", POLICY_FILE)
         self.content = self._read()
         self.policy = parse_policy(self.content).policy
@@ -36,7 +35,7 @@ class LocalPolicyFile:
                 "Run the command in a checkout in which that file is missing or is a regular "
                 "file, not a symbolic link.",
             )
-        return self._context.read_file(self._path)
+        return read_user_file(self._path)
 
     def write(self, content: bytes) -> bool:
         """Replace the file atomically with `content`, and return whether that changed it.

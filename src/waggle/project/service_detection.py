@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from waggle.commands.context import Context
-from waggle.commands.proposed_tests import ProposedServices
-from waggle.commands.test_detection import LISTED_MAX, list_service_keys, read_checkout_policy
 from waggle.errors import WaggleError
+from waggle.project.checkout import Checkout
+from waggle.project.detection import LISTED_MAX, list_service_keys
+from waggle.project.policy_sources import read_checkout_policy
+from waggle.project.proposals import ProposedServices
 from waggle.sandbox.service_spec import USUAL_PORTS
 from waggle.testrunner.discovery.service_proposal import (
     PORT_MIN,
@@ -20,15 +21,15 @@ from waggle.utils.text import format_truncated_list, sanitize_line
 from waggle.workqueue.settings import policy
 
 
-def propose_services(context: Context) -> tuple[ProposedServices | None, set[str | int]]:
+def propose_services(checkout: Checkout) -> tuple[ProposedServices | None, set[str | int]]:
     """Return the missing tables, and the `list_service_keys` of all services including them.
 
     Tables count as declared before they are committed, because a second copy would be invalid.
     """
-    if context.repository.work_tree is None:
+    if checkout.repository.work_tree is None:
         return None, set()
-    current = read_checkout_policy(context)
-    finder = ServiceFinder(Project(context.repository.work_tree, context.environ))
+    current = read_checkout_policy(checkout)
+    finder = ServiceFinder(Project(checkout.repository.work_tree, checkout.environ))
     toml = format_tables(dict(_list_tables(finder, current)))
     try:
         proposed = policy.parse_policy(toml.encode()).policy

@@ -7,8 +7,8 @@ import tomllib
 import pytest
 
 from waggle.commands.device.draft_rules import admit_draft, list_removals
-from waggle.commands.settings_file import add_settings
 from waggle.errors import WaggleError
+from waggle.project.settings_file import add_settings
 
 PROPOSAL = """\
 tests = ["web", "lint"]

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 
-from waggle.commands.context import Context
-from waggle.commands.proposed_tests import TABLE_HINT
+from waggle.project.proposals import TABLE_HINT
 from waggle.sandbox import mounts
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.ignored_files import is_generated_dir
@@ -32,7 +31,7 @@ PORTS_MAX = 100
 WARNINGS_MAX = 5
 
 
-def warn_about_local_servers(context: Context, sandbox: Sandbox) -> None:
+def warn_about_local_servers(sandbox: Sandbox, warn: Callable[[str], None]) -> None:
     """Warn about each listening port that an ignored file names and that agents can reach."""
     named: dict[int, list[tuple[str, servers.Address]]] = {}
     project = Project(sandbox.repository.work_tree or os.devnull, {})
@@ -69,7 +68,7 @@ def warn_about_local_servers(context: Context, sandbox: Sandbox) -> None:
             f"to give every run its own server instead, {close}{TABLE_HINT}{command}:",
             *format_tables({header: table}).splitlines(),
         ):
-            context.emit("warning", line)
+            warn(line)
 
 
 def _list_settings_files(project: Project, sandbox: Sandbox) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""The settings that `init` proposes. This is cheap to import, unlike `test_detection`."""
+"""The settings that `init` proposes. This is cheap to import, unlike `detection`."""
 
 from __future__ import annotations
 

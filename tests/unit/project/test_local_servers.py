@@ -13,12 +13,11 @@ import psutil
 import pytest
 from tests.support.testrunner.sample_projects import write_project
 
-from waggle.commands.context import Context
-from waggle.commands.local_servers import warn_about_local_servers
+from waggle.git.locate import find_repository
+from waggle.project.local_servers import warn_about_local_servers
 from waggle.sandbox.bubblewrap import BubblewrapSandbox
 from waggle.sandbox.policy import SandboxPolicy
 from waggle.sandbox.service_spec import Service, Services
-from waggle.system import create_runtime
 from waggle.testrunner.ecosystems.servers import find_addresses
 from waggle.workqueue.settings.policy import parse_policy
 
@@ -37,11 +36,11 @@ def warn(root: Path, port: int, file: str = ".env", text: str = URL, **policy: A
     write_project(root, {".gitignore": ignored, "api/a.py": "", file: text.format(port=port)})
     subprocess.run(["git", "init", "-q", str(root)], check=True)
     subprocess.run(["git", "add", "."], cwd=root, check=True)
-    events: list[Any] = []
-    context = Context(cwd=str(root), environ={}, runtime=create_runtime(), on_event=events.append)
-    sandbox = BubblewrapSandbox(context.repository, str(root), SandboxPolicy(**policy), {})
-    warn_about_local_servers(context, sandbox)
-    return [event.message for event in events]
+    warnings: list[str] = []
+    repository = find_repository(str(root), {})
+    sandbox = BubblewrapSandbox(repository, str(root), SandboxPolicy(**policy), {})
+    warn_about_local_servers(sandbox, warnings.append)
+    return warnings
 
 
 @pytest.mark.parametrize(
