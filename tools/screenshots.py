@@ -1,8 +1,9 @@
-"""Takes the README's screenshots of the web UI from `waggle web --demo`.
+"""Takes the README's screenshots of the web UI.
 
     python -m tools.screenshots [DIRECTORY]
 
-It waits for the demo to finish, which takes a few minutes.
+The summary shows the queue tutorial, and the candidates are those of `waggle web --demo`, which
+takes a few minutes.
 """
 
 from __future__ import annotations
@@ -12,31 +13,49 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from playwright.sync_api import Page, ViewportSize, sync_playwright
+from tests.e2e.docs.test_documents import ShellSession, run_until_command
 
-VIEWPORT: ViewportSize = {"width": 1280, "height": 800}
+VIEWPORT: ViewportSize = {"width": 1100, "height": 720}
 DEMO_TIMEOUT_MS = 30 * 60 * 1000
 PAGE_TIMEOUT_MS = 2 * 60 * 1000
 
 
-def take_screenshots(link: str, directory: Path) -> None:
-    """Take screenshots of the overview and of the race's candidates."""
-    browser_path = shutil.which("chromium") or shutil.which("google-chrome")
-    if browser_path is None:
-        raise SystemExit("screenshots need chromium: install it with your system's package manager")
-    with sync_playwright() as playwright:
-        browser_args = ["--no-sandbox", "--disable-background-networking"]
-        browser = playwright.chromium.launch(executable_path=browser_path, args=browser_args)
-        page = browser.new_page(viewport=VIEWPORT, device_scale_factor=1.5)
-        page.set_default_timeout(PAGE_TIMEOUT_MS)
+@contextmanager
+def serve_web_ui(directory: Path, *options: str) -> Iterator[str]:
+    """Run `waggle web` with `options` in `directory`, and yield its link."""
+    argv = [sys.executable, "-m", "waggle", "web", "--json", *options]
+    with subprocess.Popen(argv, cwd=directory, stdout=subprocess.PIPE, text=True) as server:
+        events = map(json.loads, server.stdout or ())
+        try:
+            yield next(event["message"] for event in events if event["event"] == "page")
+        finally:
+            server.send_signal(signal.SIGINT)
+
+
+def capture_summary(page: Page, path: Path) -> None:
+    """Save the overview after the tutorial's queue run to `path`."""
+    with tempfile.TemporaryDirectory() as directory:
+        session = ShellSession(Path(directory, "work"))
+        session.directory.mkdir()
+        run_until_command(session, "first-queue-run", "waggle status")
+        with serve_web_ui(session.cwd) as link:
+            _save_screenshot(page, link, path)
+
+
+def capture_candidates(page: Page, path: Path) -> None:
+    """Save the candidates of the demo's race to `path`."""
+    with serve_web_ui(Path.cwd(), "--demo") as link:
         page.goto(link)
         page.locator("[data-action]", has_text="Finished").wait_for(timeout=DEMO_TIMEOUT_MS)
-        _save_screenshot(page, link, directory / "web-summary.png")
+        page.get_by_role("link", name="Tasks", exact=True).first.click()
         page.get_by_role("link", name="make the tests pass", exact=True).first.click()
-        _save_screenshot(page, page.url, directory / "web-candidates.png")
-        browser.close()
+        _save_screenshot(page, page.url, path)
 
 
 def _save_screenshot(page: Page, link: str, path: Path) -> None:
@@ -46,16 +65,19 @@ def _save_screenshot(page: Page, link: str, path: Path) -> None:
 
 
 def main() -> None:
-    """Start the web UI, take the screenshots and stop it."""
+    """Start a browser and take both screenshots."""
     directory = Path(sys.argv[1] if len(sys.argv) > 1 else "docs/images")
-    argv = [sys.executable, "-m", "waggle", "web", "--demo", "--json"]
-    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as server:
-        events = map(json.loads, server.stdout or ())
-        link = next(event["message"] for event in events if event["event"] == "page")
-        try:
-            take_screenshots(link, directory)
-        finally:
-            server.send_signal(signal.SIGINT)
+    browser_path = shutil.which("chromium") or shutil.which("google-chrome")
+    if browser_path is None:
+        raise SystemExit("screenshots need chromium: install it with your system's package manager")
+    with sync_playwright() as playwright:
+        browser_args = ["--no-sandbox", "--disable-background-networking"]
+        browser = playwright.chromium.launch(executable_path=browser_path, args=browser_args)
+        page = browser.new_page(viewport=VIEWPORT, device_scale_factor=1.5)
+        page.set_default_timeout(PAGE_TIMEOUT_MS)
+        capture_summary(page, directory / "web-summary.png")
+        capture_candidates(page, directory / "web-candidates.png")
+        browser.close()
 
 
 if __name__ == "__main__":

@@ -52,19 +52,17 @@ def test_python_in_the_readme_runs(workspace: Workspace, monkeypatch: pytest.Mon
     """Run the example on an event loop, as in a notebook, with scripted agents and tests."""
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     (code,) = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
-    workspace.commit({"src/hive.py": "BEES = 1\n"})
     for name, command in (
         ("claude", workspace.write_fixer("claude")),
         ("codex", workspace.write_agent("codex", "pass")),
     ):
         code = code.replace(f'"{name}"', repr(command))
     code = code.replace('"pytest -q"', repr(TEST))
-    code = code.replace("space.publish", "hive.write_text('BEES = 2'); space.publish")
     monkeypatch.chdir(workspace.repo_root)
     for name, value in workspace.env.items():
         monkeypatch.setenv(name, value)
     lines = "".join(f"    {row}\n" for row in code.splitlines())
-    names: dict[str, Any] = {"hive": workspace.repo_root / "src" / "hive.py"}
+    names: dict[str, Any] = {}
     exec(f"async def example():\n{lines}    return result, space", names)  # noqa: S102 - our README
     result, _ = asyncio.run(names["example"]())
     assert result.winner.author == "claude"

@@ -45,7 +45,7 @@ BLOCK = re.compile(
     r"<!-- capture (\w+): (.*?) -->|^```console\n(.*?)^```$", re.DOTALL | re.MULTILINE
 )
 ID = r"\b(?=[0-9a-f]*[0-9])(?=[0-9a-f]*[a-f])[0-9a-f]{8,64}\b"
-TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ|\b\d\d:\d\d(?::\d\d)?\b|\b\d+\.\d s\b|\b\d+ ms\b"
+TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ|\b\d\d:\d\d(?::\d\d)?\b|\b\d+(?:\.\d)? s\b|\b\d+ ms\b"
 PART = re.compile(rf"(?P<any>\[\.\.\])|(?P<time>{TIME})|(?P<id>{ID})")
 COMMAND_S = 240
 
@@ -189,6 +189,12 @@ def run_examples(shell_session: ShellSession, name: str, text: str) -> int:
                     pytrace=False,
                 )
     return commands
+
+
+def run_until_command(shell_session: ShellSession, name: str, command: str) -> None:
+    """Run the document `name` up to the block that starts with `command`."""
+    text = DOCUMENTS[name].read_text()
+    run_examples(shell_session, name, text[: text.index(f"```console\n$ {command}\n")])
 
 
 @pytest.mark.parametrize("name", sorted(DOCUMENTS.keys() - {FORGE_TUTORIAL}))
