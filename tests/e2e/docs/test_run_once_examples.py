@@ -73,9 +73,7 @@ def test_each_example_happens_once(top: Path) -> None:
     with Service() as service:
         threading.Thread(target=service.serve_forever, daemon=True).start()
         url = f"http://127.0.0.1:{service.server_port}"
-        code_blocks = extract_code_blocks("sh", "Examples") + extract_code_blocks(
-            "sh", "Examples", EXAMPLES_README
-        )
+        code_blocks = extract_code_blocks("sh", "Examples", EXAMPLES_README)
         examples = [example.replace("https://pay.example", url) for example in code_blocks]
         assert len(examples) == 4
         for example in examples:
