@@ -49,7 +49,7 @@ from waggle.commands.facts.facts import (
     FactWritten,
     RegisterShape,
 )
-from waggle.commands.facts.import_export import BadLine, FactLine, FactsExported, FactsImported
+from waggle.commands.facts.import_export import FactsExported, FactsImported
 from waggle.commands.forge.init import ForgeInitialized
 from waggle.commands.forge.rounds import ForgeProblem, ForgeStep, ForgeSynced
 from waggle.commands.forge_links import ForgeLinks, LinkedIssue, LinkedPullRequest, LinkedTask
@@ -188,6 +188,7 @@ from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.costs import Cost
 from waggle.state.duplicate_titles import Similar
 from waggle.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
+from waggle.state.fact_lines import BadLine, FactLine
 from waggle.state.facts import FactAssert, FactRetract
 from waggle.state.file_saves import FileOffer, FileSave
 from waggle.state.forge_entries import (
@@ -210,7 +211,8 @@ from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.state.task_lists import Counts, Needed, TaskDependency
 from waggle.store.unpushed import Waiting, WithheldCandidates
 from waggle.sync.archiving import RemoteArchived
-from waggle.sync.git_sync import Exchanged, First, FirstPush, Report
+from waggle.sync.first_push import First, FirstPush
+from waggle.sync.git_sync import Exchanged, Report
 from waggle.sync.heartbeats import Carried, HeartbeatsExchanged
 from waggle.sync.lfs_upload import LargeContent
 from waggle.sync.replication_status import Part

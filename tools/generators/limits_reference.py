@@ -17,7 +17,7 @@ waggle refuses input beyond these limits with an error that states the limit, un
 otherwise."""
 
 _REPORTS = "testrunner.ecosystems.reporter_env"
-_FACT_IMPORT = "commands.facts.import_export"
+_FACT_IMPORT = "state.fact_lines"
 _NESTING = "utils.parsing:NESTING_MAX"
 _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     "Tasks and arguments": (

@@ -23,8 +23,9 @@ from waggle.forge.round import CommitRewriter, Round
 from waggle.git.remote import Remote
 from waggle.git.transport import Transport
 from waggle.space import LocalSpace
-from waggle.sync.git_sync import GitSync, publish_withheld_commits
+from waggle.sync.git_sync import GitSync
 from waggle.sync.lfs_upload import upload_candidate_content
+from waggle.sync.withheld_commits import publish_withheld_commits
 from waggle.utils.model import Model
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 

@@ -10,7 +10,9 @@ and update by compare-and-swap. It is stored on the existing git remote or on et
     effects.py          the state machine of an effect (pure)
     once.py             runs an effect on this device, at most once
     command.py          runs a command as an effect, in a process that outlives its caller
+    resolution.py       records a person's finding on whether an effect happened
     locks.py            leased locks with fencing tokens
+    locked_command.py   runs a command for as long as a lock is held
     task_locks.py       locks on tasks, which no process holds
     saga.py             steps that are compensated if a later one fails
     linearizability.py  checks an observed history of ledger operations (pure)

@@ -18,7 +18,7 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
-from typing import IO, Protocol
+from typing import IO, TYPE_CHECKING, Protocol
 
 import msgspec
 from msgspec import Struct
@@ -27,13 +27,14 @@ from waggle.errors import WaggleError
 from waggle.ledger import effects, factory
 from waggle.ledger.command import read_tail
 from waggle.log.entry import Agent
-from waggle.log.statements import find_rejection_reason
+from waggle.log.statements import find_rejection_reason, sign_statement
 from waggle.space import Draft, LocalSpace
 from waggle.state.effect_tasks import TASK_PREFIX, is_task_key, list_current_reports
 from waggle.state.effects import (
     MESSAGE_CHARS_MAX,
     EffectApproval,
     EffectEnd,
+    EffectRequest,
     RecordedRequest,
     iter_unexpired_requests,
     list_unverified_decisions,
@@ -46,6 +47,10 @@ from waggle.utils.parsing import (
     read_limited,
 )
 from waggle.utils.process import start_once_file_exists, terminate_process
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
 
 OFFERS_FILE = "effects.toml"
 POLL_INTERVAL_S = 1.0
@@ -156,6 +161,21 @@ def validate_request(store_dir: str, name: str, arguments: Sequence[str]) -> Non
         build_command(offer, arguments)
 
 
+def build_request(
+    store_dir: str, effect: str, arguments: tuple[str, ...], key: str | None, within_s: int
+) -> EffectRequest:
+    """Return a request for `effect`. Without a `key`, it runs once for each list of `arguments`."""
+    validate_request(store_dir, effect, arguments)
+    key = key or "-".join((effect, *arguments))
+    if effect.startswith(TASK_PREFIX) or is_task_key(key):
+        raise WaggleError(
+            "usage",
+            "this name or key is reserved for tasks; nothing was requested",
+            "Use another one, or add a task with `waggle task add TITLE --assignee EFFECT`.",
+        )
+    return EffectRequest(offer=effect, values=arguments, effect=key, within_s=within_s)
+
+
 def iter_open_requests(space: LocalSpace) -> Iterator[RecordedRequest]:
     """Return the requests that have not expired, without the lapsed ones of tasks."""
     db = space.refresh_view()
@@ -163,6 +183,33 @@ def iter_open_requests(space: LocalSpace) -> Iterator[RecordedRequest]:
     for request in iter_unexpired_requests(db, space.runtime.now_ms()):
         if request.id in in_force or not request.body.offer.startswith(TASK_PREFIX):
             yield request
+
+
+def find_open_request(space: LocalSpace, name: str) -> RecordedRequest:
+    """Return the open request with the key or id prefix `name`; raise `not_found`, `ambiguous`."""
+    matches = [
+        request
+        for request in iter_open_requests(space)
+        if request.body.effect == name or request.id.startswith(name)
+    ]
+    if len(matches) != 1:
+        raise WaggleError(
+            "ambiguous" if matches else "not_found",
+            f"{name!r} matches {len(matches) or 'no'} open requests",
+            "See `waggle effects`. A request that has expired or lapsed has to be made again.",
+        )
+    return matches[0]
+
+
+def sign_approval(
+    space: LocalSpace, key: Ed25519PrivateKey, request_id: str, *, is_refused: bool
+) -> EffectApproval:
+    """Return the operator's decision on a request, which overrides all earlier ones."""
+    made_ms = space.next_decision_time(get_last_decision_ms(space, request_id))
+    unsigned = EffectApproval(
+        request=request_id, refused=is_refused, made=made_ms, operator="", signature=""
+    )
+    return sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name))
 
 
 def is_approved(space: LocalSpace, request_id: str) -> bool | None:

@@ -3,7 +3,7 @@
 A candidate's commit is a parent of its log segment, so git transfers it along with all its
 ancestors. If some ancestors are not on any remote, the user has not agreed to publish them. The
 entry is then synced without its commit, which is kept under a private ref. Once the ancestors are
-pushed or the user agrees, another entry attaches the commit (sync/git_sync.py).
+pushed or the user agrees, another entry attaches the commit (sync/withheld_commits.py).
 
 A commit that a host may refuse is withheld in the same way, as "untried", until a trial push has
 succeeded (sync/trial_push.py).

@@ -4,10 +4,14 @@ Nothing that arrives is trusted until it is verified, whichever path it took.
 
     git_sync.py            one sync with several remotes
     sync_round.py          the state machine for one remote in one sync
+    round_actions.py       performs its actions, with git and in the store
     remote_sync.py         what one sync knows about one remote
     send_check.py          detects a copied store before its log is sent
+    first_push.py          announces and checks the first push to a remote
+    withheld_commits.py    publishes candidates' commits once they may leave this device
     rate_limit.py          how often each remote may be contacted
     receive.py             verifies fetched logs before accepting them
+    local_pushes.py        receives the logs that were pushed into this repository
     filtered_logs.py       continues the logs that a history filter has rewritten
     archiving.py           moves the logs of retired devices into a remote's archive
     refused_log.py         continues a log without what a host refuses

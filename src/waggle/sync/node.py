@@ -26,13 +26,8 @@ from waggle.store.config import (
     format_unknown_settings,
 )
 from waggle.store.wakeup import WakeupListener, hold_daemon_lock
-from waggle.sync.git_sync import (
-    Exchanged,
-    GitSync,
-    Report,
-    announce_first_push,
-    publish_withheld_commits,
-)
+from waggle.sync.first_push import announce_first_push
+from waggle.sync.git_sync import Exchanged, GitSync, Report
 from waggle.sync.gossip import encode_segments
 from waggle.sync.heartbeats import DAEMON_INTERVAL_MS, AgentKey, LiveHeartbeats
 from waggle.sync.lfs_upload import upload_candidate_content
@@ -46,6 +41,7 @@ from waggle.sync.space_session import (
     SpaceSession,
 )
 from waggle.sync.wire import TOPIC_HEARTBEAT, TOPIC_SEGMENT
+from waggle.sync.withheld_commits import publish_withheld_commits
 from waggle.sync.zenoh import LiveSettings, find_unavailability
 from waggle.utils.user_dirs import get_cache_dir
 from waggle.utils.waiting import wait_at_most

@@ -7,7 +7,7 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from waggle.git.remote import Mirror, Remote, load_mirror
+from waggle.git.remote import Mirror, Remote, load_mirror, save_mirror
 from waggle.git.removed_commits import load_removed_commits
 from waggle.logstore.tips import Finding
 from waggle.space import LocalSpace
@@ -32,6 +32,8 @@ class RemoteSync:
         self._space = space
         self._heartbeat_interval_ms = heartbeat_interval_ms
         self.remote = remote
+        self.ref_dir = remote.get_ref_dir(space.name)
+        self.archive_dir = remote.get_archive_dir(space.name)
         self.round = round_
         self.received: dict[str, int] = {}
         self.findings: dict[tuple[str, str], Finding] = {}
@@ -111,6 +113,11 @@ class RemoteSync:
     def _read_saved_status(self) -> RemoteStatus | None:
         statuses = read_raw_remote_statuses(self._space.store_dir, self._space.name)
         return statuses.get(self.remote.name)
+
+    def update_mirror(self, mirror: Mirror) -> None:
+        """Replace the remote's cached refs, also for later syncs."""
+        self.mirror = mirror
+        save_mirror(self._space.store_dir, self.remote, self._space.name, mirror)
 
     def record_received(self, received: ReceiveResult) -> None:
         for replica, count in received.entries.items():

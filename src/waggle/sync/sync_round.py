@@ -1,7 +1,7 @@
 """The state machine that decides what to fetch from and push to one remote.
 
 A `SyncRound` chooses the next action from the result of the previous one, without git, threads or
-a clock. git_sync.py performs the actions.
+a clock. round_actions.py performs the actions.
 
 A round can begin by sending, which deals only with this store's own logs. It tries a conditional
 push first, and otherwise checks and then pushes (send_check.py). Anything unexpected about these

@@ -21,17 +21,11 @@ from waggle.git.transport import Transport
 from waggle.ranking.candidates import has_worker_candidates
 from waggle.space import LocalSpace
 from waggle.store.unpushed import WithheldCandidates, summarize_withheld
-from waggle.sync.git_sync import (
-    Exchanged,
-    FirstPush,
-    GitSync,
-    Report,
-    announce_first_push,
-    describe_first_push,
-    publish_withheld_commits,
-)
+from waggle.sync.first_push import FirstPush, announce_first_push, describe_first_push
+from waggle.sync.git_sync import Exchanged, GitSync, Report
 from waggle.sync.lfs_upload import LargeContent, upload_candidate_content
 from waggle.sync.send_check import get_hidden_replicas
+from waggle.sync.withheld_commits import publish_withheld_commits
 from waggle.utils.model import Model
 from waggle.utils.text import (
     format_count,

@@ -10,24 +10,17 @@ from waggle.commands.effect_status import EffectTask, format_effect_tasks, list_
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.errors import WaggleError
 from waggle.ledger import factory, requests
-from waggle.ledger.base import WriteConflictError
 from waggle.ledger.effects import (
     PREFIX,
-    apply_outcome,
     decode_optional_effect,
-    encode_effect,
     format_resolve_commands,
 )
-from waggle.log import statements
+from waggle.ledger.resolution import resolve_effect
 from waggle.log.entry import format_writer
-from waggle.space import Draft
-from waggle.state.effect_tasks import TASK_PREFIX, build_completion, is_task_key
+from waggle.state.effect_tasks import TASK_PREFIX
 from waggle.state.effects import (
     WITHIN_S_MAX,
     EffectApproval,
-    EffectOutcome,
-    EffectReport,
-    EffectRequest,
     State,
     find_first_done_outcome,
     find_rejection_reason,
@@ -213,54 +206,11 @@ def resolve(
         raise WaggleError(
             "not_allowed", "an agent in a race cannot resolve effects", "Ask the operator."
         )
-    ledger = factory.open_ledger(context.space)
-    value = ledger.fetch_values(PREFIX + effect).get(PREFIX + effect)
-    stored = decode_optional_effect(value)
-    if stored is None or stored.state in {"done", "open"}:
-        raise WaggleError(
-            "not_found" if stored is None else "invalid",
-            f"{effect} is {stored.state if stored else 'not a known effect'}; nothing was changed",
-            "See `waggle effects --all`.",
-        )
-    if stored.state == "running" and not (done or gone):
-        raise WaggleError(
-            "not_allowed",
-            f"according to the ledger, {effect} is still running and may yet happen",
-            "Repeat its `waggle once` command on its device to find out. If that device is "
-            "permanently gone, add `--gone`.",
-        )
-    outcome = EffectOutcome(
-        state="done" if done else "open",
-        ended_ms=context.runtime.now_ms(),
-        said=f"{context.agent.name}: {reason or 'no reason given'}",
+    note = f"{context.agent.name}: {reason or 'no reason given'}"
+    state = resolve_effect(
+        context.space, effect, context.agent, note, is_done=done, is_runner_gone=gone
     )
-    resolved = apply_outcome(stored, outcome)
-    try:
-        ledger.put(PREFIX + effect, encode_effect(resolved), value)
-    except WriteConflictError as conflict:
-        raise WaggleError(
-            "busy",
-            f"{effect} was changed by someone else",
-            "Check its state with `waggle effects`.",
-        ) from conflict
-    _update_resolved_tasks(context, effect, is_done=done)
-    return Resolved(key=effect, state=resolved.state)
-
-
-def _update_resolved_tasks(context: Context, key: str, *, is_done: bool) -> None:
-    """Record a resolution for the tasks with `key`, since their device may be off or gone."""
-    space = context.space
-    for row in list_effect_tasks(space):
-        if row.key != key or space.is_enrolled:
-            continue
-        if is_done:
-            report = EffectReport(task=row.task, offer=row.offer, state="done")
-            completion = build_completion(space.refresh_view(), row.task)
-            space.append_all([Draft(body=report), Draft(body=completion)], context.agent)
-        else:
-            reason = "it did not happen, and waits for `waggle work` or `waggle up` to try again"
-            report = EffectReport(task=row.task, offer=row.offer, state="waiting", reason=reason)
-            space.append(Draft(body=report), context.agent)
+    return Resolved(key=effect, state=state)
 
 
 class EffectRequested(Model, frozen=True, kw_only=True):
@@ -316,18 +266,10 @@ def ask(
     malformed = [argument for argument in arguments if "=" not in argument]
     if malformed:
         raise WaggleError("usage", f"{malformed[0]!r} has no value", "Write it as NAME=VALUE.")
-    requests.validate_request(context.space.store_dir, effect, arguments)
-    key = context.key or "-".join((effect, *arguments))
-    if effect.startswith(TASK_PREFIX) or is_task_key(key):
-        raise WaggleError(
-            "usage",
-            "this name or key is reserved for tasks; nothing was requested",
-            "Use another one, or add a task with `waggle task add TITLE --assignee EFFECT`.",
-        )
-    body = EffectRequest(offer=effect, values=arguments, effect=key, within_s=within)
+    body = requests.build_request(context.space.store_dir, effect, arguments, context.key, within)
     written, _ = context.append(body)
-    is_done = find_first_done_outcome(context.space.refresh_view(), key) is not None
-    return EffectRequested(request=written.id, key=key, done=is_done)
+    is_done = find_first_done_outcome(context.space.refresh_view(), body.effect) is not None
+    return EffectRequested(request=written.id, key=body.effect, done=is_done)
 
 
 def _reject_task_id(context: Context, effect: str) -> None:
@@ -379,34 +321,13 @@ def approve(
     if context.earlier_write_with_same_key is not None:  # An approved request is no longer open.
         recorded = context.read_recorded_body(context.earlier_write_with_same_key, EffectApproval)
         return Approved(request=recorded.request, allowed=not recorded.refused)
-    matches = [
-        open_request
-        for open_request in requests.iter_open_requests(context.space)
-        if request in {open_request.body.effect, open_request.id}
-        or open_request.id.startswith(request)
-    ]
-    if len(matches) != 1:
-        raise WaggleError(
-            "ambiguous" if matches else "not_found",
-            f"{request!r} matches {len(matches) or 'no'} open requests",
-            "See `waggle effects`. A request that has expired or lapsed has to be made again.",
-        )
+    space = context.space
+    found = requests.find_open_request(space, request)
     if not refuse:
-        requests.validate_request(
-            context.space.store_dir, matches[0].body.offer, matches[0].body.values
-        )
+        requests.validate_request(space.store_dir, found.body.offer, found.body.values)
     key = context.load_operator_key()
-    body = EffectApproval(
-        request=matches[0].id,
-        refused=refuse,
-        made=context.space.next_decision_time(
-            requests.get_last_decision_ms(context.space, matches[0].id)
-        ),
-        operator="",
-        signature="",
-    )
-    context.append(statements.sign_statement(key, body, body.get_bytes_to_sign(context.space.name)))
-    return Approved(request=matches[0].id, allowed=not refuse)
+    context.append(requests.sign_approval(space, key, found.id, is_refused=refuse))
+    return Approved(request=found.id, allowed=not refuse)
 
 
 # --- ledger --------------------------------------------------------------------------------------

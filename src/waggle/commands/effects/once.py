@@ -15,11 +15,8 @@ from waggle.ledger.locks import LEASE_S, LEASE_S_MAX, Lock
 from waggle.ledger.once import OnceRequest, compute_command_digest, read_cached_done_effect
 from waggle.state.effects import State
 from waggle.utils.model import Model
-from waggle.utils.process import defer_interrupts, terminate_process, watch_exit
 
 if TYPE_CHECKING:
-    from subprocess import Popen
-
     from waggle.ledger.base import Ledger
     from waggle.space import LocalSpace
 
@@ -222,49 +219,12 @@ def lock(
         raise WaggleError(
             "usage", "no command was specified", "Put it last: `waggle lock NAME -- COMMAND`."
         )
+    from waggle.ledger.locked_command import run_with_lock  # `once` need not load `subprocess`
+
     held_lock = Lock(*open_space_and_ledger(lambda: context.space), name, context.agent.name)
     fence = held_lock.acquire(lease, wait)
     try:
-        status = _run_with_lock(context, held_lock, lease, command_, fence)
+        status = run_with_lock(held_lock, lease, fence, command_, context.cwd, context.environ)
     finally:
         held_lock.release()
     return Locked(lock=name, fence=fence, exit=status)
-
-
-def _run_with_lock(
-    context: Context, held_lock: Lock, lease: int, argv: tuple[str, ...], fence: int
-) -> int:
-    """Run a command, renewing the lock halfway through each lease; stop it if that fails."""
-    from waggle.utils.keep_awake import keep_awake  # imported lazily: it loads `subprocess`
-
-    process, renew_in_s = None, lease / 2
-    try:
-        with defer_interrupts():
-            process = _spawn_with_fence(context, held_lock, argv, fence)
-        exited = watch_exit(process)
-        with keep_awake():
-            while not exited.wait(renew_in_s):
-                renew_in_s = held_lock.renew(lease)
-    except BaseException:  # Ctrl-C or a lost lock: the command must not outlive the lock.
-        if process is not None:
-            terminate_process(process)
-        raise
-    return process.returncode
-
-
-def _spawn_with_fence(
-    context: Context, held_lock: Lock, argv: tuple[str, ...], fence: int
-) -> Popen[bytes]:
-    from subprocess import Popen
-
-    try:
-        return Popen(
-            argv,
-            cwd=context.cwd,
-            env={**context.environ, "WAGGLE_FENCE": str(fence)},
-            pass_fds=[held_lock.lock_fd] if held_lock.lock_fd is not None else [],
-        )
-    except OSError as error:
-        raise WaggleError(
-            "not_run", f"cannot start {argv[0]}: {error.strerror}", "Check its name and PATH."
-        ) from error

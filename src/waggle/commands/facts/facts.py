@@ -13,6 +13,7 @@ from waggle.commands.operation import Arg, LimitOpt, Tool, arg, operation, opt
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.state import facts
+from waggle.state.fact_writes import load_register, resolve_superseded_fact_ids
 from waggle.state.facts import (
     FACTS,
     SUPERSEDES_MAX,
@@ -24,7 +25,7 @@ from waggle.state.facts import (
 )
 from waggle.state.registers import ALWAYS, Register
 from waggle.utils.clock import MILLIS_MAX, make_timestamp
-from waggle.utils.ids import SEEN_ID_CHARS, normalize_id_prefix
+from waggle.utils.ids import SEEN_ID_CHARS
 from waggle.utils.model import Model
 from waggle.utils.text import format_timestamp, sanitize_line, shorten_id
 
@@ -182,34 +183,12 @@ class FactWritten(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def select_superseded_fact_ids(
-    register: Register[Fact] | None, writer: str, names: Iterable[str]
-) -> tuple[str, ...]:
-    """Return the ids that a write supersedes: `names`, then the writer's own heads, newest first.
-
-    Another agent's head is superseded only by name, because a writer that has not seen it cannot
-    have judged it. Raises `limit` if there are more names than an entry can hold.
-    """
-    own_heads = [head.id for head in register.heads if head.writer == writer] if register else []
-    chosen = list(dict.fromkeys(names))
-    if len(chosen) > SUPERSEDES_MAX:
-        raise WaggleError(
-            "limit",
-            f"cannot supersede {len(chosen)} facts: the limit per entry is {SUPERSEDES_MAX}",
-            "Supersede some of them now, and the rest in a second command.",
-        )
-    return tuple(dict.fromkeys([*chosen, *own_heads]))[:SUPERSEDES_MAX]
-
-
-def _resolve_superseded_fact_ids(
+def _validate_and_resolve_superseded(
     context: Context, entity: str, attribute: str, supersedes: Iterable[str]
 ) -> tuple[str, ...]:
     validate_entity_or_attribute("entity", entity)
     validate_entity_or_attribute("attribute", attribute)
-    names = list(_resolve_fact_ids(context, entity, attribute, supersedes))
-    return select_superseded_fact_ids(
-        _load_register(context, entity, attribute), context.writer, names
-    )
+    return resolve_superseded_fact_ids(context.space, context.writer, entity, attribute, supersedes)
 
 
 def _build_not_found_error(entity: str, attribute: str | None) -> WaggleError:
@@ -221,28 +200,10 @@ def _build_not_found_error(entity: str, attribute: str | None) -> WaggleError:
     )
 
 
-def _resolve_fact_ids(
-    context: Context, entity: str, attribute: str, arguments: Iterable[str]
-) -> Iterator[str]:
-    """Yield the full ids that `arguments` name; raise `invalid`, `not_found`, `ambiguous`."""
-    for argument in arguments:
-        for part in filter(None, (part.strip() for part in argument.split(","))):
-            if part == "all":
-                register = _load_register(context, entity, attribute)
-                yield from (head.id for head in register.heads) if register else ()
-            else:
-                prefix = normalize_id_prefix(part)
-                yield facts.resolve_fact_id(context.space.refresh_view(), entity, attribute, prefix)
-
-
-def _load_register(context: Context, entity: str, attribute: str) -> Register[Fact] | None:
-    return FACTS.read_registers(context.space.refresh_view(), entity, attribute).get(attribute)
-
-
 def _write_fact(context: Context, body: FactBody) -> FactWritten:
     """Append a fact and return the result. A repeated idempotency key returns the first one."""
     written, body = context.append(body)
-    stored = _load_register(context, body.entity, body.attribute)
+    stored = load_register(context.space, body.entity, body.attribute)
     register = None if stored is None else build_register_model(stored)
     fact = Fact(
         id=written.id,
@@ -309,7 +270,7 @@ def fact_add(
         attribute=attribute,
         value=value,
         source=source,
-        supersedes=_resolve_superseded_fact_ids(context, entity, attribute, supersedes),
+        supersedes=_validate_and_resolve_superseded(context, entity, attribute, supersedes),
     )
     return _write_fact(context, body)
 
@@ -334,8 +295,8 @@ def fact_retract(
     Retracts your own value, and other agents' values only if you name them with --supersedes. The
     history is kept.
     """
-    chosen = _resolve_superseded_fact_ids(context, entity, attribute, supersedes)
-    if _load_register(context, entity, attribute) is None:
+    chosen = _validate_and_resolve_superseded(context, entity, attribute, supersedes)
+    if load_register(context.space, entity, attribute) is None:
         raise _build_not_found_error(entity, attribute)
     body = FactRetract(entity=entity, attribute=attribute, source=source, supersedes=chosen)
     return _write_fact(context, body)

@@ -12,10 +12,11 @@ from waggle.git.remote import Remote, get_remote_url, load_mirror
 from waggle.git.transport import REMOTE_JOBS, Transport
 from waggle.space import LocalSpace
 from waggle.state.retirement import get_retired_replicas
-from waggle.sync.git_sync import GitSync, Report, publish_withheld_commits
+from waggle.sync.git_sync import GitSync, Report
 from waggle.sync.lfs_upload import upload_candidate_content
 from waggle.sync.rate_limit import compute_worker_delay_s
 from waggle.sync.send_check import get_hidden_replicas
+from waggle.sync.withheld_commits import publish_withheld_commits
 from waggle.utils.process import start_daemon_thread
 from waggle.workqueue.integration.duplicate_tasks import (
     describe_removed_duplicates,

@@ -8,17 +8,14 @@ from typing import Annotated
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation
 from waggle.errors import EXIT_PARTIAL
-from waggle.git.remote import Remote
 from waggle.git.transport import Transport
-from waggle.space import LocalSpace
-from waggle.state.retirement import get_retired_replicas
-from waggle.sync.archiving import RemoteArchived, find_logs_to_archive
-from waggle.sync.git_sync import GitSync
+from waggle.sync.archiving import RemoteArchived
 from waggle.utils.model import Model
-from waggle.workqueue.workers.auto_archive import archive_and_clean_up, describe_archiving
+from waggle.workqueue.workers.auto_archive import (
+    describe_archiving,
+    sync_and_archive,
+)
 
-ARCHIVE_ATTEMPTS_MAX = 3
-"""How often `members archive` starts again because another device has changed the archive."""
 _TIMEOUT_S = 120.0
 
 
@@ -61,16 +58,3 @@ def members_archive(
             sync_and_archive(context.space, transport, item) for item in targets if item.can_push
         ]
     )
-
-
-def sync_and_archive(space: LocalSpace, transport: Transport, remote: Remote) -> RemoteArchived:
-    """Sync with `remote` and archive all retired logs, again if another device was faster."""
-    for _ in range(ARCHIVE_ATTEMPTS_MAX):
-        report = GitSync(space, transport, hidden=space.get_distrusted_replicas()).sync([remote])
-        if (failure := report.remotes[0].trouble) is not None:
-            return RemoteArchived(remote=remote.name, archived=0, trouble=failure)
-        logs = find_logs_to_archive(space, remote, get_retired_replicas(space.refresh_view()))
-        outcome = archive_and_clean_up(space, transport, remote, logs)
-        if not outcome.has_lost_race:
-            break
-    return outcome

@@ -4,31 +4,19 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 from waggle.commands.context import Context
 from waggle.commands.landing.background_sync import sync_and_get_next_delay
 from waggle.commands.operation import arg, operation, opt
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.log.invitations import (
-    KEPT_LOGS_MAX,
     POOL_PATTERN,
-    Invitation,
-    Invite,
-    Revoke,
     encode_secret,
 )
-from waggle.log.statements import StatementT, sign_statement
-from waggle.space import Draft, LocalSpace
-from waggle.state.retirement import DeviceRetire, get_retired_replicas
-from waggle.store.identity import derive_private_key
-from waggle.store.operator_key import derive_public_key
+from waggle.membership.invitations import create_invitation, revoke_pool, sign_trust_in_own_device
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_epoch_ms
-from waggle.view import pools, trust
-
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 INVITATION_DAYS_MAX = 3650
 """The longest time for which an invitation can be valid."""
@@ -75,23 +63,13 @@ def members_invite(
     lifetime_ms = _parse_lifetime(expires)
     key, space = context.load_operator_key(), context.space
     _sync(context)  # an earlier revocation of the pool must not cover the new invitation
-    seed = context.runtime.entropy(32)
-    unsigned = Invite(
-        pool=pool,
-        public_key=derive_public_key(derive_private_key(seed)),
-        expires=context.runtime.now_ms() + lifetime_ms,
-        replica=space.replica,
-        made=space.next_decision_time(pools.get_last_decision_time(space.refresh_view(), pool)),
-        operator="",
-        signature="",
-    )
-    statement = _sign(key, space, unsigned)
-    context.append(statement, *_trust_own_device(key, space))
+    invitation = create_invitation(space, key, pool, lifetime_ms)
+    context.append(invitation.statement, *sign_trust_in_own_device(space, key))
     space.commit_journal()
     result = Invited(
-        secret=encode_secret(Invitation(space=space.name, statement=statement, seed=seed)),
+        secret=encode_secret(invitation),
         pool=pool,
-        expires=format_epoch_ms(statement.expires),
+        expires=format_epoch_ms(invitation.statement.expires),
         synced=_sync(context),
     )
     notes = f"Workers with this secret in WAGGLE_INVITE can join {pool} until {result.expires}.\n"
@@ -99,24 +77,6 @@ def members_invite(
         notes += "The invitation is not on a remote yet. Run `waggle sync` before they start.\n"
     context.on_output(_STDERR, notes.encode())
     return result
-
-
-def _sign(key: Ed25519PrivateKey, space: LocalSpace, statement: StatementT) -> StatementT:
-    return sign_statement(key, statement, statement.get_bytes_to_sign(space.name))
-
-
-def _trust_own_device(key: Ed25519PrivateKey, space: LocalSpace) -> list[trust.Trust]:
-    """Return the decision that lets workers take this device's tasks, unless there is one."""
-    if space.replica in trust.load_decisions(space.refresh_view(), space.replica).effective:
-        return []
-    decision = trust.Trust(
-        replica=space.replica,
-        reason="it invited workers",
-        made=space.next_decision_time(0),
-        operator="",
-        signature="",
-    )
-    return [_sign(key, space, decision)]
 
 
 def _validate_pool_name(pool: str) -> None:
@@ -197,39 +157,5 @@ def members_revoke(
     _validate_pool_name(pool)
     key, space = context.load_operator_key(), context.space
     _sync(context)
-    db = space.refresh_view()
-    invitations = [stored for stored in pools.list_invitations(db) if stored.pool == pool]
-    if not invitations:
-        raise WaggleError(
-            "not_found",
-            f"there is no pool named {pool}",
-            "Nothing was revoked. `waggle members` lists the pools.",
-        )
-    open_keys = {stored.key for stored in invitations if stored.revoked_ms is None}
-    heads = space.view.get_accepted_heads()
-    kept = [
-        (replica, heads[replica].seq)
-        for replica, device in pools.load_invited_devices(db).items()
-        if device.key in open_keys and replica in heads
-    ]
-    if open_keys:
-        made_ms = space.next_decision_time(pools.get_last_decision_time(db, pool))
-        chunks = (kept[at : at + KEPT_LOGS_MAX] for at in range(0, len(kept) or 1, KEPT_LOGS_MAX))
-        unsigned = (
-            Revoke(
-                pool=pool, kept=tuple(chunk), reason=reason, made=made_ms, operator="", signature=""
-            )
-            for chunk in chunks
-        )
-        # Their own last entry, with which they would retire, is no longer accepted.
-        retired = get_retired_replicas(db)
-        retirements = (
-            DeviceRetire(replica=replica, last=seq, made=made_ms, operator="", signature="")
-            for replica, seq in kept
-            if replica not in retired
-        )
-        drafts = [Draft(body=_sign(key, space, body)) for body in unsigned]
-        drafts += [Draft(body=_sign(key, space, body)) for body in retirements]
-        space.append_all(drafts, context.agent)
-        space.commit_journal()
-    return Revoked(pool=pool, invitations=len(open_keys), workers=len(kept), synced=_sync(context))
+    invitations, workers = revoke_pool(space, key, pool, reason, context.agent)
+    return Revoked(pool=pool, invitations=invitations, workers=workers, synced=_sync(context))

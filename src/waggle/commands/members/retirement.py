@@ -6,17 +6,11 @@ from collections.abc import Iterator
 from typing import Annotated
 
 from waggle.commands.context import Context, Durable
-from waggle.commands.members.trust import resolve_replica_id
 from waggle.commands.operation import arg, operation, opt
 from waggle.errors import WaggleError
-from waggle.log.statements import sign_statement
-from waggle.state.replicas import Replica, list_replicas
-from waggle.state.retirement import DeviceRetire, get_retired_replicas
-from waggle.utils.clock import timestamp_to_millis
+from waggle.membership.retirement import select_devices_to_retire, sign_retirements
 from waggle.utils.model import Model
-from waggle.utils.text import format_count, shorten_id
-
-_HOUR_MS = 3_600_000
+from waggle.utils.text import format_count
 
 
 class Retired(Model, frozen=True, kw_only=True):
@@ -64,40 +58,10 @@ def members_retire(
             "usage", "no device was given", "Name a device from `waggle members`, or add --idle 24."
         )
     key, space = context.load_operator_key(), context.space
-    logs = {item.replica: item for item in list_replicas(space)}
-    chosen = {resolve_replica_id(context, device) for device in devices}
-    for replica in sorted(chosen):
-        _require_retirable(replica, logs.get(replica))
-    now_ms = context.runtime.now_ms()
-    if idle is not None:
-        chosen.update(
-            log.replica
-            for log in logs.values()
-            if log.invited is not None
-            and log.forked != "open"
-            and timestamp_to_millis(log.at) <= now_ms - idle * _HOUR_MS
-        )
-    replicas = sorted(chosen - get_retired_replicas(space.view.db))
-    if not replicas:
+    last_seqs = select_devices_to_retire(space, devices, idle)
+    bodies = sign_retirements(space, key, last_seqs, context.runtime.now_ms())
+    if not bodies:
         return Retired(devices=[])
-    unsigned = (
-        DeviceRetire(replica=item, last=logs[item].entries, made=now_ms, operator="", signature="")
-        for item in replicas
-    )
-    context.append(
-        *(sign_statement(key, item, item.get_bytes_to_sign(space.name)) for item in unsigned)
-    )
+    context.append(*bodies)
     space.commit_journal()
-    return Retired(devices=replicas, durable=Durable(frame=True))
-
-
-def _require_retirable(replica: str, log: Replica | None) -> None:
-    if log is not None and log.own:
-        problem, hint = "is this device", "Retire it from another device."
-    elif log is None or not log.entries:
-        problem, hint = "has no log here", "Run `waggle sync`, and see `waggle members`."
-    elif log.forked == "open":
-        problem, hint = "has a forked log", "Resolve the fork first; see `waggle verify`."
-    else:
-        return
-    raise WaggleError("invalid", f"nothing was retired: {shorten_id(replica)} {problem}", hint)
+    return Retired(devices=[body.replica for body in bodies], durable=Durable(frame=True))

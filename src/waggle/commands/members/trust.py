@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Annotated, Any
+from typing import Annotated
 
 from msgspec.structs import replace
 
@@ -16,10 +16,14 @@ from waggle.commands.members.output import (
 )
 from waggle.commands.operation import ReasonOpt, arg, operation, opt
 from waggle.errors import WaggleError
-from waggle.log import statements
+from waggle.membership.trust_decisions import (
+    are_operators_known,
+    list_consequences,
+    resolve_replica_id,
+    sign_trust_decisions,
+)
 from waggle.state.replicas import Replica, list_replicas
 from waggle.state.retirement import get_retired_replicas
-from waggle.utils.ids import is_replica_id, normalize_id_prefix, require_unique_match
 from waggle.utils.model import Model
 from waggle.utils.text import (
     escape_confusables,
@@ -283,49 +287,6 @@ class TrustDecisionRecorded(Model, frozen=True, kw_only=True):
 Decreed = TrustDecisionRecorded  # the released name
 
 
-def resolve_replica_id(context: Context, text: str) -> str:
-    """Return a replica's full id. An unknown replica must be specified in full."""
-    prefix = text.lower()
-    if is_replica_id(prefix):
-        return prefix
-    normalize_id_prefix(prefix)
-    matches = [
-        member.replica
-        for member in list_replicas(context.space)
-        if member.replica.startswith(prefix)
-    ]
-    hint = (
-        "See `waggle members`. A device that has not written anything is not listed: run `waggle "
-        "members` on it, and use its full id."
-    )
-    return require_unique_match(prefix, matches, "replica", hint)
-
-
-def _resolve_entry_id(context: Context, replica: str, text: str) -> str:
-    """Return the full id of an entry in any of a log's histories."""
-    prefix = normalize_id_prefix(text)
-    matches = {
-        link.id
-        for history in context.space.updater.reader.read_histories(replica)
-        for link in history
-        if link.id.startswith(prefix)
-    }
-    hint = "See `waggle log`; `waggle verify` shows both entries of a fork."
-    return require_unique_match(prefix, matches, "entry in that log", hint)
-
-
-def _build_decision_fields(context: Context, replica: str, reason: str) -> dict[str, Any]:
-    """Return the fields that every unsigned decision about `replica` has."""
-    previous_ms = trust.get_last_decision_time(context.space.refresh_view(), replica)
-    return {
-        "replica": replica,
-        "reason": reason,
-        "made": context.space.next_decision_time(previous_ms),
-        "operator": "",
-        "signature": "",
-    }
-
-
 def _record_trust_decision(
     context: Context,
     kind: type[TrustDecision],
@@ -341,37 +302,16 @@ def _record_trust_decision(
     """
     space = context.space
     key = context.load_operator_key()
-    replicas = list(dict.fromkeys(resolve_replica_id(context, device) for device in devices))
-    if "entry" in extra_fields:
-        extra_fields["entry"] = _resolve_entry_id(context, replicas[0], str(extra_fields["entry"]))
-    unsigned = []
-    for replica in replicas:
-        fields = _build_decision_fields(context, replica, reason)
-        unsigned.append(kind(**{**fields, **extra_fields}))
-        if include_operator:
-            signer = trust.get_device_operator_key(space.refresh_view(), replica)
-            unsigned.append(AdoptOperator(**fields, signer=signer))
-    try:
-        body, *extra_bodies = [
-            statements.sign_statement(key, item, item.get_bytes_to_sign(space.name))
-            for item in unsigned
-        ]
-    except UnicodeEncodeError as error:
-        raise WaggleError(
-            "invalid", f"the reason is not valid Unicode: {error.reason}", "Write it in UTF-8."
-        ) from error
+    replicas = list(dict.fromkeys(resolve_replica_id(space, device) for device in devices))
+    body, *extra_bodies = sign_trust_decisions(
+        space, key, kind, replicas, reason, extra_fields, include_operator=include_operator
+    )
     written, body = context.append(body, *extra_bodies)
     space.commit_journal()
     known = {item.replica: item for item in list_replicas(space)}
     decisions = [body, *(extra for extra in extra_bodies if isinstance(extra, kind))]
-    distrusted = space.get_distrusted_replicas()
-    notes = []
-    for decision in decisions:
-        subject = f"{shorten_id(decision.replica)}: " if len(decisions) > 1 else ""
-        consequences = _list_decision_notes(decision, known[decision.replica], distrusted)
-        notes += [subject + note for note in consequences]
-    signers = trust.get_delegated_operators(space.refresh_view(), frozenset(space.config.operators))
-    is_pending = include_operator and not all(signers.get(replica) for replica in replicas)
+    notes = list_consequences(space, decisions, known)
+    is_pending = include_operator and not are_operators_known(space, replicas)
     if is_pending:
         notes.append(_NO_OPERATOR_ENTRIES_NOTE)
     return TrustDecisionRecorded(
@@ -395,23 +335,6 @@ _DECISION_LABELS = {
     AdoptOperator.KIND: "its operator is trusted",
 }
 """The text that is printed for each kind of trust decision."""
-
-
-def _list_decision_notes(
-    body: TrustDecision, member: Replica, distrusted: frozenset[str]
-) -> Iterator[str]:
-    """Yield notes on consequences that the operator may not expect."""
-    if isinstance(body, Admit) and member.held_back in {"unlisted", "distrusted"}:
-        yield f"the log is {member.held_back}, so this changes nothing until you trust it"
-    if isinstance(body, Trust) and member.forked == "open":
-        yield "the log is forked: use `waggle members admit` on an entry of the history to keep"
-    if member.own and member.replica in distrusted:
-        yield (
-            "other devices no longer fetch this store's log: make further trust decisions in "
-            "another clone"
-        )
-    if member.decision is not None and member.decision.made_ms > body.made:
-        yield "a later trust decision about this device takes precedence"
 
 
 def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:

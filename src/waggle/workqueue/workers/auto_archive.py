@@ -1,4 +1,4 @@
-"""Archive the logs of retired devices in batches, after a sync."""
+"""Archive the logs of retired devices after a sync: in batches, or all on request."""
 
 from __future__ import annotations
 
@@ -10,12 +10,14 @@ from waggle.git.transport import Transport
 from waggle.space import LocalSpace
 from waggle.state.retirement import get_retired_replicas
 from waggle.sync.archiving import RemoteArchived, archive_logs, find_logs_to_archive
-from waggle.sync.git_sync import Report
+from waggle.sync.git_sync import GitSync, Report
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.text import format_count, sanitize_line
 
 ARCHIVE_BATCH_LOGS = 50
 """A sync archives the logs of retired devices once this many have their own refs on a remote."""
+ARCHIVE_ATTEMPTS_MAX = 3
+"""How often `members archive` starts again because another device has changed the archive."""
 ARCHIVE_RETRY_MS = 3_600_000
 """How long a device does not archive automatically after a remote has refused it."""
 
@@ -39,6 +41,19 @@ def archive_and_clean_up(
     if outcome.trouble is None:
         retired = get_retired_replicas(space.refresh_view())
         delete_spent_checkpoint_refs(space, transport, remote, retired)
+    return outcome
+
+
+def sync_and_archive(space: LocalSpace, transport: Transport, remote: Remote) -> RemoteArchived:
+    """Sync with `remote` and archive all retired logs, again if another device was faster."""
+    for _ in range(ARCHIVE_ATTEMPTS_MAX):
+        report = GitSync(space, transport, hidden=space.get_distrusted_replicas()).sync([remote])
+        if (failure := report.remotes[0].trouble) is not None:
+            return RemoteArchived(remote=remote.name, archived=0, trouble=failure)
+        logs = find_logs_to_archive(space, remote, get_retired_replicas(space.refresh_view()))
+        outcome = archive_and_clean_up(space, transport, remote, logs)
+        if not outcome.has_lost_race:
+            break
     return outcome
 
 
