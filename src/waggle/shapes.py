@@ -95,7 +95,6 @@ from waggle.commands.race.message import SentMessage
 from waggle.commands.race.output import RunShape
 from waggle.commands.race.stop import StoppedRace
 from waggle.commands.race.transcript import Transcript
-from waggle.commands.results.answer_decisions import AnswerConsequences
 from waggle.commands.results.apply import AppliedShape, Difference
 from waggle.commands.results.approve import Approvals, Decision, Rejected
 from waggle.commands.results.check import Checked, CheckShape
@@ -157,6 +156,7 @@ from waggle.commands.worker.summary import (
     WaitingTask,
 )
 from waggle.commands.worker.work import QueueRunResult, Worked
+from waggle.decisions.answers import AnswerConsequences
 from waggle.git.remote_errors import RemoteProblem, Trouble
 from waggle.log.invitations import Enroll, Invite, Revoke
 from waggle.logstore.tips import Finding

@@ -14,10 +14,10 @@ from waggle import system
 from waggle.commands.answers import build_task_answers, list_untrusted_devices
 from waggle.commands.context import Context
 from waggle.commands.results import lookup, show
-from waggle.commands.results.apply import resolve_candidate_revision
 from waggle.commands.results.review_diff import list_review_diffs
 from waggle.commands.status.attention import Need
 from waggle.commands.tasks.listing import task_show
+from waggle.decisions.selection import resolve_candidate_revision
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.ranking import candidates, checks
@@ -231,7 +231,7 @@ def _build_candidate_rows(
 def _find_candidate_commit(context: Context, candidate: BallotCandidate) -> str | None:
     """Return a candidate's commit or tree, or None if it is text or not on this device."""
     try:
-        return resolve_candidate_revision(context, candidate)
+        return resolve_candidate_revision(context.space, candidate)
     except WaggleError:
         return candidate.commit
 

@@ -1,6 +1,7 @@
 """Judging a candidate, by its tests and by other agents.
 
 judging            the one function that judges a commit as a candidate for a task
+rechecks           tests a published candidate again, on request
 comparison         compares a task's passing candidates with each other
 hidden_tests       tests that agents cannot see
 judge              asks an agent which of several values is correct

@@ -5,6 +5,7 @@ agent_run         supervises its process
 run_answers       finds and publishes the answer that it gave
 run_context       the settings and resources that attempts share
 checkpointer      takes checkpoints during a run and a final one at its end
+manual_checkpoints  the checkpoints that an agent asks for
 conversation      resumes its conversation and follows its output
 steering          notices messages, stops and edits of its task while it runs
 session_files      what a client writes only to its home directory

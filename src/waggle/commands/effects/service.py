@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from waggle.commands.context import Context
-from waggle.commands.landing.background_sync import try_sync
+from waggle.commands.landing.background_sync import build_background_sync
 from waggle.space import LocalSpace
 from waggle.state.tasks import Task
 from waggle.utils.text import sanitize_line, shorten_id
@@ -24,7 +24,12 @@ def build_effect_context(
     """Return what effects need from a command with these options."""
 
     def sync(space: LocalSpace) -> bool:
-        return offline or try_sync(context, space, remotes)
+        if offline:
+            return True
+        chosen = (
+            space.resolve_remotes(remotes, context.cwd) if remotes else space.list_log_remotes()
+        )
+        return build_background_sync(context).try_sync(space, chosen)
 
     def notify(task: Task, message: str) -> None:
         context.emit("effect", sanitize_line(f"task {shorten_id(task.id)}: {message}", 2000))

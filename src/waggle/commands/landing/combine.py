@@ -3,28 +3,21 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Annotated
 
 from waggle.agents.reviews.judging import Origin, judge_candidate, record_judgement
-from waggle.agents.runs.author_reports import combine_reports
-from waggle.agents.runs.publish import Claims, publish_commit
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation, opt
 from waggle.commands.results import lookup
 from waggle.commands.task_tests import compare_with_rivals
+from waggle.decisions.combining import merge_candidates, publish_merge, require_combinable
 from waggle.errors import EXIT_FAILED, WaggleError
-from waggle.log.entry import format_writer
-from waggle.merge.tree_diff import FileEntry
-from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
 from waggle.project.task_suite import build_task_suite
-from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.utils.model import Model
-from waggle.utils.text import format_test_names, format_truncated_list, sanitize_line, shorten_id
-from waggle.workqueue.scheduling import leaderboard
-from waggle.worktree import commits
+from waggle.utils.text import format_test_names, sanitize_line, shorten_id
 
 
 class Combined(Model, frozen=True, kw_only=True):
@@ -71,48 +64,21 @@ def combine(
     ] = (),
 ) -> Combined:
     """Merge two candidates and test the result."""
-    candidate_a, candidate_b = (
-        lookup.load_candidate(context, first),
-        lookup.load_candidate(context, second),
-    )
-    task = context.resolve_task(context.resolve_task_or_candidate(candidate_a.id)[0].id)
-    for candidate in (candidate_a, candidate_b):
-        lookup.refuse_text(candidate, "nothing was merged")
-        leaderboard.require_current_text(context.space, task.id, candidate.id, "nothing was merged")
-        if candidate.commit is None or candidate.base is None:
-            raise WaggleError(
-                "invalid",
-                f"{shorten_id(candidate.id)} is not a commit",
-                "Only candidates that are commits can be combined. Nothing was created.",
-            )
-    leaderboard.require_candidate_files(context.space, candidate_a, candidate_b)
-    commit = _merge_candidates(
-        context, candidate_a, candidate_b, _parse_take_options(take, first, second)
+    candidate_a = lookup.load_candidate(context, first)
+    candidate_b = lookup.load_candidate(context, second)
+    pair = (candidate_a, candidate_b)
+    task, _ = context.resolve_task_or_candidate(candidate_a.id)
+    require_combinable(context.space, task, pair)
+    commit = merge_candidates(
+        context.repository, candidate_a, candidate_b, _parse_take_options(take, first, second)
     )
     base = task.body.base or candidate_a.base or ""
     origin = Origin(base=base, name=f"combined-{commit[:12]}")
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(context.checkout, context.space, task, directory)
         judgement = context.run_async(judge_candidate(suite, task, commit, origin))
-        authors = " and ".join(
-            format_writer(candidate.author, context.space.replica)
-            for candidate in (candidate_a, candidate_b)
-        )
-        claims = Claims(summary=f"merge of the candidates by {authors}")
-        written = publish_commit(
-            context.space,
-            task,
-            commit,
-            context.agent,
-            claims=combine_reports(context.space, claims, [candidate_a.id, candidate_b.id]),
-            key=context.get_stored_idempotency_key(),
-        )
-        if written is None:
-            raise WaggleError(
-                "invalid",
-                "the merge is identical to your latest candidate",
-                "Nothing was added. View that candidate with `waggle show`.",
-            )
+        key = context.get_stored_idempotency_key()
+        written = publish_merge(context.space, task, commit, pair, context.agent, key)
         record_judgement(context.space, written.id, judgement, lambda _number: None)
         compare_with_rivals(context, suite, task)
     verdict, test_runs = judgement.verdict, judgement.visible.test_runs
@@ -143,39 +109,3 @@ def _parse_take_options(take: Sequence[str], first: str, second: str) -> dict[st
             )
         use_first[os.path.normpath(path)] = side in {"A", first}
     return use_first
-
-
-def _merge_candidates(
-    context: Context, first: BallotCandidate, second: BallotCandidate, use_first: Mapping[str, bool]
-) -> str:
-    """Merge the second candidate's change into the first, and return the new commit."""
-    repository = context.repository
-    ours, base, theirs = first.commit or "", second.base or "", second.commit or ""
-    remaining_commit = commits.commit_with_paths_reverted(repository, base, theirs, [*use_first])
-    # A tree that started as the first candidate's commit would take its lines for a person's.
-    tree = MergeCache(repository).create_memory_tree(first.base or ours)
-    changes = tree.merge(tree.commit, ours)
-    if not isinstance(changes, MergeConflict):
-        changes = tree.merge(base, remaining_commit)
-    if isinstance(changes, MergeConflict):
-        raise WaggleError(
-            "failed",
-            f"the candidates conflict in {format_truncated_list(changes.paths, 5)}; nothing was "
-            "created",
-            f"Choose a version with `--take {changes.paths[0]}=A` or `=B`.",
-        )
-    chosen = [
-        PathChange(
-            path=file.path, file=None if file.is_deleted else FileEntry(file.mode, file.blob)
-        )
-        for file in commits.list_file_changes(repository, ours, theirs)
-        if use_first.get(file.path) is False
-    ]
-    new_commit = NewCommit(
-        changes=(*changes, *chosen),
-        message="two results combined\n",
-        name="candidate",
-        email="candidate@waggle.invalid",
-        at_s=0,
-    )
-    return write_commits(repository, ours, [new_commit])[0].commit

@@ -12,7 +12,9 @@ import msgspec
 from msgspec.structs import replace
 
 from waggle.commands.context import Context
-from waggle.commands.landing.background_sync import send_own_log, sync_and_get_next_delay
+from waggle.commands.landing.background_sync import (
+    build_background_sync,
+)
 from waggle.commands.landing.output import (
     BranchShape,
     build_branch_model,
@@ -21,8 +23,8 @@ from waggle.commands.landing.output import (
 )
 from waggle.commands.landing.suites import (
     build_tests_and_run_baseline,
+    build_winner_suite,
     open_hook_environments,
-    require_winner_to_pass_clean,
 )
 from waggle.commands.landing.untrusted import (
     count_untrusted_candidates,
@@ -35,19 +37,19 @@ from waggle.commands.queue_notices import (
     format_notices,
     format_other_targets,
 )
-from waggle.commands.results.lookup import load_candidate, refuse_text
+from waggle.commands.results.lookup import load_candidate
 from waggle.commands.shared_files.candidate_edits import apply_shared_edits
 from waggle.commands.status_refresh import refresh_snapshot
+from waggle.decisions.selection import refuse_text
 from waggle.errors import AmbiguousError, NotFoundError, WaggleError
 from waggle.git.subprocess_git import Git
 from waggle.project.precedence import load_or_create_work_settings
 from waggle.ranking.candidates import get_task_id
 from waggle.space import Draft
 from waggle.state.branch import TreeCheck
-from waggle.state.task_lists import has_forge_tasks, is_forge_task
+from waggle.state.task_lists import has_forge_tasks
 from waggle.state.tasks import Task
 from waggle.testrunner.runs.settings import Excuses
-from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.integration.model import BranchPrefix
@@ -57,7 +59,6 @@ from waggle.workqueue.integration.task_targets import (
     find_task_target,
     format_onto_option,
     load_targets,
-    map_tasks_to_landings,
 )
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan, saved_settings
@@ -72,11 +73,10 @@ from waggle.workqueue.landing.pull_request_branch import (
     update_and_push_branch,
 )
 from waggle.workqueue.landing.pull_request_text import build_pull_request_text, summarize_tests
+from waggle.workqueue.landing.race_landing import plan_race_landing, require_winner_to_pass_clean
 from waggle.workqueue.landing.target_mover import TargetMover
-from waggle.workqueue.scheduling import leaderboard
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.git_policy import requires_signature
-from waggle.worktree import commits
 
 _ID = re.compile("[0-9a-f]{8,64}")
 OntoOpt = Annotated[
@@ -237,9 +237,8 @@ def land(
     """
     if as_ is not None:
         require_valid_branch_name(context.repository, as_)
-    sync_and_get_next_delay(
-        context, {}
-    )  # a candidate that was rejected on another device must not land
+    # A candidate that was rejected on another device must not land.
+    build_background_sync(context).sync_and_get_next_delay()
     if as_ is not None:
         return _push_branch(context, as_, what, onto or "", run_hooks=not no_verify)
     if what and _ID.fullmatch(what):
@@ -342,7 +341,7 @@ def _take_tested_snapshot(context: Context, onto: str, *, moves_target: bool = F
         refresh=refresh,
         load_settings=partial(load_or_create_work_settings, context.checkout, context.space, onto),
         run_tests=partial(_run_and_record_tests, context),
-        sync=lambda: sync_and_get_next_delay(context, {}),
+        sync=build_background_sync(context).sync_and_get_next_delay,
         may_be_behind=may_be_behind,
     )
 
@@ -377,7 +376,7 @@ def _land_commits_on_target(
         target=onto,
         candidates=candidates,
         open_space=context.open_space,
-        send_log=partial(send_own_log, context, {}),
+        send_log=build_background_sync(context).send_own_log,
         warn=partial(context.emit, "warning"),
     )
     return context.run_async(
@@ -396,83 +395,25 @@ def _land_commits_on_target(
 def land_race_candidate(
     context: Context, task: Task, candidate_id: str, work_settings: WorkSettings, excuses: Excuses
 ) -> Landed:
-    """Land a race's candidate on the user's current branch, after its slow tests.
-
-    The other tests run again if that branch has moved.
-    """
-    leaderboard.require_current_text(context.space, task.id, candidate_id, "nothing landed")
-    if is_forge_task(context.space.refresh_view(), task.id):
-        raise WaggleError(
-            "not_allowed",
-            "nothing landed: a task from an issue lands only through its pull request",
-            f"Run `waggle approve {shorten_id(candidate_id)}`, then `waggle forge sync`.",
-        )
-    repository = context.repository
-    ref = Git(repository.git_dir).run_text(
-        "symbolic-ref", "--quiet", "HEAD", ok_statuses=(0, 1, 128)
+    """Land a race's candidate on the user's current branch, once it is tested there."""
+    run_tests = partial(_run_and_record_tests, context)
+    target, tip, work_settings = plan_race_landing(
+        context.space, context.repository, task, candidate_id, work_settings, excuses, run_tests
     )
-    if not ref:
-        raise WaggleError(
-            "environment",
-            "nothing landed: HEAD is not on a branch",
-            "Check out a branch, or copy the candidate into your working tree with `waggle apply`.",
-        )
-    name = ref.removeprefix("refs/heads/")
-    before = commits.resolve_head_commit(repository)
-    work_settings = replace(work_settings, onto=name)
-    if before == task.body.base:
-        work_settings = replace(work_settings, tests=work_settings.slow_tests)
-
-    def run_tests(settings: WorkSettings, prefix: BranchPrefix) -> TreeCheck:
-        check = _run_and_record_tests(context, settings, prefix)
-        # A race excuses no failure by itself, because fixing it may be the task.
-        failing = [name for name in check.failing if not excuses.is_listed(name)]
-        if failing and settings.slow_tests:
-            raise WaggleError(
-                "failed",
-                f"{format_failing(failing)} with the winner",
-                f"`waggle apply {shorten_id(candidate_id)}` copies it into your working tree. To "
-                "excuse a test that failed before, commit it to `known_failures` in .waggle.toml.",
-            )
-        return check
-
-    tip = landing_plan.merge_race_candidate(
-        context.space,
-        repository,
-        candidate_id,
-        race_base=task.body.base,
-        head=before,
-        settings=work_settings,
-        run_tests=run_tests,
-    )
-    if tip != before:
-        _require_first_landing(context, task.id, candidate_id, name)
-        if before == task.body.base:  # otherwise all tests have just run on the branch
-            context.run_async(require_winner_to_pass_clean(context, task, before, tip))
-    commit = _land_commits_on_target(
-        context,
-        Target(name=name, remote=None, ref=ref, commit=before),
-        tip,
-        [candidate_id],
-        work_settings,
-    )
+    before = target.commit
+    if tip != before and before == task.body.base:  # on any other base, all tests have just run
+        suite = build_winner_suite(context, task)
+        context.run_async(require_winner_to_pass_clean(suite, task, before, tip))
+    commit = _land_commits_on_target(context, target, tip, [candidate_id], work_settings)
     apply_shared_edits(context, candidate_id)
     return Landed(
-        branch=name, commit=commit, before=before, results=[candidate_id], text="", pushed=False
+        branch=target.name,
+        commit=commit,
+        before=before,
+        results=[candidate_id],
+        text="",
+        pushed=False,
     )
-
-
-def _require_first_landing(context: Context, task: str, candidate: str, branch: str) -> None:
-    """Raise `failed` if `task` is meant for another target than `branch`, or has landed before."""
-    onto = find_task_target(context.space, task)
-    if onto and onto != branch:
-        reason = f"the task is for {onto}, but {branch} is checked out"
-    elif landed_on := map_tasks_to_landings(context.space).get(task):
-        reason = f"the log already records a landing of this task on {min(landed_on)}"
-    else:
-        return
-    next_step = f"`waggle apply {shorten_id(candidate)}` copies it into your working tree."
-    raise WaggleError("failed", reason, next_step)
 
 
 # --- landing on a separate branch ----------------------------------------------------------------

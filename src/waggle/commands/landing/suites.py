@@ -6,7 +6,6 @@ import os
 from functools import partial
 
 from waggle.commands.context import Context
-from waggle.errors import WaggleError
 from waggle.project.precedence import (
     build_environment,
     resolve_test_config,
@@ -18,10 +17,7 @@ from waggle.state.tasks import Task
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache
-from waggle.testrunner.suites.baselines import load_current_baseline
-from waggle.testrunner.suites.clean_runs import find_clean_runner
-from waggle.testrunner.suites.suite_run import explain_invalid_run
-from waggle.testrunner.verdicts.verdict import format_failing
+from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings
 
@@ -42,7 +38,7 @@ async def build_tests_and_run_baseline(
     `name` keeps the directories of different commands apart. Raises `environment` if the tests
     cannot run on this machine.
     """
-    directory = os.path.join(context.worktrees_dir, context.space.replica[:12], name)
+    directory = _get_command_dir(context, name)
     config = resolve_test_config(
         context.checkout,
         context.space,
@@ -57,27 +53,11 @@ async def build_tests_and_run_baseline(
     return tests
 
 
-async def require_winner_to_pass_clean(context: Context, task: Task, base: str, tip: str) -> None:
-    """Raise `failed` if `tip`, which won the race `task`, needs the user's ignored code to pass."""
-    directory = os.path.join(context.worktrees_dir, context.space.replica[:12], "land")
-    runner = build_task_suite(context.checkout, context.space, task, directory)
-    stored = load_current_baseline(context.space, task.id, runner.env_key)
-    if stored.keys() >= {*runner.commands}:
-        runner.adopt_baseline(base, stored)
-    clean = await find_clean_runner(runner, base, tip)
-    if clean is None:
-        return
-    before = (await clean.test_commit(base, "base")).suite
-    after = (await clean.test_commit(tip, "branch")).suite
-    problem = after.setup_error or explain_invalid_run(before, after)
-    if failing := [name for name in after.failing if not runner.settings.excuses.is_listed(name)]:
-        problem = format_failing(failing)
-    if problem:
-        raise WaggleError(
-            "failed",
-            f"with the winner and a fresh setup instead of your ignored code, {problem}",
-            "`waggle apply` copies it into your working tree, where you can regenerate that code.",
-        )
+def build_winner_suite(context: Context, task: Task) -> SuiteRunner:
+    """Return the tests of the race `task`, for the landing of its winner."""
+    return build_task_suite(
+        context.checkout, context.space, task, _get_command_dir(context, "land")
+    )
 
 
 def build_hook_sandbox(
@@ -95,7 +75,7 @@ def open_hook_environments(
     context: Context, settings: WorkSettings, target_commit: str
 ) -> tuple[EnvironmentCache, str]:
     """Return the environments for the commit hooks of a landing, and the directory they run in."""
-    directory = os.path.join(context.worktrees_dir, context.space.replica[:12], "land")
+    directory = _get_command_dir(context, "land")
     environments = EnvironmentCache(
         build_hook_sandbox(context, settings, target_commit),
         settings.setup,
@@ -104,3 +84,7 @@ def open_hook_environments(
         lambda message: context.emit("testing", message),
     )
     return environments, directory
+
+
+def _get_command_dir(context: Context, name: str) -> str:
+    return os.path.join(context.worktrees_dir, context.space.replica[:12], name)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from waggle.commands.context import Context
 from waggle.commands.device.store_setup import ensure_store, initialize_store
-from waggle.commands.landing.background_sync import sync_and_get_next_delay
+from waggle.commands.landing.background_sync import build_background_sync
 from waggle.errors import WaggleError
 from waggle.log.invitations import Invitation
 from waggle.membership import enrollment
@@ -32,8 +32,8 @@ def enroll_or_ensure_store(context: Context) -> None:
 
 
 def sync_and_check_invitation(context: Context, remote_errors: dict[str, str]) -> float:
-    """Sync like `sync_and_get_next_delay`; raise `not_allowed` if this worker was revoked."""
-    delay_s = sync_and_get_next_delay(context, remote_errors)
+    """Sync and return the seconds until the next sync; raise `not_allowed` once revoked."""
+    delay_s = build_background_sync(context, remote_errors).sync_and_get_next_delay()
     with context.open_space() as space:
         enrollment.raise_if_revoked(space)
     return delay_s
@@ -57,9 +57,9 @@ def _adopt_operator(context: Context, invitation: Invitation) -> None:
     initialize_store(context.repository, context.runtime, (invitation.statement.operator,))
     context.reopen_space()
     try:
-        remote_errors: dict[str, str] = {}
-        sync_and_get_next_delay(context, remote_errors)
-        is_synced = not any(remote_errors.values())
+        sync = build_background_sync(context)
+        sync.sync_and_get_next_delay()
+        is_synced = not any(sync.remote_errors.values())
         enrollment.require_in_logs(context.space, invitation, is_synced=is_synced)
         enrollment.require_no_own_tasks(context.space)
     except WaggleError:

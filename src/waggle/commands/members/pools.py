@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Annotated
 
 from waggle.commands.context import Context
-from waggle.commands.landing.background_sync import sync_and_get_next_delay
+from waggle.commands.landing.background_sync import build_background_sync
 from waggle.commands.operation import arg, operation, opt
 from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.log.invitations import (
@@ -107,9 +107,9 @@ def _sync(context: Context) -> bool:
         remotes = context.space.resolve_remotes((), context.cwd)
     except WaggleError:  # there is no remote
         return False
-    remote_errors: dict[str, str] = {}
-    sync_and_get_next_delay(context, remote_errors)
-    return not any(remote_errors.get(remote.name) for remote in remotes)
+    sync = build_background_sync(context)
+    sync.sync_and_get_next_delay()
+    return not any(sync.remote_errors.get(remote.name) for remote in remotes)
 
 
 class Revoked(Model, frozen=True, kw_only=True):

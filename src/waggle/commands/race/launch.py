@@ -19,7 +19,7 @@ from waggle.agents.races.race import Race
 from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
 from waggle.agents.runs.run_context import RunOptions
 from waggle.commands.context import Context
-from waggle.commands.landing.background_sync import sync_while_running
+from waggle.commands.landing.background_sync import build_background_sync
 from waggle.commands.race.broker_launcher import BrokerLauncher
 from waggle.commands.race.request import RaceRequest, merge_saved_request
 from waggle.errors import WaggleError
@@ -110,7 +110,7 @@ def run_race(
     announce_runs(context, task, test_env)
     with (
         contextlib.closing(BrokerLauncher(context, task.id)) as broker,
-        sync_while_running(context),
+        build_background_sync(context).sync_while_running(context.space),
     ):
         race = Race(
             space,

@@ -9,7 +9,7 @@ from waggle.agents.races.recipients import (
 )
 from waggle.agents.races.running import list_running_agents
 from waggle.commands.context import Context, Durable
-from waggle.commands.landing.background_sync import send_own_log
+from waggle.commands.landing.background_sync import build_background_sync
 from waggle.state.steering import AgentMessage, AgentStop
 from waggle.utils.model import Model
 from waggle.utils.text import shorten_id
@@ -49,7 +49,7 @@ def append_and_send(context: Context, body: AgentMessage | AgentStop) -> tuple[s
     written, _ = context.append(body)
     space.commit_journal()
     is_alone = len(get_trusted_replicas(space.refresh_view(), space.replica)) == 1
-    is_sent = is_alone or send_own_log(context, {}, SEND_TIMEOUT_S)
+    is_sent = is_alone or build_background_sync(context).send_own_log(SEND_TIMEOUT_S)
     running = list_running_agents(space, body.task)
     if all(item.is_local for item in running if body.to in {None, item.agent}):
         return written.id, ""

@@ -30,9 +30,10 @@ from waggle.commands.race.request import (
     save_request,
 )
 from waggle.commands.race.review import describe_open_choice, rank_race, review_race
-from waggle.commands.results import choose, last_shown
+from waggle.commands.results import choose
 from waggle.commands.results.question import QuestionShape, ask_questions
 from waggle.commands.tasks.output import build_claim_release
+from waggle.decisions import last_shown
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.project.detection import announce_unrun_checks
 from waggle.project.precedence import collect_test_options, warn_about_unused_settings
@@ -83,7 +84,7 @@ def _conclude_race(
     finished_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
     winner = outcome.winner
     if winner is not None:
-        last_shown.record_leader(context, task.id, winner.id)
+        last_shown.record_leader(context.space, context.agent, task.id, winner.id)
     if choice.answers and choice.answers.chosen is None:  # one that merely leads has not won
         rivals = [place.candidate for place in choice.places]
         choice = msgspec.structs.replace(choice, winner=None, rivals=rivals)

@@ -8,10 +8,8 @@ choose          `choose` and `ruling`
 show            `show`
 question        `question`, which breaks a tie
 approve         `approve` and `reject`
-answer_decisions  what they mean for an answer and its dependents
 apply           `diff` and `apply`
 review_diff     the changes to test files that `show` prints
-last_shown      the leader that the user last saw
 lookup          finds the candidate that an argument names
 output          result types and text for candidates and rankings
 """

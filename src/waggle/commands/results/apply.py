@@ -5,43 +5,45 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Iterator
+from functools import partial
 from typing import Annotated, Literal
 
 import msgspec
 from msgspec.structs import replace
 
-from waggle.agents.races.running import list_running_agents
-from waggle.agents.runs.checkpointer import UnfinishedWork, find_unfinished_work
 from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.commands.answer_text import format_text
 from waggle.commands.context import Context
 from waggle.commands.operation import CANDIDATE, Arg, Tool, arg, operation, opt
-from waggle.commands.results import last_shown
-from waggle.commands.results.lookup import load_candidate, refuse_text
+from waggle.commands.results.lookup import load_candidate
 from waggle.commands.results.output import format_sensitive_files
 from waggle.commands.shared_files.candidate_edits import apply_shared_edits
 from waggle.commands.tasks.edit import EditRequest, task_done, task_edit
+from waggle.decisions import last_shown
+from waggle.decisions.applying import (
+    apply_candidate,
+    close_race_task,
+    is_still_closed_by,
+    undo_latest_apply,
+)
+from waggle.decisions.selection import (
+    find_leading_candidate,
+    resolve_candidate_revision,
+    select_unfinished_work,
+)
 from waggle.errors import WaggleError
-from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.ranking import candidates
 from waggle.ranking.answer_choice import is_answer
 from waggle.ranking.ballot import BallotCandidate
 from waggle.shared_files.agent_edits import format_edits_diff
-from waggle.state import tasks
-from waggle.state.runs import list_runs
-from waggle.state.tasks import Task
-from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import Model
 from waggle.utils.text import (
     escape_invisible,
     format_truncated_list,
-    quote_untrusted,
     sanitize_line,
     shorten_id,
 )
-from waggle.workqueue.scheduling import leaderboard, status_cache
-from waggle.worktree import undo_log
-from waggle.worktree.apply import apply_change
+from waggle.workqueue.scheduling import leaderboard
 from waggle.worktree.commits import to_display_path
 from waggle.worktree.diff import (
     SensitiveFile,
@@ -49,10 +51,6 @@ from waggle.worktree.diff import (
     build_patch,
     find_sensitive_files_in_commit,
 )
-from waggle.worktree.undo_log import AppliedRecord
-
-_UNFINISHED = frozenset({None, "paused", "stopped"})
-"""The statuses of a run whose agent may continue."""
 
 
 class Difference(Model, frozen=True, kw_only=True):
@@ -71,42 +69,6 @@ class Difference(Model, frozen=True, kw_only=True):
     """Whose unfinished work this is, and as of when. `candidate` is then empty."""
     texts: dict[str, str] = msgspec.field(default_factory=dict)
     """If two candidates are compared, the whole text of each that is one, by id."""
-
-
-def find_leading_candidate(context: Context, task: Task) -> BallotCandidate:
-    """Return the task's top candidate; raise `not_found` if it has none or it is not synced."""
-    outcome = leaderboard.rank_candidates(context.space, task.id)
-    if outcome.winner is not None:
-        leaderboard.require_candidate_files(context.space, outcome.winner)
-        return outcome.winner
-    queue_task = status_cache.find_task(context.space.store_dir, task.id)
-    if (
-        queue_task is not None and queue_task.result is not None
-    ):  # The queue excuses tests that already fail.
-        queued = load_candidate(context, queue_task.result)
-        if queued.rejected is None:
-            leaderboard.require_candidate_files(context.space, queued)
-            return queued
-    if not outcome.places:
-        raise WaggleError(
-            "not_found",
-            f"task {shorten_id(task.id)} {quote_untrusted(task.body.title, 60)} has no candidates "
-            "yet",
-            "Run `waggle tasks` and specify another task.",
-        )
-    if task.body.wants_answer:
-        raise WaggleError(
-            "not_found",
-            f"task {shorten_id(task.id)} has no answer that can be chosen",
-            f"`waggle show {shorten_id(task.id)}` lists its answers and says why.",
-        )
-    best_id = shorten_id(outcome.places[0].candidate.id)
-    raise WaggleError(
-        "not_found",
-        sanitize_line(outcome.said, 300),
-        f"`waggle diff {best_id}` shows the best candidate's changes, and `waggle apply "
-        f"{best_id}` applies them anyway.",
-    )
 
 
 def _format_diff(result: Difference) -> Iterator[str]:
@@ -170,25 +132,28 @@ def diff(
         candidate
         and not candidate_id
         and not requested_task.body.wants_answer
-        and (work := _find_unfinished_work(context, requested_task, other))
+        and not context.in_race
+        and (work := select_unfinished_work(context.space, requested_task, other))
     ):
         difference = _build_difference(context, work.base, work.commit, stat=stat, text=text)
         return replace(difference, unfinished=work.caption)
     selected = (
         load_candidate(context, candidate_id)
         if candidate_id
-        else find_leading_candidate(context, requested_task)
+        else find_leading_candidate(context.space, requested_task)
     )
     task = candidates.get_task_id(context.space.refresh_view(), selected.id)
     if not candidate_id:
-        last_shown.record_leader(context, task, selected.id)
+        last_shown.record_leader(context.space, context.agent, task, selected.id)
     other_candidate = load_candidate(context, other, task) if other else None
     leaderboard.require_candidate_files(context.space, selected, other_candidate)
     if other_candidate and (is_answer(selected) or is_answer(other_candidate)):
         return _compare_texts(context, selected, other_candidate, stat=stat, text=text)
-    revision = resolve_candidate_revision(context, selected)
+    revision = resolve_candidate_revision(context.space, selected)
     against = (
-        resolve_candidate_revision(context, other_candidate) if other_candidate else selected.base
+        resolve_candidate_revision(context.space, other_candidate)
+        if other_candidate
+        else selected.base
     )
     if revision is None or is_answer(selected):
         content = read_answer_text(context.space, selected)
@@ -208,7 +173,7 @@ def _compare_texts(
     texts = {item.id: read_answer_text(context.space, item) for item in pair if is_answer(item)}
     difference = Difference(candidate=first.id, against=second.id, diff=texts.get(first.id, ""))
     for item in pair:
-        if item.id not in texts and (revision := resolve_candidate_revision(context, item)):
+        if item.id not in texts and (revision := resolve_candidate_revision(context.space, item)):
             difference = _build_difference(context, item.base, revision, stat=stat, text=text)
     return replace(difference, candidate=first.id, texts=texts)
 
@@ -233,52 +198,6 @@ def _build_difference(
         encoding=encoding,
         obeyed=find_sensitive_files_in_commit(context.repository, against, revision),
     )
-
-
-def _find_unfinished_work(context: Context, task: Task, agent: str | None) -> UnfinishedWork | None:
-    """Return the work of a running `agent` or of the newest, or of a run that left no candidate."""
-    if context.in_race:
-        return None
-    db, replica = context.space.refresh_view(), context.space.replica
-    running = list_running_agents(context.space, task.id)
-    slots = {item.slot for item in running if item.is_local}
-    has_candidates = bool(leaderboard.load_ballot(context.space, task.id).candidates)
-    runs = [
-        run
-        for run in list_runs(db, task.id, replica)
-        if agent in {None, run.name}
-        and (run.slot in slots if slots else not has_candidates and run.status in _UNFINISHED)
-    ]
-    if not runs and running and not slots and not has_candidates:
-        raise WaggleError(
-            "not_found",
-            f"task {shorten_id(task.id)} runs on another device, which has its changes so far",
-            f"Run `waggle diff {shorten_id(task.id)}` on that device.",
-        )
-    if not runs:
-        return None
-    work = find_unfinished_work(context.space, task, runs[-1])
-    others = f"; for another, run `waggle diff {shorten_id(task.id)} {runs[0].name}`"
-    return replace(work, caption=work.caption + others) if len(runs) > 1 else work
-
-
-def resolve_candidate_revision(context: Context, candidate: BallotCandidate) -> str | None:
-    """Return the commit or tree with a candidate's files, or None for a text candidate.
-
-    Raises `not_found` if the files have not been synced yet.
-    """
-    if candidate.commit or not isinstance(msgspec.json.decode(candidate.content), list):
-        return candidate.commit
-    directory = context.space.updater.reader.find_entry_files_revision(
-        get_writer_replica(candidate.author), candidate.at
-    )
-    if directory is None:
-        raise WaggleError(
-            "not_found",
-            f"the files of {candidate.name}'s candidate have not been synced yet",
-            "Run `waggle sync`.",
-        )
-    return context.space.objects.git.run_text("rev-parse", directory)
 
 
 # --- apply ---------------------------------------------------------------------------------------
@@ -383,40 +302,23 @@ def apply(
     if undo:
         return _undo_apply(context, task)
     selected, notes = _select_candidate(context, task, candidate)
-    refuse_text(selected, "nothing was applied")
-    if selected.commit is None:
-        raise WaggleError(
-            "invalid",
-            "cannot apply this candidate: its files are attachments, not a commit",
-            f"Read it with `waggle diff {shorten_id(selected.id)}`.",
-        )
-    leaderboard.require_candidate_files(context.space, selected)
-    task = candidates.get_task_id(context.space.refresh_view(), selected.id)
-    base = selected.base or EMPTY_TREE  # The task was added before the first commit.
-    sensitive_files = find_sensitive_files_in_commit(context.repository, base, selected.commit)
-
-    def confirm_paths(paths: list[str]) -> None:
-        to_confirm = [file for file in sensitive_files if file.asks and file.path in paths]
-        if to_confirm and not yes:
-            _confirm_sensitive_files(context, to_confirm, selected)
-
-    record = AppliedRecord(task=task, candidate=selected.id, author=selected.name)
-    outcome = apply_change(
-        context.repository, base, selected.commit, record, confirm_paths, mark_conflicts=merge
+    confirm = None if yes else partial(_confirm_sensitive_files, context, selected)
+    applied = apply_candidate(
+        context.space, context.repository, selected, confirm, mark_conflicts=merge
     )
-    is_finished = outcome.record is not None and not selected.is_outdated
-    closing_entry = _close_race_task(context, task, selected.id) if is_finished else None
-    if closing_entry is not None and outcome.record is not None:
-        undo_log.record_task_done_entry(outcome.record, closing_entry)
+    outcome = applied.outcome
+    is_closed = close_race_task(
+        context.space, applied, partial(task_done, context, result=selected.id)
+    )
     return AppliedShape(
-        task=task,
+        task=applied.task,
         candidate=selected.id,
         author=selected.name,
         paths=outcome.paths,
         submodules=outcome.submodules,
         flags=(*notes, *selected.flags, *_explain_respellings(outcome.respellings)),
-        obeyed=[file for file in sensitive_files if file.path in outcome.paths],
-        closed=closing_entry is not None,
+        obeyed=applied.sensitive_files,
+        closed=is_closed,
         conflicts=outcome.conflicts,
         shared=apply_shared_edits(context, selected.id) if outcome.record else [],
     )
@@ -450,9 +352,12 @@ def _select_candidate(
     resolved_task, candidate_id = context.resolve_task_or_candidate(task)
     if candidate_id:
         return load_candidate(context, candidate_id), ()
-    leader = find_leading_candidate(context, resolved_task)
+    leader = find_leading_candidate(context.space, resolved_task)
     shown = last_shown.find_previous_leader(
-        context, leaderboard.load_ballot(context.space, resolved_task.id), leader
+        context.space,
+        context.agent,
+        leaderboard.load_ballot(context.space, resolved_task.id),
+        leader,
     )
     if shown is None:
         return leader, ()
@@ -468,7 +373,7 @@ def _select_candidate(
 
 
 def _confirm_sensitive_files(
-    context: Context, files: list[SensitiveFile], candidate: BallotCandidate
+    context: Context, candidate: BallotCandidate, files: list[SensitiveFile]
 ) -> None:
     """Raise `not_allowed` unless the user confirms that `files` may be applied."""
     listing = "\n".join(f"  {file.path}: {file.why}" for file in files)
@@ -485,50 +390,21 @@ def _confirm_sensitive_files(
         )
 
 
-def _close_race_task(context: Context, task: str, candidate: str) -> str | None:
-    """Mark a local race's task as done and return the entry id. Skip other devices' tasks."""
-    db, replica = context.space.refresh_view(), context.space.replica
-    race_task = tasks.find_task(db, task)
-    is_local_race = context.is_task_from_this_device(race_task) and list_runs(db, task, replica)
-    if not is_local_race or race_task.state != "open":
-        return None
-    task_done(context, task, result=candidate)
-    return tasks.read_task_fields(context.space.refresh_view(), task)["state"].latest_head.id
-
-
 def _undo_apply(context: Context, task: str | None) -> AppliedShape:
-    resolved_task, candidate_id = (
-        context.resolve_task_or_candidate(task, newest=True) if task else (None, None)
-    )
-    with undo_log.lock_undo_log(context.repository) as directory:
-        record_path = undo_log.find_latest_record_dir(
-            directory, resolved_task.id if resolved_task else None, candidate_id
-        )
-        if record_path is None:
-            raise WaggleError(
-                "not_found",
-                "there is no apply to undo",
-                "Run `git diff` to see your uncommitted changes.",
-            )
-        record = undo_log.read_record(record_path)
-        paths = undo_log.undo_apply(context.repository, record_path)
+    candidate_id = task_id = None
+    if task:
+        resolved_task, candidate_id = context.resolve_task_or_candidate(task, newest=True)
+        task_id = resolved_task.id
+    record, paths = undo_latest_apply(context.repository, task_id, candidate_id)
+    is_reopened = is_still_closed_by(context.space, record)
+    if is_reopened:
+        task_edit(context, EditRequest(task=record.task, state="open"))
     return AppliedShape(
         task=record.task,
         candidate=record.candidate,
         author=record.author,
         paths=paths,
         undone=True,
-        closed=_reopen_task(context, record),
+        closed=is_reopened,
         shared=apply_shared_edits(context, record.candidate, revert=True),
     )
-
-
-def _reopen_task(context: Context, record: AppliedRecord) -> bool:
-    """Reopen the task that `record` closed, unless its state has been changed since."""
-    db = context.space.refresh_view()
-    if record.closed is None or not tasks.list_tasks_by_id(db, [record.task]):  # in another space
-        return False
-    if tasks.read_task_fields(db, record.task)["state"].latest_head.id != record.closed:
-        return False
-    task_edit(context, EditRequest(task=record.task, state="open"))
-    return True

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
-from waggle.agents.reviews import judging
+from waggle.agents.reviews.rechecks import check_answers, recheck_candidate
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 from waggle.commands.results import lookup
 from waggle.commands.task_tests import compare_with_rivals
+from waggle.decisions.selection import refuse_text
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.project.task_suite import build_task_suite
 from waggle.ranking import candidates
@@ -20,9 +20,7 @@ from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.sandbox.scratch_dir import ScratchDir
 from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
-from waggle.testrunner.comparison import differential
 from waggle.testrunner.runs.runner import TestRun
-from waggle.testrunner.suites import recording
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
@@ -126,7 +124,7 @@ def check(
     task = find_task(space.refresh_view(), candidates.get_task_id(space.refresh_view(), candidate))
     selected = lookup.load_candidate(context, candidate)
     if task.body.wants_answer:
-        lookup.refuse_text(selected, "nothing was checked")
+        refuse_text(selected, "nothing was checked")
     tests = tuple(map(context.make_cwd_command_portable, test))
     _require_allowed_commands(context, task, tests)
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
@@ -146,7 +144,7 @@ def check(
         ranked_commands = task.body.tests if timeout is None else ()
         result = context.run_async(_run_check(context, suite, task, selected, ranked_commands))
         if context.is_task_from_this_device(task) and not test:
-            context.run_async(_check_answers(suite, task, selected))
+            context.run_async(check_answers(suite, task, selected))
             compare_with_rivals(context, suite, task)
         return result
 
@@ -191,56 +189,23 @@ async def _run_check(
     candidate: BallotCandidate,
     ranked_commands: Sequence[str],
 ) -> Checked:
-    """Run the tests and record them. If they are all the `ranked_commands`, judge it again."""
-    space, commit, verdict = context.space, candidate.commit or "", candidate.verdict
-    base = (
-        task.body.base or candidate.base or ""
-    )  # The base that a candidate declares is untrusted.
-    origin = judging.load_origin(space, task, candidate.id, candidate.author, base)
     is_own = candidate.author == context.writer
-    # A worker has judged its candidate by the queue's tests, and that verdict stands.
-    is_from_queue = candidates.get_origin(space.refresh_view(), candidate.id).worked
 
     def build_key(number: int) -> str | None:
         return context.get_stored_idempotency_key(str(number - 1))
 
     for command in suite.commands:
         context.emit("checking", f"running {command}", task.id)
-    if not is_own and not is_from_queue and {*suite.commands} == {*ranked_commands}:
-        judgement = await judging.judge_candidate(suite, task, commit, origin)
-        test_runs, verdict = judgement.test_runs, judgement.verdict
-        written = judging.record_judgement(space, candidate.id, judgement, build_key, context.agent)
-    else:
-        _, runs = await judging.run_base_tests(suite, task, commit, origin)
-        test_runs = runs.test_runs
-        written = [
-            recording.record_check(
-                space,
-                runs.baseline_notes,
-                candidate.id,
-                test_run,
-                by=context.agent,
-                key=build_key(number),
-                is_task_test=test_run.command in ranked_commands,
-            )
-            for number, test_run in enumerate(test_runs, 1)
-        ]
-    checks = [_describe_check(context, *pair) for pair in zip(written, test_runs, strict=True)]
+    runs, verdict = await recheck_candidate(
+        suite, task, candidate, ranked_commands, context.agent, build_key, is_own=is_own
+    )
+    checks = [_describe_check(context, *pair) for pair in runs]
     return Checked(
         candidate=candidate.id,
         own=is_own,
         checks=checks,
         counts=not is_own and any(recorded.command in ranked_commands for recorded in checks),
         verdict=verdict,
-    )
-
-
-async def _check_answers(suite: SuiteRunner, task: Task, candidate: BallotCandidate) -> None:
-    """Check the candidate against the task's answered questions."""
-    test_env = await suite.environments.prepare(task.body.base or candidate.base or "")
-    directory = os.path.join(suite.directory, "asked")
-    await differential.rerun_answered_questions(
-        test_env, suite.space, task, candidate.author, directory
     )
 
 

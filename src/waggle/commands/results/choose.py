@@ -20,20 +20,20 @@ from waggle.commands.operation import (
     operation,
     opt,
 )
-from waggle.commands.results import last_shown, output
+from waggle.commands.results import output
 from waggle.commands.shared_attempts import fetch_attempts
 from waggle.commands.status_refresh import refresh_snapshot
+from waggle.decisions import last_shown
+from waggle.decisions.rulings import finalize_winner, find_other_landed_candidate, sign_ruling
 from waggle.errors import WaggleError
-from waggle.log import statements
 from waggle.log.entry import format_writer
-from waggle.ranking import candidates, rulings, votes
+from waggle.ranking import candidates, votes
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.outcome import Outcome
-from waggle.ranking.rulings import Ruling
 from waggle.state.tasks import Task
 from waggle.utils.model import Model
 from waggle.utils.text import quote_untrusted, shorten_id, shorten_prose
-from waggle.workqueue.scheduling import leaderboard, status_cache
+from waggle.workqueue.scheduling import leaderboard
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -128,7 +128,7 @@ def choose(
         remove = context.format_follow_up_command(f"task remove {shorten_id(resolved_task.id)}")
         notes.append(f"an untrusted device removed this task; run `{remove}` to remove it here too")
     if outcome.winner is not None and rule is None:
-        last_shown.record_leader(context, resolved_task.id, outcome.winner.id)
+        last_shown.record_leader(context.space, context.agent, resolved_task.id, outcome.winner.id)
     if outcome.winner is not None and outcome.winner.checks.lacks_cheat_check:
         check = context.render_command(f"waggle check {shorten_id(outcome.winner.id)}")
         notes.append(f"run `{check}` to check the top candidate for code that subverts assertions")
@@ -137,28 +137,12 @@ def choose(
 
 def _record_final_ruling(context: Context, task: Task, winner: BallotCandidate | None) -> None:
     """Record a ruling for `winner`, or for the candidate that another device finalized first."""
-    from waggle.ledger import factory
-    from waggle.ledger.base import WriteConflictError
-
     if winner is None:
         raise WaggleError(
             "not_found", "there is no winner to finalize", "Run `waggle choose` to see why."
         )
     key = context.load_operator_key()
-    chosen = winner.id
-    try:
-        factory.open_ledger(context.space).put(f"final/{task.id}", chosen.encode(), None)
-    except WriteConflictError as conflict:
-        chosen = (conflict.current or b"").decode()
-        try:
-            context.resolve_candidate(chosen)
-        except WaggleError as error:
-            raise WaggleError(
-                "behind",
-                f"another device finalized candidate {shorten_id(chosen)}, which has not been "
-                "synced yet",
-                "Run `waggle sync`, then repeat the command.",
-            ) from error
+    chosen = finalize_winner(context.space, task.id, winner.id)
     record_ruling(context, key, task.id, chosen, "finalized for all devices")
 
 
@@ -219,7 +203,7 @@ def ruling(
         )
     ruled = record_ruling(context, key, resolved_task.id, chosen, reason)
     if ruled.candidate is not None:
-        last_shown.record_leader(context, ruled.task, ruled.candidate)
+        last_shown.record_leader(context.space, context.agent, ruled.task, ruled.candidate)
     return ruled
 
 
@@ -228,10 +212,10 @@ def record_ruling(
 ) -> Ruled:
     """Sign and append a ruling for `candidate`, or for none if it is None."""
     leaderboard.require_current_text(context.space, task, candidate or "", "no ruling was made")
-    written, body = context.append(sign_ruling(context, key, task, candidate, reason))
+    written, body = context.append(sign_ruling(context.space, key, task, candidate, reason))
     record_answer_states(context.space)
     context.space.commit_journal()
-    landed = find_other_landed_candidate(context, task, body.candidate)
+    landed = find_other_landed_candidate(context.space, task, body.candidate)
     refresh_snapshot(context, task)
     return Ruled(
         ruling=written.id,
@@ -241,25 +225,3 @@ def record_ruling(
         landed=landed,
         durable=Durable(frame=True),
     )
-
-
-def sign_ruling(
-    context: Context, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
-) -> Ruling:
-    """Return a ruling on `task` for `candidate`, or for none, signed with `key`."""
-    space = context.space
-    unsigned = Ruling(
-        task=task,
-        candidate=candidate,
-        reason=reason,
-        made=space.next_decision_time(rulings.get_latest_decision_time(space.refresh_view(), task)),
-        operator="",
-        signature="",
-    )
-    return statements.sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name))
-
-
-def find_other_landed_candidate(context: Context, task: str, candidate: str | None) -> str | None:
-    """Return the candidate of `task` that has landed, unless that is `candidate`."""
-    landed = status_cache.find_accepted_candidate(context.space.store_dir, task, landed=True)
-    return landed if landed != candidate else None

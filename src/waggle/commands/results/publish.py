@@ -10,6 +10,7 @@ import msgspec
 
 from waggle.agents.reviews.task_changes import isolate_task_changes
 from waggle.agents.runs.chosen_answers import read_answer_text
+from waggle.agents.runs.manual_checkpoints import derive_run_name, prepare_checkpoint
 from waggle.agents.runs.publish import (
     AuthorKind,
     Claims,
@@ -27,7 +28,7 @@ from waggle.errors import WaggleError
 from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.log.line import make_key_reused_error
 from waggle.ranking.candidates import Candidate, get_task_id
-from waggle.state.runs import Checkpoint, get_checkpoint_ref, list_latest_checkpoints
+from waggle.state.runs import Checkpoint
 from waggle.state.tasks import Task
 from waggle.store.journal import Written
 from waggle.utils.model import Model
@@ -321,29 +322,20 @@ def checkpoint(
     The checkpoint holds your working tree and stays on this device.
     """
     space, resolved_task = context.space, _resolve_current_task(context, task)
-    safe_name = "".join(
-        char if char.isalnum() and char.isascii() else "-" for char in context.agent.name
-    )
-    run = context.environ.get("WAGGLE_RUN") or safe_name.lower().strip("-")[:64] or "agent"
+    run = context.environ.get("WAGGLE_RUN") or derive_run_name(context.agent.name)
     leaderboard.require_base_commit(space, resolved_task)
     tree = _capture_work_tree(context, resolved_task.body.base)
-    commit = commits.commit_tree(context.repository, tree, resolved_task.body.base, "candidate")
     previous_write = context.earlier_write_with_same_key
-    if previous_write is not None:  # The same tree gets a different commit id every second.
-        saved = context.read_recorded_body(previous_write, Checkpoint).commit
-        commit = saved if commits.get_tree_id(context.repository, saved) == tree else commit
-    size = commits.measure_change_size(context.repository, resolved_task.body.base, commit)
-    earlier_numbers = [
-        earlier.n
-        for earlier in list_latest_checkpoints(space.refresh_view(), resolved_task.id)
-        if earlier.run == run and earlier.writer == context.writer
-    ]
-    number = max(earlier_numbers, default=0) + 1
-    body = Checkpoint(task=resolved_task.id, run=run, commit=commit, n=number, size=size, note=note)
-    ref = get_checkpoint_ref(space.name, resolved_task.id, run)
-    if (
-        previous_write is None
-    ):  # Set the ref first, so that an entry never refers to missing content.
-        space.objects.refs.set_ref(ref, commit)
+    repeated = context.read_recorded_body(previous_write, Checkpoint) if previous_write else None
+    body = prepare_checkpoint(
+        space,
+        context.repository,
+        resolved_task,
+        tree,
+        writer=context.writer,
+        run=run,
+        note=note,
+        repeated=repeated,
+    )
     written, body = context.append(body)
     return CheckpointSaved(checkpoint=written.id, commit=body.commit, n=body.n, size=body.size)

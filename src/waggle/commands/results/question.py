@@ -4,33 +4,24 @@ from __future__ import annotations
 
 import asyncio
 import os
-import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from functools import partial
-from hashlib import blake2b
 from typing import Annotated
 
 import msgspec
 
 from waggle.agents.races import run_planning
-from waggle.agents.reviews.judge import ask_judge
 from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
-from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.commands.context import Context
 from waggle.commands.operation import TaskWithCandidatesArg, operation, opt
-from waggle.commands.results import last_shown, lookup
+from waggle.commands.results import lookup
+from waggle.decisions import last_shown, tie_breaks
 from waggle.errors import WaggleError
-from waggle.log import statements
-from waggle.log.entry import Agent
 from waggle.project.task_suite import build_task_suite
-from waggle.ranking.tiebreak import Answer, Question, get_latest_answer_time
-from waggle.sandbox.scratch_dir import ScratchDir
-from waggle.space import Draft
+from waggle.ranking.tiebreak import Answer
 from waggle.state.tasks import Task
-from waggle.testrunner.comparison import differential
-from waggle.testrunner.comparison.differential import CallComparison, OpenQuestion
+from waggle.testrunner.comparison.differential import OpenQuestion
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue.scheduling import leaderboard
@@ -39,8 +30,6 @@ MAX_VALUES_SHOWN = 9
 """One for each digit key."""
 QUESTIONS_MAX = 3
 """The most questions that are asked in a row while candidates still differ."""
-QUESTION_FILE = "question.json"
-"""The file that stores a task's most recent question."""
 JudgeOption = Annotated[
     str | None,
     opt("let an agent answer the tie-break questions (a client or a command line)", "CMD"),
@@ -125,7 +114,7 @@ def question(
         questions = [_answer_last_question(context, resolved_task, answer, value)]
     winner = leaderboard.rank_candidates(context.space, resolved_task.id).winner
     if winner is not None:
-        last_shown.record_leader(context, resolved_task.id, winner.id)
+        last_shown.record_leader(context.space, context.agent, resolved_task.id, winner.id)
     return Asked(
         task=resolved_task.id,
         questions=questions,
@@ -152,14 +141,14 @@ def ask_questions(
 
     Raises `not_found`, with the reason, if there is nothing to ask.
     """
-    comparison = _compare_tied_candidates(context, task, test_env)
+    on_progress = partial(context.emit, "asking", task=task.id)
+    comparison = tie_breaks.compare_tied_candidates(
+        context.space, task, test_env, context.worktrees_dir, on_progress
+    )
     for _ in range(QUESTIONS_MAX):
-        pending = comparison.find_most_divisive_call(_find_tied_candidates(context, task))
+        pending = tie_breaks.open_next_question(context.space, task, comparison)
         if pending is None:
             return
-        write_cache_file(
-            context.space.get_run_path(task.id, QUESTION_FILE), msgspec.json.encode(pending)
-        )
         asked = (
             _ask_judge(context, task, test_env, pending, judge)
             if judge
@@ -168,47 +157,6 @@ def ask_questions(
         yield asked
         if asked.answer is None:
             return
-
-
-def _find_tied_candidates(context: Context, task: Task) -> Mapping[str, str]:
-    """Return the commits of the distinct candidates that are tied for first place, by id."""
-    tied = leaderboard.rank_candidates(context.space, task.id).equals
-    return {candidate.id: candidate.commit for candidate in tied if candidate.commit}
-
-
-def _compare_tied_candidates(
-    context: Context, task: Task, test_env: TestEnvironment
-) -> CallComparison:
-    tied = _find_tied_candidates(context, task)
-    if len(tied) <= 1 or not task.body.base:
-        raise WaggleError(
-            "not_found",
-            "there is nothing to ask: no two different candidates are tied on the tests",
-            "Run `waggle choose` to see the ranking.",
-        )
-
-    with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
-        return asyncio.run(
-            differential.run_calls_on_all_candidates(
-                test_env,
-                context.space,
-                task,
-                tied,
-                f"{directory}/result",
-                partial(context.emit, "asking", task=task.id),
-            )
-        )
-
-
-def _load_last_question(context: Context, task: Task) -> OpenQuestion:
-    pending = read_cache_file(context.space.get_run_path(task.id, QUESTION_FILE), OpenQuestion)
-    if pending is None:
-        raise WaggleError(
-            "usage",
-            "no question has been asked yet",
-            "Run `waggle question` first to see the numbered values.",
-        )
-    return pending
 
 
 # --- answering -----------------------------------------------------------------------------------
@@ -224,36 +172,22 @@ def _ask_user(context: Context, task: Task, pending: OpenQuestion) -> QuestionSh
     if number is None:
         return shown
     correct_value = _get_value_by_number(pending, number)
-    _record_answer_as_test(context, task, pending, correct_value, None)
+    key = context.load_operator_key()
+    tie_breaks.record_answer_as_test(
+        context.space, task, pending, correct_value, context.agent, key
+    )
     return msgspec.structs.replace(shown, answer=correct_value)
 
 
 def _ask_judge(
     context: Context, task: Task, test_env: TestEnvironment, pending: OpenQuestion, judge: str
 ) -> QuestionShape:
-    base = task.body.base or ""
-    shuffle_key = context.runtime.entropy(16)
-    sides = sorted(
-        pending.question.sides,
-        key=lambda side: blake2b(side.value.encode(), key=shuffle_key).digest(),
+    spec = run_planning.anchor_command_paths(
+        judge, context.repository, task.body.base or "", context.cwd
     )
-    spec = run_planning.anchor_command_paths(judge, context.repository, base, context.cwd)
-    verdict = asyncio.run(
-        ask_judge(
-            test_env,
-            base,
-            spec,
-            load_prompt_with_answers(context.space, task),
-            Question(pending.question.call, tuple(sides)),
-            tempfile.mkdtemp(prefix="judge-", dir=context.worktrees_dir),
-            context.space.get_run_path(task.id, "judge.log"),
-            lambda answer: context.space.append(
-                Draft(body=answer.build_cost_entry("judge", task.id)), context.agent
-            ),
-        )
+    correct_value, verdict = tie_breaks.have_judge_answer(
+        context.space, task, pending, spec, test_env, context.worktrees_dir, context.agent
     )
-    correct_value = sides[verdict.number - 1].value
-    _record_answer_as_test(context, task, pending, correct_value, verdict.by)
     shown = _build_question_model(context, pending, correct_value)
     return msgspec.structs.replace(shown, judge=verdict.by.name, said=verdict.explanation)
 
@@ -266,10 +200,16 @@ def _answer_last_question(
     if previous_write is not None:
         recorded = context.read_recorded_body(previous_write, Answer)
         return QuestionShape(call=recorded.call, answers=[], answer=recorded.value)
-    pending = _load_last_question(context, task)
+    pending = tie_breaks.load_last_question(context.space, task)
     correct_value = value if answer is None else _get_value_by_number(pending, answer)
-    _record_answer_as_test(
-        context, task, pending, correct_value or "", None, context.get_stored_idempotency_key()
+    tie_breaks.record_answer_as_test(
+        context.space,
+        task,
+        pending,
+        correct_value or "",
+        context.agent,
+        context.load_operator_key(),
+        context.get_stored_idempotency_key(),
     )
     return _build_question_model(context, pending, correct_value)
 
@@ -283,42 +223,6 @@ def _get_value_by_number(pending: OpenQuestion, number: int) -> str:
             "Repeat the command with one of the numbers shown.",
         )
     return sides[number - 1].value
-
-
-def _record_answer_as_test(
-    context: Context,
-    task: Task,
-    pending: OpenQuestion,
-    correct_value: str,
-    judge: Agent | None,
-    journal_key: str | None = None,
-) -> None:
-    """Record the correct value as a test of the task, for current and future candidates.
-
-    A user's answer is signed, like a ruling. A judge's answer is recorded under the judge's name.
-    """
-    timestamp = context.space.next_decision_time(
-        get_latest_answer_time(context.space.refresh_view(), task.id)
-    )
-    body = Answer(task=task.id, call=pending.call.serialized, value=correct_value, made=timestamp)
-    if judge is None:
-        key = context.load_operator_key()
-        body = statements.sign_statement(key, body, body.get_bytes_to_sign(context.space.name))
-    values = {
-        candidate_id: entry.value
-        for entry in pending.question.sides
-        for candidate_id in entry.candidates
-    }
-    candidates = leaderboard.load_ballot(context.space, task.id).candidates
-    # Only one of each group of identical candidates was run.
-    value_by_result = {entry.result: values[entry.id] for entry in candidates if entry.id in values}
-    for entry in candidates:
-        if entry.result in value_by_result:
-            differential.record_call_value(
-                context.space, entry.id, pending.call, value_by_result[entry.result]
-            )
-    context.space.append(Draft(body=body, key=journal_key), judge or context.agent)
-    context.space.commit_journal()
 
 
 # --- output --------------------------------------------------------------------------------------

@@ -19,9 +19,9 @@ from waggle.commands.members.output import list_agents
 from waggle.commands.queue_notices import (
     load_cached_notices,
 )
-from waggle.commands.results.question import QUESTION_FILE
 from waggle.commands.status.race_questions import list_open_races, list_tasks_awaiting_answer
 from waggle.commands.worker.summary import QueueSummary, WaitingTask, build_queue_summary
+from waggle.decisions.tie_breaks import QUESTION_FILE
 from waggle.errors import WaggleError
 from waggle.ledger import requests
 from waggle.log.entry import format_writer

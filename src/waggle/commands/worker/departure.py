@@ -9,10 +9,11 @@ from contextlib import contextmanager, suppress
 from msgspec.structs import replace
 
 from waggle.commands.context import Context
-from waggle.commands.landing.background_sync import TIMEOUT_S, send_own_log
+from waggle.commands.landing.background_sync import build_background_sync
 from waggle.errors import WaggleError
 from waggle.state.retirement import retire_own_device
 from waggle.state.runs import list_worker_runs
+from waggle.workqueue.workers.background_sync import TIMEOUT_S
 from waggle.workqueue.workers.shutdown import Shutdown
 from waggle.workqueue.workers.worker import Worker
 from waggle.workqueue.workers.worker_setup import WorkerSummary
@@ -49,7 +50,8 @@ class Departure:
         with self._context.open_space() as space:
             if space.is_enrolled:
                 retire_own_device(space, self._context.agent)
-        self._is_log_sent = send_own_log(self._context, self.remote_errors, timeout_s)
+        sync = build_background_sync(self._context, self.remote_errors)
+        self._is_log_sent = sync.send_own_log(timeout_s)
         return self._is_log_sent
 
     @contextmanager

@@ -21,10 +21,10 @@ from waggle.commands.race.launch import run_race_slots, try_run_in_active_race
 from waggle.commands.race.message import SentMessage
 from waggle.commands.race.request import require_runnable_agent
 from waggle.commands.results import lookup, output
-from waggle.commands.results.apply import find_leading_candidate
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.worker.single_run import run_single_attempt
+from waggle.decisions.selection import find_leading_candidate
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import format_writer
@@ -231,7 +231,7 @@ def _revise_best_candidate(
     """Revise the candidate of `agent` in a finished race, or else its first-ranked one."""
     db, replica = context.space.refresh_view(), context.space.replica
     named = find_candidate_by_agent(db, task.id, agent, replica) if agent else None
-    candidate_id = named or find_leading_candidate(context, task).id
+    candidate_id = named or find_leading_candidate(context.space, task).id
     return _revise_candidate(context, candidate_id, text, at, None if named else agent, sent)
 
 

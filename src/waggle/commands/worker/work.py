@@ -21,7 +21,7 @@ from waggle.commands.effects.service import build_effect_context
 from waggle.commands.forge.poller import ForgePoller
 from waggle.commands.forge.rounds import ForgeProblem, format_problem
 from waggle.commands.forge_links import LinkedTask, format_linked_tasks, list_active_linked_tasks
-from waggle.commands.landing.background_sync import send_own_log
+from waggle.commands.landing.background_sync import build_background_sync
 from waggle.commands.landing.output import BranchShape, build_branch_model, format_branch_status
 from waggle.commands.members.enroll import enroll_or_ensure_store, sync_and_check_invitation
 from waggle.commands.operation import operation
@@ -281,7 +281,7 @@ async def _run_worker(
         environ=context.environ,
         open_space=context.open_space,
         sync=monitor.wrap_sync(partial(sync_and_check_invitation, context, remote_errors)),
-        send=partial(send_own_log, context, remote_errors),
+        send=build_background_sync(context, remote_errors).send_own_log,
         sign_off=departure.sign_off,
         reload_config=worker_factory.reload_config,
         now_ms=context.runtime.now_ms,

@@ -3,6 +3,7 @@
 landing              signs the commits that land and moves the target
 target_mover         records a landing before and after the target moves
 landing_plan         decides what may land, and has it tested
+race_landing         does the same for a race's winner
 commit_hooks         runs the user's hooks in the sandbox
 pull_request_branch  the branch for `land --as`
 pull_request_text    the description of a pull request

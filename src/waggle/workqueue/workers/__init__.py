@@ -17,6 +17,7 @@ task_dirs           removes the directories of tasks that have ended
 delivery            judges and publishes what an agent submitted
 owed_reviews        reviews one of several candidates once it leads
 idle_refresh        skips a rebuild of the branches that would change nothing
+background_sync     syncs quietly beside a worker, a race or a landing
 auto_archive        archives the logs of retired workers after a sync
 untrusted_tasks     the restrictions on work for tasks from a forge
 branch_gate         keeps the branch tested

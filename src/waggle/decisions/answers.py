@@ -1,8 +1,6 @@
-"""What `approve` and `reject` mean for a task that asks for an answer, and for its dependents."""
+"""What approving or rejecting an answer means for its task, and for that task's dependents."""
 
 from __future__ import annotations
-
-from collections.abc import Iterator
 
 from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.errors import WaggleError
@@ -14,11 +12,9 @@ from waggle.state.answers import list_relying_tasks
 from waggle.state.task_lists import list_dependents
 from waggle.state.tasks import Task, list_tasks_by_id
 from waggle.utils.model import Model
-from waggle.utils.text import format_count, quote_untrusted, shorten_id
+from waggle.utils.text import format_count, shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling import leaderboard, status_cache
-
-TITLE_BYTES_MAX = 60
 
 
 class AnswerConsequences(Model, frozen=True, kw_only=True):
@@ -95,21 +91,3 @@ def _list_all_dependents(space: LocalSpace, task: Task) -> list[Task]:
         found |= new
         pending += new
     return sorted(list_tasks_by_id(db, found - {task.id}), key=lambda dependent: dependent.at)
-
-
-def format_consequences(result: AnswerConsequences, leader: str | None = None) -> Iterator[str]:
-    """Yield the task's answer, or else its `leader`, and then each affected dependent."""
-    if result.chosen:
-        yield f"  the task's chosen answer is {shorten_id(result.chosen)}"
-    elif leader:
-        name = shorten_id(leader)
-        yield f"  no answer is chosen; {name} now leads, and `waggle approve {name}` chooses it"
-    else:
-        yield "  no answer is left that can be chosen; `waggle status` shows what the task needs"
-    for titles, state in (
-        (result.outdated, "is out of date, and has to be done again with the chosen answer"),
-        (result.landed, "has already landed with an earlier answer; this does not revert it"),
-        (result.started, "has already started its effect with an earlier answer"),
-    ):
-        for task, title in titles.items():
-            yield f"  task {shorten_id(task)} {quote_untrusted(title, TITLE_BYTES_MAX)} {state}"

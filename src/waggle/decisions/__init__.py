@@ -1,0 +1,11 @@
+"""What a person does with the candidates of a race or a queue.
+
+selection     finds the candidate, or the unfinished work, that a task stands for
+last_shown    the leader that each reader last saw
+approvals     which candidate an approval means, and whether it can still be approved
+rulings       signs rulings and rejections
+answers       what those mean for an answer and its dependents
+tie_breaks    finds an input that separates tied candidates, and records the correct value
+combining     merges two candidates into a new one
+applying      copies a candidate into the working tree, and undoes that
+"""

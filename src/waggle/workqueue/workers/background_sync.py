@@ -1,0 +1,164 @@
+"""Background sync for long-running commands: all remotes, quietly, within their rate limits."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.git.remote import Remote, get_remote_url, load_mirror
+from waggle.git.transport import REMOTE_JOBS, Transport
+from waggle.log.entry import Agent
+from waggle.space import LocalSpace
+from waggle.state.retirement import get_retired_replicas
+from waggle.sync.git_sync import GitSync, Report
+from waggle.sync.lfs_upload import upload_candidate_content
+from waggle.sync.rate_limit import compute_worker_delay_s
+from waggle.sync.send_check import get_hidden_replicas
+from waggle.sync.withheld_commits import publish_withheld_commits
+from waggle.utils.process import start_daemon_thread
+from waggle.workqueue.integration.duplicate_tasks import (
+    describe_removed_duplicates,
+    remove_duplicate_tasks,
+)
+from waggle.workqueue.workers.auto_archive import archive_when_due
+
+if TYPE_CHECKING:
+    from waggle.agents.events import EventName
+
+
+TIMEOUT_S = 120.0
+LAST_SEND_TIMEOUT_S = 10.0
+LOCAL_POLL_INTERVAL_S = 2.0
+"""The refresh interval when there is no remote. Other local processes may still write."""
+_LFS_KEY = "Git LFS"
+"""The key in `remote_errors` for uploads. No remote's name contains a space."""
+
+
+class BackgroundSync(Struct, frozen=True):
+    """Syncs one space from any thread. An unreachable remote is reported, and is not an error."""
+
+    open_space: Callable[[], LocalSpace]
+    environ: Mapping[str, str]
+    agent: Agent
+    emit: Callable[[EventName, str], None]
+    remote_errors: dict[str, str]
+    """The last error kind of each remote, so that a failure and a recovery are reported once."""
+
+    def sync_and_get_next_delay(self) -> float:
+        """Sync the logs, and return the number of seconds to wait before the next sync."""
+        with self.open_space() as space:
+            remotes = space.list_log_remotes()
+            if not remotes:
+                return LOCAL_POLL_INTERVAL_S  # there is no remote, so this device works alone
+            report, _ = self._exchange_logs(space, remotes, TIMEOUT_S)
+            if duplicates := remove_duplicate_tasks(space, self.agent):
+                self.emit(
+                    "remote", f"{describe_removed_duplicates(duplicates)}; continuing with those"
+                )
+            addresses = [get_remote_url(space.objects.git, remote) for remote in remotes]
+            retired = get_retired_replicas(space.refresh_view())
+            devices = len(space.count_accepted_and_unaccepted()[0].keys() - retired)
+        failures = {remote.remote: remote.trouble for remote in report.remotes}
+        jitter = int.from_bytes(space.runtime.entropy(4), "big") / 2**32
+        return max(
+            (
+                compute_worker_delay_s(address, devices, failures.get(remote.name), jitter)
+                for remote, address in zip(remotes, addresses, strict=True)
+            ),
+            default=LOCAL_POLL_INTERVAL_S,
+        )
+
+    def send_own_log(self, timeout_s: float = TIMEOUT_S) -> bool:
+        """Send this device's log without receiving; return whether every remote has all of it."""
+        with self.open_space() as space:
+            remotes = space.list_log_remotes()
+            if not remotes:
+                return True  # there is no remote, so this device works alone
+            report, has_unsent_content = self._exchange_logs(
+                space, remotes, timeout_s, send_only=True
+            )
+        return not (has_unsent_content or any(remote.trouble for remote in report.remotes))
+
+    def try_sync(self, space: LocalSpace, remotes: Sequence[Remote]) -> bool:
+        """Sync the open `space` with `remotes`; return False if none of them could be read."""
+        if not remotes:
+            return True  # there is no remote, so this device works alone
+        report, _ = self._exchange_logs(space, remotes, TIMEOUT_S)
+        return any(remote.fetched or not remote.trouble for remote in report.remotes)
+
+    @contextlib.contextmanager
+    def sync_while_running(self, space: LocalSpace) -> Iterator[None]:
+        """Sync during the block and send after it, if a remote already has this device's log."""
+        has_ended = threading.Event()
+        is_shared = any(
+            remote.get_ref_dir(space.name) + space.replica
+            in load_mirror(space.store_dir, remote, space.name).refs
+            for remote in space.list_log_remotes()
+        )
+        if not is_shared:
+            yield
+            return
+
+        def sync_until_ended() -> None:
+            try:
+                while not has_ended.wait(self.sync_and_get_next_delay()):
+                    pass
+                self.send_own_log(LAST_SEND_TIMEOUT_S)
+            except WaggleError as error:
+                self.emit("warning", f"syncing has stopped: {error.message}. {error.next_step}")
+
+        thread = start_daemon_thread(sync_until_ended)
+        try:
+            yield
+        finally:
+            has_ended.set()
+            thread.join(LAST_SEND_TIMEOUT_S)
+            if thread.is_alive():
+                with REMOTE_JOBS.suspend():
+                    thread.join(LAST_SEND_TIMEOUT_S)
+
+    def _exchange_logs(
+        self,
+        space: LocalSpace,
+        remotes: Sequence[Remote],
+        timeout_s: float,
+        *,
+        send_only: bool = False,
+    ) -> tuple[Report, bool]:
+        """Sync or only send. Return the report, and whether Git LFS content is still unsent."""
+        publish_withheld_commits(space, remotes)
+        unsent = upload_candidate_content(space, remotes, timeout_s)
+        if unsent and not self.remote_errors.get(_LFS_KEY):
+            self.emit("remote", f"Git LFS content was not sent: {unsent.reason}")
+        self.remote_errors[_LFS_KEY] = unsent.reason if unsent else ""
+        transport = Transport(space.repository.common_dir, self.environ, timeout_s)
+        git_sync = GitSync(
+            space,
+            transport,
+            hidden=get_hidden_replicas(space, send_only=send_only),
+        )
+        if send_only:
+            report = git_sync.send(remotes)
+        else:
+            report = git_sync.sync(remotes)
+            for message in archive_when_due(space, transport, remotes, report):
+                self.emit("remote", message)
+        self._report_changed_errors(report)
+        return report, unsent is not None
+
+    def _report_changed_errors(self, report: Report) -> None:
+        for remote in report.remotes:
+            kind = remote.trouble.kind if remote.trouble else ""
+            previous_kind = self.remote_errors.get(remote.remote, "")
+            self.remote_errors[remote.remote] = kind
+            if remote.trouble and kind != previous_kind:
+                message = f"{remote.remote}: {remote.trouble.text}; continuing locally"
+                advice = f". {remote.trouble.next_step}" if remote.trouble.refusal else ""
+                self.emit("remote", message + advice)
+            elif previous_kind and not kind:
+                self.emit("remote", f"{remote.remote} is reachable again")
