@@ -102,7 +102,6 @@ from waggle.commands.results.choose import Ruled
 from waggle.commands.results.output import CandidateShape, Choice, FailedCheck, PlaceShape
 from waggle.commands.results.publish import CheckpointSaved, Published
 from waggle.commands.results.question import Asked, QuestionShape, SideShape
-from waggle.commands.results.review_diff import ReviewDiff
 from waggle.commands.results.show import (
     CheckpointShape,
     MadeRemark,
@@ -157,6 +156,7 @@ from waggle.commands.worker.summary import (
 )
 from waggle.commands.worker.work import QueueRunResult, Worked
 from waggle.decisions.answers import AnswerConsequences
+from waggle.decisions.review_diffs import ReviewDiff
 from waggle.git.remote_errors import RemoteProblem, Trouble
 from waggle.log.invitations import Enroll, Invite, Revoke
 from waggle.logstore.tips import Finding

@@ -42,7 +42,7 @@ UNSIGNED = {"operator": "", "signature": ""}
 
 
 def sign(statement: StatementT, signer: int = OPERATOR) -> StatementT:
-    return sign_statement(key(signer), statement, statement.get_bytes_to_sign(SPACE))
+    return sign_statement(key(signer), statement, SPACE)
 
 
 def encode(body: Body) -> bytes:

@@ -35,7 +35,7 @@ def sign_ruling(
         operator="",
         signature="",
     )
-    return statements.sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name))
+    return statements.sign_statement(key, unsigned, space.name)
 
 
 def sign_rejection(
@@ -48,7 +48,7 @@ def sign_rejection(
     unsigned = Rejection(
         task=task, candidate=candidate, reason=reason, made=made_ms, operator="", signature=""
     )
-    return statements.sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name))
+    return statements.sign_statement(key, unsigned, space.name)
 
 
 def find_candidate_to_reject(space: LocalSpace, task: Task) -> str:

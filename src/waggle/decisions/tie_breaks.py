@@ -144,7 +144,7 @@ def record_answer_as_test(
     timestamp = space.next_decision_time(get_latest_answer_time(space.refresh_view(), task.id))
     body = Answer(task=task.id, call=pending.call.serialized, value=correct_value, made=timestamp)
     if operator_key is not None:
-        body = statements.sign_statement(operator_key, body, body.get_bytes_to_sign(space.name))
+        body = statements.sign_statement(operator_key, body, space.name)
     values = {
         candidate_id: entry.value
         for entry in pending.question.sides

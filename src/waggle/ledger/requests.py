@@ -209,7 +209,7 @@ def sign_approval(
     unsigned = EffectApproval(
         request=request_id, refused=is_refused, made=made_ms, operator="", signature=""
     )
-    return sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name))
+    return sign_statement(key, unsigned, space.name)
 
 
 def is_approved(space: LocalSpace, request_id: str) -> bool | None:

@@ -42,12 +42,12 @@ class SignedStatement(Body, frozen=True, kw_only=True, omit_defaults=True):
 StatementT = TypeVar("StatementT", bound=SignedStatement)
 
 
-def sign_statement(key: Ed25519PrivateKey, statement: StatementT, payload: bytes) -> StatementT:
-    """Return `statement` with the public key of `key` and its signature over `payload`."""
+def sign_statement(key: Ed25519PrivateKey, statement: StatementT, space: str) -> StatementT:
+    """Return `statement` with the public key of `key` and a signature that is valid in `space`."""
     from waggle.log import sshsig
 
     operator_key = sshsig.format_public_key(key.public_key().public_bytes_raw())
-    signature = sshsig.sign_message(key, payload, statement.SEAL)
+    signature = sshsig.sign_message(key, statement.get_bytes_to_sign(space), statement.SEAL)
     return msgspec.structs.replace(statement, operator=operator_key, signature=signature)
 
 

@@ -32,7 +32,7 @@ def create_invitation(
         operator="",
         signature="",
     )
-    statement = sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name))
+    statement = sign_statement(key, unsigned, space.name)
     return Invitation(space=space.name, statement=statement, seed=seed)
 
 
@@ -47,7 +47,7 @@ def sign_trust_in_own_device(space: LocalSpace, key: Ed25519PrivateKey) -> list[
         operator="",
         signature="",
     )
-    return [sign_statement(key, decision, decision.get_bytes_to_sign(space.name))]
+    return [sign_statement(key, decision, space.name)]
 
 
 def revoke_pool(
@@ -81,7 +81,7 @@ def revoke_pool(
         unsigned = Revoke(
             pool=pool, kept=chunk, reason=reason, made=made_ms, operator="", signature=""
         )
-        bodies.append(sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name)))
+        bodies.append(sign_statement(key, unsigned, space.name))
     # Their own last entry, with which they would retire, is no longer accepted.
     bodies += sign_retirements(space, key, dict(kept), made_ms)
     space.append_all([Draft(body=body) for body in bodies], by)

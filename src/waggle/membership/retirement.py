@@ -66,4 +66,4 @@ def sign_retirements(
         for replica, seq in last_seqs.items()
         if replica not in retired
     )
-    return [sign_statement(key, item, item.get_bytes_to_sign(space.name)) for item in unsigned]
+    return [sign_statement(key, item, space.name) for item in unsigned]

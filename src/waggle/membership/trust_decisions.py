@@ -80,7 +80,7 @@ def sign_trust_decisions(
             signer = trust.get_device_operator_key(db, replica)
             unsigned.append(AdoptOperator(**fields, signer=signer))
     try:
-        return [sign_statement(key, item, item.get_bytes_to_sign(space.name)) for item in unsigned]
+        return [sign_statement(key, item, space.name) for item in unsigned]
     except UnicodeEncodeError as error:
         raise WaggleError(
             "invalid", f"the reason is not valid Unicode: {error.reason}", "Write it in UTF-8."

@@ -14,9 +14,9 @@ from waggle import system
 from waggle.commands.answers import build_task_answers, list_untrusted_devices
 from waggle.commands.context import Context
 from waggle.commands.results import lookup, show
-from waggle.commands.results.review_diff import list_review_diffs
 from waggle.commands.status.attention import Need
 from waggle.commands.tasks.listing import task_show
+from waggle.decisions.review_diffs import list_review_diffs
 from waggle.decisions.selection import resolve_candidate_revision
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
@@ -159,7 +159,9 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "queue_state": queue_status.state if queue_status and queue_status.result else "",
             "diffs": {
                 review_diff.candidate: review_diff
-                for review_diff in list_review_diffs(context, ranked, queue_status)
+                for review_diff in list_review_diffs(
+                    context.space, context.repository, ranked, queue_status
+                )
             },
             "opinions": list_opinions(context.space, ranked, cards),
             "has_runs": bool(list_runs(context.space.refresh_view(), task.id)),

@@ -18,11 +18,11 @@ from waggle.commands.landing.land import next_
 from waggle.commands.landing.output import QueuedTaskState, list_unfinished_tasks
 from waggle.commands.log.log import format_entry_fields, log
 from waggle.commands.members.trust import members
-from waggle.commands.results.review_diff import read_review_diff
 from waggle.commands.status.attention import Needs
 from waggle.commands.status.summary import RECENT_CANDIDATES
 from waggle.commands.tasks.listing import task_list
 from waggle.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
+from waggle.decisions.review_diffs import read_review_diff
 from waggle.log.entry import format_writer
 from waggle.ranking.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.state import runs
@@ -89,7 +89,9 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
             "summary": summary,
             "running": groups["running"],
             "diffs": {
-                task.result: read_review_diff(context, task.result, task.verdict)
+                task.result: read_review_diff(
+                    context.space, context.repository, task.result, task.verdict
+                )
                 for task in in_review[:DIFFS_MAX]
                 if task.result
             },

@@ -136,12 +136,7 @@ def get_rejection(decision: TrustDecision, space: str = SPACE) -> str | None:
 
 
 def test_decision_signed_by_operator_for_this_space_is_valid() -> None:
-    assert (
-        get_rejection(
-            sign_statement(key(10), DISTRUST_DECISION, DISTRUST_DECISION.get_bytes_to_sign(SPACE))
-        )
-        is None
-    )
+    assert get_rejection(sign_statement(key(10), DISTRUST_DECISION, SPACE)) is None
 
 
 @pytest.mark.parametrize(
@@ -150,34 +145,25 @@ def test_decision_signed_by_operator_for_this_space_is_valid() -> None:
      {"operator": format_public_key(public(11))}, {"signature": "x"}],
 )  # fmt: skip
 def test_modified_decision_is_rejected(change: dict[str, object]) -> None:
-    decision = sign_statement(
-        key(10), DISTRUST_DECISION, DISTRUST_DECISION.get_bytes_to_sign(SPACE)
-    )
+    decision = sign_statement(key(10), DISTRUST_DECISION, SPACE)
     assert get_rejection(msgspec.structs.replace(decision, **change)) is not None
 
 
 def test_decision_with_wrong_signer_space_or_kind_is_rejected() -> None:
     untrusted = msgspec.structs.replace(DISTRUST_DECISION, operator=format_public_key(public(12)))
-    assert (
-        get_rejection(sign_statement(key(12), untrusted, untrusted.get_bytes_to_sign(SPACE)))
-        is not None
-    )
+    assert get_rejection(sign_statement(key(12), untrusted, SPACE)) is not None
     forged = msgspec.structs.replace(
-        sign_statement(key(12), DISTRUST_DECISION, DISTRUST_DECISION.get_bytes_to_sign(SPACE)),
+        sign_statement(key(12), DISTRUST_DECISION, SPACE),
         operator=DISTRUST_DECISION.operator,
     )
     assert get_rejection(forged) is not None
     assert (
         get_rejection(
-            sign_statement(key(10), DISTRUST_DECISION, DISTRUST_DECISION.get_bytes_to_sign(SPACE)),
+            sign_statement(key(10), DISTRUST_DECISION, SPACE),
             "elsewhere",
         )
         is not None
     )
-    fields = {
-        **msgspec.to_builtins(
-            sign_statement(key(10), DISTRUST_DECISION, DISTRUST_DECISION.get_bytes_to_sign(SPACE))
-        )
-    }
+    fields = {**msgspec.to_builtins(sign_statement(key(10), DISTRUST_DECISION, SPACE))}
     del fields["last"]
     assert get_rejection(Trust(**fields)) is not None

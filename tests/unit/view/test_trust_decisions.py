@@ -50,7 +50,7 @@ def make_decision(
         "signature": "",
     }
     unsigned = msgspec.convert({**fields, **extra}, kind)
-    return statements.sign_statement(key(OPERATOR), unsigned, unsigned.get_bytes_to_sign("main"))
+    return statements.sign_statement(key(OPERATOR), unsigned, "main")
 
 
 def append_decision(
@@ -214,7 +214,7 @@ def test_another_process_sees_effect_of_decision(world: World, space: LocalSpace
 def test_decision_not_signed_by_operator_is_only_reported(world: World, space: LocalSpace) -> None:
     forger = world.create_forger(space)
     good = make_decision(Distrust, space.replica, last=0)
-    wrongly_signed = statements.sign_statement(key(12), good, good.get_bytes_to_sign("main"))
+    wrongly_signed = statements.sign_statement(key(12), good, "main")
     changed = msgspec.structs.replace(good, made=2)
     lines = [
         forger.make_line(wrongly_signed),

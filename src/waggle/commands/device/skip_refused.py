@@ -96,7 +96,7 @@ def _sign_trust_decision(space: LocalSpace, key: Ed25519PrivateKey, replica: str
         operator="",
         signature="",
     )
-    return sign_statement(key, decision, decision.get_bytes_to_sign(space.name))
+    return sign_statement(key, decision, space.name)
 
 
 def format_skipped(skipped: Skipped) -> Iterator[str]:

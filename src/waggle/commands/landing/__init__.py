@@ -4,5 +4,6 @@ land               `next` and `land`
 combine            `combine`, which merges two candidates
 output             result types and text for the integration branch
 suites             the queue's test commands, for the commands that run them
-background_sync    quiet syncing for long-running commands
+background_sync    connects the background sync to a command
+untrusted          explains that candidates from untrusted devices do not land
 """

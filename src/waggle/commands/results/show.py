@@ -29,8 +29,9 @@ from waggle.commands.operation import (
     opt,
 )
 from waggle.commands.results import output
-from waggle.commands.results.review_diff import ReviewDiff, format_review_diff, list_review_diffs
+from waggle.commands.results.review_diff import format_review_diff
 from waggle.commands.verdict_text import format_finding
+from waggle.decisions.review_diffs import ReviewDiff, list_review_diffs
 from waggle.log.entry import format_writer
 from waggle.ranking.findings import RankingFinding
 from waggle.state.agent_questions import QUESTION_NOTE_PREFIX, list_questions
@@ -270,7 +271,9 @@ def _build_task_details(
     logs = {run.slot: context.space.get_run_path(task.id, f"{run.label}.log") for run in local_runs}
     answers = _find_answers_by_run(context, task.id)
     queue_task = status_cache.find_task(context.space.store_dir, task.id)
-    in_review = [] if blind else list_review_diffs(context, selected, queue_task)
+    in_review = (
+        [] if blind else list_review_diffs(context.space, context.repository, selected, queue_task)
+    )
     task_answers = None
     if task.body.wants_answer:
         task_answers = build_task_answers(context.space, task, only=candidate_id, blind=blind)

@@ -17,6 +17,7 @@ from waggle.agents.events import Event, EventName
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation
 from waggle.commands.results import lookup
+from waggle.decisions.selection import refuse_text
 from waggle.errors import EXIT_FAILED, WaggleError, wrap_unexpected_error
 from waggle.project import allow_list
 from waggle.project.policy_sources import find_head_commit, read_checkout_file
@@ -94,7 +95,7 @@ def try_(
 
 def _load_commit(context: Context, name: str) -> BallotCandidate:
     candidate = lookup.load_candidate(context, name)
-    lookup.refuse_text(candidate, "nothing was started")
+    refuse_text(candidate, "nothing was started")
     if candidate.commit is None:
         raise WaggleError(
             "invalid",

@@ -75,7 +75,7 @@ def _record_pause_decision(context: Context, reason: str, *, over: bool) -> Paus
     key = context.load_operator_key()
     timestamp = space.next_decision_time(pauses.get_last_pause_or_resume_ms(space.refresh_view()))
     unsigned = WorkPause(over=over, reason=reason, made=timestamp, operator="", signature="")
-    context.append(statements.sign_statement(key, unsigned, unsigned.get_bytes_to_sign(space.name)))
+    context.append(statements.sign_statement(key, unsigned, space.name))
     space.commit_journal()
     active_pause = pauses.find_active_pause(space.refresh_view())
     return Paused(
