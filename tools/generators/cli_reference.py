@@ -29,7 +29,7 @@ Written by `make generate` from the command declarations; do not edit.
 
 `waggle help TOPIC` shows one section of this page, and `waggle help COMMAND` shows one command. See
 also the [exit statuses](errors.md), the [limits](limits.md) and the rules that
-[`--rule`](../concepts/ranking.md#custom-rules) takes.
+[`--rule`](ranking-rules.md#custom-rules) takes.
 
 {overview}
 
