@@ -2,6 +2,9 @@
 
 Nothing changes a checkout once it exists. An outdated one is replaced, and is removed when its last
 run ends. It is in a scratch directory, so it does not outlive a killed process.
+
+A run whose file reads are evidence (of the target, a candidate or the integration branch) needs a
+checkout of its own. Sharing also requires overlays, one test command and the target's dependencies.
 """
 
 from __future__ import annotations
