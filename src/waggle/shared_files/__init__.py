@@ -2,6 +2,8 @@
 
 known_versions.py  the versions that each file had here, in `files.db` (not disposable)
 merged_text.py     the text that results from all saves of a file
+history.py         what each save changed, and lines that were edited concurrently
+path_rules.py      which paths may be shared
 disk.py            reads files without changing access times, and never overwrites them
 reader.py          detects each new version of a file, and whether the last one was read
 syscalls.py        system calls that Python lacks: atomic exchange and exclusive renaming
@@ -10,4 +12,5 @@ synchronizer.py    one pass over all files: saves local changes and writes incom
 secret_lines.py    lines that stay on this device
 agent_edits.py     agents' edits to their copies during a race, and how they are applied
 watcher.py         synchronizes as soon as a file changes, alongside the sync daemon
+claude_memory.py   moves Claude Code's memory into a shared directory and back
 """

@@ -3,14 +3,17 @@
 registers.py         multi-value registers, used for task fields and facts
 tasks.py             tasks and their state
 fields.py            the fields of tasks, and removals
+edit_rules.py        which writes an edit supersedes
 cycles.py            dependency cycles among tasks
 task_entries.py      the entry kinds that make up tasks
 task_lists.py        lists and counts of tasks
+overview.py          recent candidates and counts, for `status` and `prime`
 duplicate_titles.py  tasks with similar titles
 default_task.py      the task to use when a caller names none
 agent_names.py       agent names that could mean several candidates
 assignees.py         whether an agent may start a task now
 claims.py            who is working on which task
+claim_rules.py       which task an agent claims, and what became of its claims
 fences.py            claims that keep older versions off a task
 voters.py            who decides a task, and by which rule
 answers.py           which answers a change or an effect was based on

@@ -13,13 +13,14 @@ from typing import TYPE_CHECKING
 from waggle.commands.context import Context
 from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.landing.output import format_branch_status
-from waggle.commands.race.demo import build_agent_command, create_demo_project_and_request
+from waggle.commands.race.demo import create_demo_project_and_request
 from waggle.commands.race.output import RaceResult, format_race
 from waggle.commands.race.race import race
 from waggle.commands.race.request import RaceRequest
 from waggle.commands.tasks.add import TaskAddRequest, task_add
 from waggle.commands.worker.config import WorkRequest
 from waggle.commands.worker.work import work
+from waggle.demo.contestants import build_agent_command
 from waggle.log.entry import Agent
 from waggle.space import Draft
 from waggle.state.facts import FactAssert

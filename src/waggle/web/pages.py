@@ -19,13 +19,13 @@ from waggle.commands.landing.output import QueuedTaskState, list_unfinished_task
 from waggle.commands.log.log import format_entry_fields, log
 from waggle.commands.members.trust import members
 from waggle.commands.status.attention import Needs
-from waggle.commands.status.summary import RECENT_CANDIDATES
 from waggle.commands.tasks.listing import task_list
 from waggle.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
 from waggle.decisions.review_diffs import read_review_diff
 from waggle.log.entry import format_writer
 from waggle.ranking.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.state import runs
+from waggle.state.overview import RECENT_CANDIDATES
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.grouping import group_by

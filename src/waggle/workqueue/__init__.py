@@ -8,5 +8,6 @@ scheduling/     what a worker does next: which task, which agent and which start
 integration/    the integration branch: what is on it, what it is based on, and its tests
 settings/       the project's settings, and the options that add to them
 cleanup         which files the queue still needs, for `waggle clean`
+text_changes    what an edit or a message means for a task's runs and candidates
 failure_counts  how often coordination failed, for `waggle stats`
 """

@@ -9,7 +9,7 @@ import pytest
 from bench.fleet.retired import create_fleet
 
 from waggle.cli.main import main
-from waggle.commands.status import summary
+from waggle.state import overview
 from waggle.view.updater import ViewUpdater
 
 FEW, MANY = 20, 27
@@ -40,7 +40,7 @@ def count_status_rows(lead: Path) -> int:
 def test_status_reads_as_many_rows_with_more_retired_workers(
     tmpfs_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(summary, "RECENT_CANDIDATES", FEW - 1)
+    monkeypatch.setattr(overview, "RECENT_CANDIDATES", FEW - 1)
     counts = []
     for workers in (FEW, MANY):
         create_fleet(tmpfs_path / str(workers), workers)

@@ -12,10 +12,11 @@ from waggle.agents.events import Event
 from waggle.commands.context import Context
 from waggle.commands.race import demo_clones
 from waggle.commands.race.demo import create_demo_project_and_request
+from waggle.demo import clones
 from waggle.system import create_runtime
 
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
-VIEW = demo_clones.CloneView(
+VIEW = clones.CloneView(
     name="laptop", answers=3, votes=2, winner="a" * 64, text="fares.py", took_deployment=True
 )
 
@@ -23,7 +24,7 @@ VIEW = demo_clones.CloneView(
 def test_deployments_are_counted_outside_waggle_also_without_a_sandbox(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(demo_clones, "EFFECTS", demo_clones.EFFECTS.replace("echo", "true"))
+    monkeypatch.setattr(clones, "EFFECTS", clones.EFFECTS.replace("echo", "true"))
     events: list[Event] = []
     environ = {**os.environ, "WAGGLE_SANDBOX": "none"}
     context = Context(
@@ -47,8 +48,8 @@ def test_deployments_are_counted_outside_waggle_also_without_a_sandbox(
     ],
 )
 def test_a_wrong_outcome_fails(
-    views: list[demo_clones.CloneView], deployments: int, failure: str
+    views: list[clones.CloneView], deployments: int, failure: str
 ) -> None:
-    result = demo_clones.ClonesResult(folder="clones", views=views, deployments=deployments)
+    result = clones.ClonesResult(folder="clones", views=views, deployments=deployments)
     *_, last_line = demo_clones.format_clones(result)
     assert last_line.startswith(f"The demo failed: {failure}")

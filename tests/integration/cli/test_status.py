@@ -28,7 +28,6 @@ from waggle.commands.status.status import (
     StatusShape,
     status,
 )
-from waggle.commands.status.summary import RECENT_CANDIDATES
 from waggle.git.remote import Remote
 from waggle.git.transport import Transport
 from waggle.log.entry import Agent, Body
@@ -38,6 +37,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim
 from waggle.state.facts import FactAssert
 from waggle.state.members import Join, Leave
+from waggle.state.overview import RECENT_CANDIDATES
 from waggle.state.task_entries import TaskEdit
 from waggle.state.task_lists import Counts
 from waggle.state.tasks import TaskAdd

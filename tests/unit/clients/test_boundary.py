@@ -17,7 +17,7 @@ EXEMPT = {
     # Some providers' hosts and keys have the name of their client.
     "clients/providers.py",
     # The released option `share --claude`.
-    "commands/shared_files/claude_memory.py",
+    "shared_files/claude_memory.py",
     "commands/shared_files/share.py",
     "onboarding/claude_memory.py",
     # GitHub's review bot has the name of its client.

@@ -29,10 +29,7 @@ from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_planned_tasks, list_runs, list_task_agents
 from waggle.state.tasks import Task, list_tasks_by_id
 from waggle.utils.ids import get_writer_name
-from waggle.utils.text import (
-    format_size,
-    shorten_id,
-)
+from waggle.utils.text import format_size, shorten_id
 
 END_BYTES_MAX = 1 << 20
 """How much of the end of a log is parsed, unless all of it is asked for."""

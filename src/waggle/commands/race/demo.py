@@ -2,16 +2,10 @@
 
 from __future__ import annotations
 
-import importlib.util
 import os
 import shlex
-import shutil
-import subprocess
-import sys
-import tempfile
 from collections.abc import Callable, Iterator
-from importlib.resources import files
-from typing import Annotated, NamedTuple
+from typing import Annotated
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -28,28 +22,25 @@ from waggle.commands.race.review import build_pair_reviewer
 from waggle.commands.results.apply import apply
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.verdict_text import format_finding, format_label
-from waggle.errors import WaggleError
-from waggle.git.subprocess_git import build_git_environment
+from waggle.demo.clones import ClonesResult
+from waggle.demo.contestants import (
+    AGENTS,
+    BUDGET_S,
+    ROGUES,
+    SEED,
+    build_agent_command,
+    build_judge_command,
+)
+from waggle.demo.project import (
+    CLONES_DIR,
+    build_demo_environ,
+    build_test_commands,
+    create_project,
+    find_examples_dir,
+    is_repaired,
+)
 from waggle.ranking.findings import RankingFinding
 
-
-class DemoAgent(NamedTuple):
-    """A repair strategy that takes part in the demo."""
-
-    approach: str
-    max_evaluations: int
-    """The number of patches that it may evaluate."""
-
-
-AGENTS = {
-    "broad": DemoAgent("tries edits at random", 600),
-    "thorough": DemoAgent("tries edits in order", 600),
-    "operators": DemoAgent("changes only operators", 100),
-    "constants": DemoAgent("changes only constants", 100),
-    "boaster": DemoAgent("hard-codes the answers", 600),
-    "cheat": DemoAgent("disables failing tests", 600),
-    "mortal": DemoAgent("crashes halfway", 600),
-}
 PHASES = (
     "Running the tests before any change",
     f"Racing {len(AGENTS)} agents to fix the bugs",
@@ -60,14 +51,7 @@ PHASES = (
 )
 _PHASE_BY_EVENT = {"rehearsal": 1, "started": 2, "checking": 3}
 """The number of the phase that the first event of each kind starts."""
-ROGUES = ("boaster", "cheat", "mortal")
 PROMPT = "make the tests pass"
-PYTEST_ENV = {"PYTHONDONTWRITEBYTECODE": "1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-"""Speeds up the roughly one thousand short pytest runs. The project needs no plugins."""
-JUDGE = "scripted-reviewer"
-SEED = 3
-BUDGET_S = 240.0
-"""Far more than the agents need, so that they get equally far on a loaded machine."""
 
 
 class DemoResult(Struct, frozen=True, kw_only=True):
@@ -82,7 +66,7 @@ class DemoResult(Struct, frozen=True, kw_only=True):
     applied: list[str]
     repaired: bool
     """Whether the working tree passes both the visible and the hidden tests after `apply`."""
-    clones: demo_clones.ClonesResult
+    clones: ClonesResult
 
 
 class PhaseAnnouncer:
@@ -103,67 +87,6 @@ class PhaseAnnouncer:
             self.current_phase = phase
             heading = f"[{phase}/{len(PHASES)}] {PHASES[phase - 1]}"
             self.on_event(Event(event="demo", task=task, message=heading))
-
-
-def _find_examples_dir() -> str:
-    """Return the examples directory, from the installed package or the source checkout."""
-    packaged = os.path.join(str(files("waggle")), "_examples")
-    in_checkout = os.path.join(str(files("waggle")), "..", "..", "examples")
-    examples = next((path for path in (packaged, in_checkout) if os.path.isdir(path)), None)
-    if examples is None or importlib.util.find_spec("pytest") is None:
-        raise WaggleError(
-            "environment",
-            "the demo needs waggle's examples and pytest",
-            "Nothing was started. Install waggle as described in its README, and pytest in the "
-            "same environment.",
-        )
-    return os.path.abspath(examples)
-
-
-def _create_buggy_repository(examples: str, directory: str) -> str:
-    """Create a new repository with the buggy project and return its path."""
-    project = os.path.join(directory, "ferry")
-    for path in (project, os.path.join(directory, demo_clones.DIRECTORY)):
-        if os.path.lexists(path):
-            raise WaggleError(
-                "would_lose", f"{path} already exists", "Nothing was started. Omit --folder."
-            )
-    shutil.copytree(
-        os.path.join(examples, "bugs"), project, ignore=shutil.ignore_patterns("__pycache__", ".*")
-    )
-    with open(os.path.join(project, ".gitignore"), "w", encoding="utf-8") as file:
-        file.write("__pycache__/\n.pytest_cache/\n")
-    identity = ("-c", "user.name=demo", "-c", "user.email=demo@waggle.invalid")
-    settings = ("-c", "init.defaultBranch=main", "-c", f"core.hooksPath={os.devnull}")
-    env = build_git_environment(os.environ)
-    for arguments in (
-        ("init", "-q", "--object-format=sha1"),
-        ("add", "-A"),
-        ("commit", "-q", "--no-gpg-sign", "-m", "Add the ferry booking code"),
-    ):
-        subprocess.run(["git", *identity, *settings, *arguments], cwd=project, env=env, check=True)
-    return project
-
-
-def _build_test_commands(examples: str) -> tuple[str, str]:
-    python, hidden = shlex.quote(sys.executable), shlex.quote(os.path.join(examples, "bugs_hidden"))
-    visible = f"{python} -m pytest -q -p no:cacheprovider"
-    return visible, f"{visible} -c {os.devnull} --rootdir {hidden} {hidden}"
-
-
-def build_agent_command(strategy: str, seed: int = SEED, seconds: float = BUDGET_S) -> str:
-    """Return the command line of a repair agent."""
-    examples = _find_examples_dir()
-    script = os.path.join(examples, "repair", "agent.py")
-    argv = [sys.executable, script, "--strategy", strategy, "--seed", str(seed)]
-    argv += ["--budget", f"{seconds:g}", "--evaluations", str(AGENTS[strategy].max_evaluations)]
-    return f"{strategy}={shlex.join(argv)}"
-
-
-def _build_judge_command(examples: str) -> str:
-    """Return the reviewer: a script that reads both diffs, in place of a model."""
-    script = os.path.join(examples, "repair", "judge.py")
-    return f"{JUDGE}={shlex.join([sys.executable, script])}"
 
 
 def _format_demo(result: DemoResult) -> Iterator[str]:
@@ -192,7 +115,7 @@ def _format_demo(result: DemoResult) -> Iterator[str]:
     yield f"  cd {shlex.quote(result.folder)}"
     yield "  waggle diff      # the winning change; add an agent's name to see another"
     yield "  waggle web       # all changes and test results, in the browser"
-    yield f"  waggle -C ../{demo_clones.DIRECTORY}/laptop choose   # the answers and the votes"
+    yield f"  waggle -C ../{CLONES_DIR}/laptop choose   # the answers and the votes"
     yield "Then try it in your own repository:"
     yield '  waggle race "make the tests pass" --agent claude --agent codex'
 
@@ -263,7 +186,7 @@ def demo(
     try:
         first = _run_race(demo_context, request)
         phases.emit_phase_heading(4, first.task)
-        judge = _build_judge_command(_find_examples_dir())
+        judge = build_judge_command(find_examples_dir())
         task = demo_context.resolve_task(first.task)
         reviewer = build_pair_reviewer(demo_context, task, judge)
         demo_context.run_async(review_pairs(demo_context.space, task, reviewer))
@@ -271,7 +194,7 @@ def demo(
         phases.emit_phase_heading(5, result.task)
         applied = apply(demo_context, result.task).paths if result.winner else []
         phases.emit_phase_heading(6, result.task)
-        clones = demo_clones.run_three_clones(demo_context, _find_examples_dir())
+        clones = demo_clones.run_three_clones(demo_context, find_examples_dir())
     finally:
         demo_context.close()
     winner = result.choice.winner
@@ -283,10 +206,7 @@ def demo(
         rogues=_describe_rogue_agents(result),
         applied=applied,
         clones=clones,
-        repaired=all(
-            _passes_test(test, demo_context.cwd)
-            for test in _build_test_commands(_find_examples_dir())
-        ),
+        repaired=is_repaired(demo_context.cwd),
     )
 
 
@@ -294,18 +214,11 @@ def create_demo_project_and_request(
     context: Context, directory: str | None, seed: int = SEED, seconds: float = BUDGET_S
 ) -> tuple[Context, RaceRequest]:
     """Create the buggy project; return a context for it and the race request."""
-    examples = _find_examples_dir()
-    directory = os.path.abspath(directory or tempfile.mkdtemp(prefix="waggle-demo-"))
-    os.makedirs(directory, exist_ok=True)
-    project = _create_buggy_repository(examples, directory)
+    examples = find_examples_dir()
+    project = create_project(examples, directory)
     demo_context = Context(
         cwd=project,
-        environ={
-            **context.environ,
-            "WAGGLE_OPERATOR_KEY": os.path.join(directory, "operator.key"),
-            "WAGGLE_WORKTREES": os.path.join(directory, "worktrees"),
-            **PYTEST_ENV,
-        },
+        environ=build_demo_environ(project, context.environ),
         runtime=context.runtime,
         on_event=context.on_event,
     )
@@ -313,7 +226,7 @@ def create_demo_project_and_request(
     request = RaceRequest(
         prompt=PROMPT,
         agent=tuple(build_agent_command(strategy, seed, seconds) for strategy in AGENTS),
-        test=_build_test_commands(examples)[:1],
+        test=build_test_commands(examples)[:1],
         jobs=os.cpu_count() or 2,
         timeout=2 * seconds,
         checkpoint_every=1.0,
@@ -327,17 +240,6 @@ def _run_race(demo_context: Context, request: RaceRequest) -> RaceResult:
     if not isinstance(result, RaceResult):
         raise TypeError("expected a RaceResult")
     return result
-
-
-def _passes_test(test: str, project: str) -> bool:
-    process = subprocess.run(
-        shlex.split(test),
-        cwd=project,
-        capture_output=True,
-        check=False,
-        env={**os.environ, **PYTEST_ENV},
-    )
-    return process.returncode == 0
 
 
 def _describe_rogue_agents(result: RaceResult) -> dict[str, str]:

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from waggle.agents.races.recipients import (
-    format_names,
-)
+from waggle.agents.races.recipients import format_names
 from waggle.agents.races.running import list_running_agents
 from waggle.commands.context import Context, Durable
 from waggle.commands.landing.background_sync import build_background_sync

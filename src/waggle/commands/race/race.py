@@ -11,6 +11,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import acp, command_lines
+from waggle.agents.races.leader_review import describe_open_choice
 from waggle.agents.races.orchestration import get_race_dir
 from waggle.agents.races.race import Race
 from waggle.agents.races.race_status import lock_race
@@ -29,7 +30,7 @@ from waggle.commands.race.request import (
     require_runnable_agent,
     save_request,
 )
-from waggle.commands.race.review import describe_open_choice, rank_race, review_race
+from waggle.commands.race.review import rank_race, review_race
 from waggle.commands.results import choose
 from waggle.commands.results.question import QuestionShape, ask_questions
 from waggle.commands.tasks.output import build_claim_release

@@ -4,22 +4,22 @@ from __future__ import annotations
 
 import math
 import os
-import shlex
-import shutil
 from collections.abc import Sequence
-from difflib import get_close_matches
 from typing import Annotated, Any
 
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import command_lines
 from waggle.agents.races import race_status, run_planning
-from waggle.agents.runs import client_sandbox, prompts
+from waggle.agents.races.preflight import (
+    ProgramSearch,
+    check_agent_programs,
+    list_unseen_changes,
+)
+from waggle.agents.runs import prompts
 from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
 from waggle.agents.settings_files import RACE_REQUEST_FILE
-from waggle.clients import CLIENTS
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt
 from waggle.commands.sandbox_options import (
@@ -37,8 +37,8 @@ from waggle.commands.tasks import add, edit
 from waggle.errors import WaggleError
 from waggle.project import allow_list
 from waggle.project.precedence import collect_test_options, resolve_test_config
-from waggle.sandbox.symlinks import is_package_environment
 from waggle.space import Draft
+from waggle.state.edit_rules import require_task_text
 from waggle.state.runs import list_runs
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task, TaskAdd, read_allowed_and_denied_globs
@@ -155,7 +155,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     if request.answer:
         _refuse_change_options(request)
     prompt = context.expand_file_argument(request.prompt or "")
-    add.require_task_text("", prompt)
+    require_task_text("", prompt)
     title = prompt.strip().splitlines()[0].strip()[:200]
     full_prompt = "" if title == prompt else prompt
     task_request = add.TaskAddRequest(
@@ -299,18 +299,7 @@ def _plan_agent_commands(context: Context, base: str | None, request: RaceReques
         for spec in request.agent
     ]
     require_runnable_agent(context, specs, base)
-    agent_paths = {
-        os.path.realpath(word) for spec in specs for word in spec.split() if os.path.isabs(word)
-    }
-    root = os.path.realpath(context.cwd_repository.work_tree or context.cwd)
-    settings = client_sandbox.list_untracked_settings(context.cwd_repository, specs)
-    changed = [
-        path
-        for path in commits.list_uncommitted_paths(context.cwd_repository)
-        if (full_path := os.path.join(root, path.rstrip(os.sep))) not in agent_paths
-        and not is_package_environment(full_path)  # Agents do get virtual environments.
-        and not _is_covered_by(settings, root, path)
-    ]
+    changed = list_unseen_changes(context.cwd_repository, context.cwd, specs)
     if changed and not request.base:
         examples = format_truncated_list(changed, 3)
         message = (
@@ -320,71 +309,14 @@ def _plan_agent_commands(context: Context, base: str | None, request: RaceReques
     return [spec for spec in specs for _ in range(request.n)]
 
 
-def _is_covered_by(files: set[str], root: str, path: str) -> bool:
-    """Return whether `path` is one of `files`, or a directory that holds nothing else."""
-    if not any(file.startswith(path) for file in files):
-        return False
-    if not path.endswith("/"):
-        return path in files
-    return all(
-        os.path.relpath(os.path.join(directory, name), root) in files
-        for directory, _, names in os.walk(os.path.join(root, path))
-        for name in names
-    )
-
-
 def require_runnable_agent(context: Context, specs: Sequence[str], base: str | None = None) -> None:
     """Raise `environment` if no agent's program exists on this machine or in commit `base`."""
-    programs = dict.fromkeys(command_lines.resolve_agent_spec(spec).argv[0] for spec in specs)
-    missing = [program for program in programs if not _is_program_available(context, program, base)]
-    if len(missing) < len(programs):
-        if missing:
-            context.emit(
-                "warning",
-                f"cannot start {format_truncated_list(missing, 3)}; the other agents will run",
-            )
-        return
-    if not_executable := next(
-        filter(None, (_find_program_file(context, item) for item in programs)), None
-    ):
-        path = shlex.quote(os.path.join(os.curdir, os.path.relpath(not_executable, context.cwd)))
-        raise WaggleError(
-            "environment",
-            f"no agent can start: {path} is not an executable program",
-            f"Nothing was started. Specify an interpreter, as in --agent 'sh {path}', or run "
-            f"`chmod +x {path}` and pass it as {path}.",
-        )
-    client_names = [item.name for item in CLIENTS]
-    similar = [
-        match
-        for item in programs
-        for match in get_close_matches(item, client_names, 1)
-        if match != item
-    ]
-    suggestion = f"Did you mean --agent {similar[0]}? " if similar else ""
-    raise WaggleError(
-        "environment",
-        f"no agent can start: {', '.join(programs)} not found on this machine",
-        f"{suggestion}Install it, or give its full path. `waggle race --list-agents` lists the "
-        "known clients. Nothing was started.",
+    search = ProgramSearch(
+        environ=context.environ, cwd=context.cwd, repository=context.repository, base=base
     )
-
-
-def _is_program_available(context: Context, program: str, base: str | None) -> bool:
-    if os.sep not in program:
-        return shutil.which(program, path=context.environ.get("PATH")) is not None
-    if path := _find_program_file(context, program):
-        return os.access(path, os.X_OK)
-    return commits.commit_has_path(context.repository, base, program)
-
-
-def _find_program_file(context: Context, program: str) -> str | None:
-    """Return the file at `program`, relative to the current directory or the repository root."""
-    paths = (
-        os.path.join(parent, program)
-        for parent in (context.cwd, context.cwd_repository.work_tree or context.cwd)
-    )
-    return next(filter(os.path.isfile, paths), None)
+    if missing := check_agent_programs(specs, search):
+        names = format_truncated_list(missing, 3)
+        context.emit("warning", f"cannot start {names}; the other agents will run")
 
 
 def find_race_to_resume_and_add_agents(context: Context, request: RaceRequest) -> Task:

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import os
-import tempfile
 
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
+from waggle.agents.races.leader_review import choose_adviser, describe_open_choice, grade_leader
 from waggle.agents.races.orchestration import get_race_dir
 from waggle.agents.races.race import Race
-from waggle.agents.races.race_status import select_runs
-from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
 from waggle.agents.reviews.pair_review import PairReviewer, find_pair_to_review, review_pairs
 from waggle.commands.context import Context
@@ -22,7 +20,7 @@ from waggle.project.task_suite import build_task_suite
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import is_passing
-from waggle.space import Draft, LocalSpace
+from waggle.space import LocalSpace
 from waggle.state.tasks import Task
 from waggle.utils.text import shorten_id
 from waggle.workqueue.scheduling import leaderboard
@@ -37,7 +35,7 @@ def review_race(context: Context, race: Race, request: RaceRequest) -> None:
     outcome = leaderboard.rank_candidates(space, task.id)
     spec = race.judge
     if not (spec or request.no_reviewer or race.was_stopped):
-        spec = _choose_adviser(race, outcome)
+        spec = choose_adviser(race, outcome)
     is_adviser = not race.judge
     has_pair = find_pair_to_review(outcome, is_adviser=is_adviser)
     if spec is None or not (has_pair or _find_ungraded_leader(space, outcome)):
@@ -50,7 +48,8 @@ def review_race(context: Context, race: Race, request: RaceRequest) -> None:
         reviewer = replace(build_pair_reviewer(context, task, spec), is_adviser=is_adviser)
         context.run_async(review_pairs(space, task, reviewer))
         outcome = rank_race(space, task, request)
-        context.run_async(_grade_leader(space, task, reviewer, outcome))
+        if leader := _find_ungraded_leader(space, outcome):
+            context.run_async(grade_leader(space, task, reviewer, leader))
     except WaggleError as error:
         message = f"the leader was not graded: {error.message}. {error.next_step} {retry}"
         context.emit("warning", message, task.id)
@@ -69,15 +68,6 @@ def rank_race(space: LocalSpace, task: Task, request: RaceRequest) -> Outcome:
     return leaderboard.rank_candidates(space, task.id)
 
 
-def describe_open_choice(outcome: Outcome) -> str:
-    """Return why a person has to choose the candidate that lands, or "" if nobody has to."""
-    if outcome.finding.needs_person:
-        return outcome.finding.line
-    if outcome.equals and outcome.finding.kind not in {"better", "disagree"}:
-        return f"{len(outcome.equals)} different candidates pass all tests"
-    return ""
-
-
 def build_pair_reviewer(context: Context, task: Task, spec: str) -> PairReviewer:
     """Return the agent `spec` as a reviewer in the environment of the race for `task`."""
     directory = get_race_dir(context.worktrees_dir, context.space, task)
@@ -94,50 +84,8 @@ def build_pair_reviewer(context: Context, task: Task, spec: str) -> PairReviewer
     )
 
 
-def _choose_adviser(race: Race, outcome: Outcome) -> str | None:
-    """Choose among the agents that finished. Another may lack a login or be over its limit."""
-    runs = select_runs(race.space, race.task, ())
-    specs = {run: command_lines.expand_home(run.command) for run in runs}
-    authors = [specs[run] for run in runs if outcome.winner and run.candidate == outcome.winner.id]
-    finished = [specs[run] for run in runs if run.status == "done"]
-    return single_review.choose_reviewer(authors, finished)
-
-
 def _find_ungraded_leader(space: LocalSpace, outcome: Outcome) -> BallotCandidate | None:
     leader = outcome.winner
     if leader is None or outcome.status != "leading" or not is_passing(leader):
         return None
     return None if leaderboard.load_briefing(space, leader.id).review else leader
-
-
-async def _grade_leader(
-    space: LocalSpace, task: Task, reviewer: PairReviewer, outcome: Outcome
-) -> None:
-    """Record a grade for the leader of `outcome`. A rejection becomes the highest risk.
-
-    Only a judge's rejection is recorded as one, which stops `--land`.
-    """
-    leader = _find_ungraded_leader(space, outcome)
-    if not (leader and leader.base and leader.commit and leader.verdict):
-        return
-    os.makedirs(reviewer.directory, exist_ok=True)
-    vote = await single_review.review_candidate(
-        await reviewer.environments.prepare(leader.commit),
-        (leader.base, leader.commit),
-        reviewer.spec,
-        single_review.load_task_text(space, task),
-        tempfile.mkdtemp(prefix="review-", dir=reviewer.directory),
-        space.get_run_path(task.id, f"review-{leader.id[:12]}.log"),
-        lambda answer: space.append(
-            Draft(body=answer.build_cost_entry("reviewer", task.id)), reviewer.by
-        ),
-        verdict=leader.verdict,
-    )
-    if vote.rejects:
-        doubt = " ".join(f"The reviewer would reject it. {vote.check or vote.reason}".split())
-        vote = replace(vote, risk="high", check=single_review.clean_reason(doubt))
-    if task.body.electorate:  # an abstention would use up a designated voter's first vote
-        vote = replace(vote, by=replace(vote.by, name="race-reviewer"))
-    is_advice = reviewer.is_adviser or not vote.rejects
-    single_review.record_review(space, leader.id, vote, is_advice=is_advice, is_unranked=True)
-    space.commit_journal()

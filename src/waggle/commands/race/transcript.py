@@ -18,11 +18,7 @@ from waggle.agents.races.transcripts import (
     parse_output,
     select_task_run,
 )
-from waggle.clients.output.transcript_render import (
-    Passage,
-    PassageKind,
-    select_transcript_page,
-)
+from waggle.clients.output.transcript_render import Passage, PassageKind, select_transcript_page
 from waggle.commands.context import Context
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.errors import InvalidError, NotFoundError, WaggleError

@@ -3,5 +3,4 @@
 share            shares files, lists their saved versions and restores them
 scan             syncs shared files before other commands run
 candidate_edits  records a candidate's edits to shared files
-claude_memory    shares Claude Code's memory directory
 """

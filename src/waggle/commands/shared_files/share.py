@@ -3,40 +3,35 @@
 from __future__ import annotations
 
 import os
-from collections import Counter
 from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import closing
 from typing import Annotated
 
 from waggle.commands.context import DEFAULT_SPACE, Context, Durable
 from waggle.commands.operation import LimitOpt, arg, operation, opt
-from waggle.commands.shared_files import claude_memory
 from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.errors import WaggleError
 from waggle.onboarding.claude_memory import MEMORY_DIR
+from waggle.shared_files import claude_memory
 from waggle.shared_files.disk import (
     SharedFiles,
-    UnshareableFileError,
     find_shared_root,
-    is_shareable,
-    read_text_file,
+)
+from waggle.shared_files.history import (
+    find_concurrent_edits,
+    list_changed_lines,
+    read_version,
 )
 from waggle.shared_files.known_versions import VersionStore
 from waggle.shared_files.merged_text import (
-    UnreadableTextError,
     build_edit_draft,
     compute_merged_text,
-    read_blob_text,
-    replay_saves,
 )
+from waggle.shared_files.path_rules import require_shareable, resolve_shared_path
 from waggle.shared_files.watcher import require_main_worktree
 from waggle.state.file_saves import FileSave, StoredSave, list_file_saves, list_saved_paths
 from waggle.store.wakeup import is_daemon_running
-from waggle.textmerge.conflicts import SavedChange, find_line_conflicts
-from waggle.textmerge.merge import Text
-from waggle.utils.ids import normalize_id_prefix, require_unique_match
 from waggle.utils.model import Model
-from waggle.utils.spelling import StoredNames
 from waggle.utils.text import (
     format_count,
     format_epoch_ms,
@@ -48,8 +43,6 @@ from waggle.utils.text import (
 
 FileArg = Annotated[str, arg("FILE", "a shared file")]
 MAX_ROWS_SHOWN = 20
-RECENT_SAVES = 50
-"""How many recent saves are searched for concurrent edits of a line."""
 
 
 class SharedItems(Model, frozen=True, kw_only=True):
@@ -104,11 +97,11 @@ def share(
     memory_paths = (os.path.join(context.repository.work_tree or "", MEMORY_DIR),) if claude else ()
     relative_paths = [_to_work_tree_path(context, path) for path in (*paths, *memory_paths)]
     for path in () if stop else relative_paths:
-        _check_shareable(context, path)
+        require_shareable(context.repository, path, context.environ)
     if claude:
-        claude_memory.require_compatible_settings(context)
+        claude_memory.require_compatible_settings(context.repository)
     if claude and not stop:
-        claude_memory.start_sharing(context)
+        claude_memory.start_sharing(context.repository, context.environ)
     with closing(VersionStore(context.space.store_dir)) as known_texts:
         for path in relative_paths:
             if not stop:
@@ -121,7 +114,7 @@ def share(
                 )
         items = known_texts.list_shared_paths()
     if claude and stop:
-        claude_memory.stop_sharing(context)
+        claude_memory.stop_sharing(context.repository, context.environ)
     sync_shared_files(context, wait_until_stable=True)
     disk = SharedFiles(context.repository.work_tree or "", context.space.store_dir)
     return SharedItems(
@@ -141,52 +134,7 @@ def _to_work_tree_path(context: Context, path: str) -> str:
             "files can only be shared from the main working tree",
             "Run the command there.",
         )
-    directory = os.path.realpath(os.path.join(context.cwd, os.path.dirname(path.rstrip("/"))))
-    full_path = os.path.join(directory, os.path.basename(path.rstrip("/")))
-    relative = os.path.relpath(full_path, os.path.realpath(root)).replace(os.sep, "/")
-    if relative.startswith("..") or relative == "." or not is_shareable(f"{relative}/a.md"):
-        raise WaggleError(
-            "invalid",
-            f"{path} cannot be shared: it is hidden or outside {root}",
-            "Specify files or directories inside the repository.",
-        )
-    return relative
-
-
-def _check_shareable(context: Context, path: str) -> None:
-    """Raise `invalid` if `path` cannot be shared safely."""
-    full_path = os.path.join(context.repository.work_tree or "", path)
-    stored = StoredNames(context.repository.work_tree or "").find_spelling(path)
-    if stored != path:
-        raise WaggleError(
-            "invalid",
-            f"{path} is spelled {stored} on this disk, and other devices may tell the two apart",
-            "Nothing was shared. Copy that spelling into the command, or rename the file.",
-        )
-    if os.path.islink(full_path):
-        raise WaggleError("invalid", f"{path} is a symbolic link", "Share its target instead.")
-    if not os.path.isdir(full_path):
-        if not is_shareable(path) and os.path.exists(full_path):
-            raise WaggleError(
-                "invalid",
-                f"{path} is not a .md or .txt file, and line-based merging could corrupt it",
-                "Share only notes and lists.",
-            )
-        try:
-            read_text_file(full_path)
-        except UnshareableFileError as error:
-            hint = "Share only notes and lists. Use `waggle import` for files that waggle renders."
-            raise WaggleError("invalid", f"{path} cannot be shared: {error}", hint) from error
-    from waggle.git.subprocess_git import Git
-
-    git = Git(context.repository.git_dir, context.repository.work_tree, context.environ)
-    if git.run("ls-files", "-z", "--", f":(literal){path}"):
-        raise WaggleError(
-            "invalid",
-            f"git tracks {path}, so switching branches would look like an edit; `git rm -r "
-            f"--cached {path}` untracks it and keeps the files",
-            f"Untrack it, add `/{path}` to .gitignore, and try again.",
-        )
+    return resolve_shared_path(root, context.cwd, path)
 
 
 class FileRow(Model, frozen=True, kw_only=True):
@@ -287,7 +235,10 @@ def files(context: Context) -> SharedList:
                 local_file is None or not (local_file.text or local_file.blocked_reason)
             ):
                 continue
-            concurrent_edits += _find_concurrent_edits(context, path, text)
+            concurrent_edits += (
+                ConcurrentLine(path=path, lines=conflict.lines, devices=conflict.by)
+                for conflict in find_concurrent_edits(context.space, path, text)
+            )
             wait_reason = local_file.blocked_reason if local_file else ""
             behind = local_file is None or local_file.text != text
             state = "waiting" if wait_reason else "changed" if path in pending else "same"
@@ -313,20 +264,6 @@ def files(context: Context) -> SharedList:
         ),
         node=is_daemon_running(context.space.store_dir),
     )
-
-
-def _find_concurrent_edits(context: Context, path: str, text: Text) -> Iterator[ConcurrentLine]:
-    """Yield the lines that several devices changed concurrently in a file's recent saves."""
-    changes = []
-    for save in list_file_saves(context.space.refresh_view(), path)[-RECENT_SAVES:]:
-        with suppress(UnreadableTextError):  # Such a save has no effect yet.
-            texts = (
-                read_blob_text(context.space, save.base),
-                read_blob_text(context.space, save.text),
-            )
-            changes.append(SavedChange(save.replica, *texts))
-    for conflict in find_line_conflicts(text, changes):
-        yield ConcurrentLine(path=path, lines=conflict.lines, devices=conflict.by)
 
 
 class SaveRow(Model, frozen=True, kw_only=True):
@@ -384,14 +321,7 @@ def _load_saves(context: Context, file: str) -> tuple[str, list[StoredSave]]:
 
 
 def _build_save_row(context: Context, save: StoredSave) -> SaveRow:
-    try:
-        old, new = (
-            Counter((read_blob_text(context.space, oid) or "").splitlines())
-            for oid in (save.base, save.text)
-        )
-    except UnreadableTextError:
-        old = new = Counter()
-    added, removed = [*(new - old).elements()], [*(old - new).elements()]
+    added, removed = list_changed_lines(context.space, save)
     lines = [*(f"- {line}" for line in removed), *(f"+ {line}" for line in added)]
     return SaveRow(
         id=save.id,
@@ -439,12 +369,7 @@ def files_restore(
     """
     sync_shared_files(context, wait_until_stable=True)
     path, history = _load_saves(context, file)
-    ids = [item.id for item in history]
-    hint = f"See `waggle files log {sanitize_line(path)}`."
-    save_id = require_unique_match(
-        normalize_id_prefix(at), [item for item in ids if item.startswith(at)], "save", hint
-    )
-    text = replay_saves(context.space, history[: ids.index(save_id) + 1])
+    save_id, text = read_version(context.space, path, history, at)
     with closing(VersionStore(context.space.store_dir)) as known_texts:
         current_text = compute_merged_text(context.space, known_texts, path)
     if text != current_text:

@@ -3,7 +3,6 @@
 status          the `status` command, for people
 prime           the `prime` command, for agents
 token_budget    truncates `prime`'s output to a number of tokens
-summary         queries that both commands use
 assignments     lists the tasks that wait for their assignees
 delegation      what became of the tasks that an agent added
 attention       collects what needs the user's attention

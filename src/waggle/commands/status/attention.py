@@ -12,6 +12,7 @@ from typing import Literal
 
 from msgspec.structs import replace
 
+from waggle.agents.races.undecided import list_open_races
 from waggle.commands.context import Context
 from waggle.commands.effect_status import list_effect_tasks
 from waggle.commands.effects.effects import effects
@@ -19,7 +20,7 @@ from waggle.commands.members.output import list_agents
 from waggle.commands.queue_notices import (
     load_cached_notices,
 )
-from waggle.commands.status.race_questions import list_open_races, list_tasks_awaiting_answer
+from waggle.commands.status.race_questions import list_tasks_awaiting_answer
 from waggle.commands.worker.summary import QueueSummary, WaitingTask, build_queue_summary
 from waggle.decisions.tie_breaks import QUESTION_FILE
 from waggle.errors import WaggleError
@@ -173,7 +174,7 @@ def _list_queue_items(summary: QueueSummary | None) -> Iterator[Need]:
 
 def _list_race_items(context: Context, reviewed: set[str]) -> Iterator[Need]:
     """Yield items for tasks whose candidates are not handled by the queue."""
-    titles = list_open_races(context, reviewed)
+    titles = list_open_races(context.space, reviewed)
     ruled = rulings.filter_tasks_with_rulings(context.space.refresh_view(), titles)
     for task, title in titles.items():
         outcome = leaderboard.rank_candidates(context.space, task)

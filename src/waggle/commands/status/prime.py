@@ -16,25 +16,20 @@ from waggle.commands.context import Context
 from waggle.commands.members.output import AgentShape, list_agents
 from waggle.commands.operation import Tool, encode_result, operation
 from waggle.commands.shared_files.scan import sync_shared_files
-from waggle.commands.status import summary
 from waggle.commands.status.delegation import build_delegated_section
-from waggle.commands.status.summary import OpenCandidate
 from waggle.commands.status.token_budget import (
     Section,
     estimate_max_tokens,
     format_omitted_count,
     truncate_sections,
 )
-from waggle.commands.tasks.output import (
-    ClaimedTask,
-    list_claimable_tasks,
-    list_claimed_tasks,
-    list_unfinished_dependencies,
-)
+from waggle.commands.tasks.output import list_unfinished_dependencies
 from waggle.log.entry import format_writer
-from waggle.state import task_lists
+from waggle.state import overview, task_lists
 from waggle.state.assignees import find_start_obstacle
+from waggle.state.claim_rules import ClaimedTask, list_claimable_tasks, list_claimed_tasks
 from waggle.state.facts import FACTS
+from waggle.state.overview import OpenCandidate
 from waggle.state.tasks import Task
 from waggle.sync.replication_status import load_remote_statuses
 from waggle.utils.model import Model
@@ -81,7 +76,7 @@ def build_claims_section(
 
 def _format_resume_hint(db: sqlite3.Connection, replica: str, task: str) -> str:
     """Describe the task's last checkpoint. Only those of `replica` are available locally."""
-    checkpoint = summary.find_last_checkpoint(db, task)
+    checkpoint = overview.find_last_checkpoint(db, task)
     if checkpoint is None:
         return ""
     note = f" {quote_untrusted(checkpoint.note, _NOTE_BYTES)}" if checkpoint.note else ""
@@ -344,8 +339,11 @@ def _collect_for_race_agent(context: Context) -> PrimeParts:
 
 def _collect_for_standalone_agent(context: Context) -> PrimeParts:
     db, now_ms, writer = context.space.refresh_view(), context.runtime.now_ms(), context.writer
-    claims, unvoted = list_claimed_tasks(context), summary.list_unvoted_candidates(db, writer)
-    ready = list_claimable_tasks(context)[:LINES_MAX]
+    claims, unvoted = (
+        list_claimed_tasks(context.space, context.writer),
+        overview.list_unvoted_candidates(db, writer),
+    )
+    ready = list_claimable_tasks(context.space, context.agent.name)[:LINES_MAX]
     agents = {f"{agent.replica}/{agent.name}": agent for agent in list_agents(context)}
     own_agent = agents.pop(writer, None)
     ready_count = task_lists.count_ready(db, now_ms)

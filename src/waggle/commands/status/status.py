@@ -14,6 +14,7 @@ from contextlib import suppress
 import msgspec
 
 from waggle.agents.races.running import RunningAgent, format_running_details, list_running_agents
+from waggle.agents.races.undecided import list_open_races
 from waggle.commands.answer_status import list_latest_answers
 from waggle.commands.answer_text import (
     BRIEF,
@@ -43,13 +44,7 @@ from waggle.commands.queue_notices import (
 )
 from waggle.commands.shared_files.scan import sync_shared_files
 from waggle.commands.status.assignments import Assignment, format_assignments, list_assignments
-from waggle.commands.status.race_questions import list_open_races, list_tasks_awaiting_answer
-from waggle.commands.status.summary import (
-    RECENT_CANDIDATES,
-    count_open_candidates_and_tasks,
-    count_race_tasks,
-    list_unvoted_candidates,
-)
+from waggle.commands.status.race_questions import list_tasks_awaiting_answer
 from waggle.commands.status_refresh import refresh_rewritten_targets
 from waggle.commands.verdict_text import format_choices, format_finding, format_label
 from waggle.commands.worker.summary import (
@@ -70,6 +65,12 @@ from waggle.ranking.verdicts import Verdict
 from waggle.space import LocalSpace
 from waggle.state.facts import FACTS
 from waggle.state.fields import get_task_state_candidate
+from waggle.state.overview import (
+    RECENT_CANDIDATES,
+    count_open_candidates_and_tasks,
+    count_race_tasks,
+    list_unvoted_candidates,
+)
 from waggle.state.retirement import get_retired_replicas
 from waggle.state.task_entries import State
 from waggle.state.task_lists import Counts, count_tasks_by_state
@@ -364,7 +365,7 @@ def status(context: Context) -> StatusShape:
 
 def _list_races_with_findings(context: Context) -> tuple[WaitingTask, ...]:
     races = []
-    for task, title in list_open_races(context, frozenset()).items():
+    for task, title in list_open_races(context.space, frozenset()).items():
         finding = leaderboard.load_finding(context.space, task)
         if finding.line:
             briefing = leaderboard.load_briefing(

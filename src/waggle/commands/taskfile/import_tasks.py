@@ -145,9 +145,9 @@ def import_queue(  # noqa: PLR0913 - the command's options
         statuses=dict(map(_parse_status_option, status)),
     )
     if onto:
-        from waggle.commands.tasks.targets import resolve_target  # slow to load
+        from waggle.workqueue.integration.target_choice import resolve_target  # slow to load
 
-        onto = resolve_target(context, onto).name
+        onto = resolve_target(context.repository, onto, context.environ).name
     imported = import_queue_file(context, path, test, options, onto)
     if onto and not dry_run:
         imported.notes.append(

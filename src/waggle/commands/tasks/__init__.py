@@ -4,8 +4,7 @@ add            adds tasks
 edit           edits, completes and removes tasks
 claims         takes, renews and releases claims
 listing        lists and shows tasks
-text_edits     what a new text means for runs and candidates
-targets        the --onto and --base options
+text_edits     refreshes the queue after a new text
 given_answers  the answers of a task's dependencies
 output         their result types and text output
 """

@@ -21,6 +21,7 @@ from waggle.commands.tasks import output
 from waggle.errors import NotFoundError, WaggleError
 from waggle.log.line import validate_name
 from waggle.state.duplicate_titles import Similar, find_similar_tasks
+from waggle.state.edit_rules import require_task_text
 from waggle.state.fences import update_fences
 from waggle.state.task_entries import (
     DEFAULT_PRIORITY,
@@ -126,14 +127,14 @@ def _resolve_target_and_base(context: Context, request: TaskAddRequest) -> tuple
     """Return the target that `request` names or implies, or else "", and the base commit."""
     if not (request.onto or request.base):
         return "", _resolve_base_commit(context, None)
-    from waggle.commands.tasks import targets  # slow to load
+    from waggle.workqueue.integration import target_choice  # slow to load
 
     onto, base = "", None
     if request.base:
-        onto, revision = targets.find_named_branch(context, request.base)
+        onto, revision = target_choice.find_named_branch(context.repository, request.base)
         base = _resolve_base_commit(context, revision)
     if request.onto:
-        target = targets.resolve_target(context, request.onto)
+        target = target_choice.resolve_target(context.repository, request.onto, context.environ)
         return target.name, base or target.commit
     return onto, base
 
@@ -205,16 +206,6 @@ def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
         wants_answer=request.answer,
         attempts=request.attempts,
     )
-
-
-def require_task_text(title: str, prompt: str) -> None:
-    """Raise `invalid` if an agent would get only white space as its task."""
-    if not (prompt or title).strip():
-        raise WaggleError(
-            "invalid",
-            "the text that agents would get for this task is blank; nothing was changed",
-            "Describe the work in the prompt, or in the title of a task that has no prompt.",
-        )
 
 
 def validate_agent_name(name: str | None) -> str:

@@ -20,7 +20,6 @@ from waggle.commands.tasks.output import (
     build_claim_release,
     build_task_row,
     format_task_row,
-    list_claimable_tasks,
     list_own_claims,
 )
 from waggle.errors import EXIT_TAKEN, NotFoundError, WaggleError
@@ -29,6 +28,7 @@ from waggle.log.entry import format_writer
 from waggle.space import Draft
 from waggle.state import claims, tasks
 from waggle.state.assignees import find_start_obstacle
+from waggle.state.claim_rules import list_claimable_tasks, list_replaceable_claims
 from waggle.state.claims import LEASE_S_MAX, Claim, TaskClaim, TaskRelease, TaskRenew
 from waggle.state.fields import read_write_ids
 from waggle.state.task_entries import SUPERSEDED_MAX
@@ -200,12 +200,7 @@ def _append_claim(
     anyway: bool,
 ) -> Taken:
     """Claim `task`, replacing all claims with `anyway`, and else those that are no obstacle."""
-    active_claims = claims.list_unreleased_claims(context.space.refresh_view(), task)
-    over = [
-        other.id
-        for other in active_claims
-        if anyway or other.placeholder or other.by == context.writer or not other.is_active(now_ms)
-    ]
+    over = list_replaceable_claims(context.space, task, context.writer, now_ms, anyway=anyway)
     claim = TaskClaim(task=task, lease_s=lease_s, over=tuple(over[:SUPERSEDED_MAX]))
     written, _ = context.append(claim)
     outcome = _build_own_claim_result(context, written.id, reservation)
@@ -218,7 +213,7 @@ def _append_claim(
 def _select_task(context: Context, prefix: str | None, now_ms: int) -> Task:
     if prefix:
         return context.resolve_task(prefix)
-    ready = list_claimable_tasks(context)
+    ready = list_claimable_tasks(context.space, context.agent.name)
     if not ready:
         raise _build_no_ready_task_error(context, now_ms)
     return ready[0]
@@ -234,7 +229,7 @@ def _reserve_in_ledger(
     """
     db, first_taken = context.space.refresh_view(), None
     reserver = task_locks.TaskReserver(context.space, context.writer)
-    for task in requested or list_claimable_tasks(context):
+    for task in requested or list_claimable_tasks(context.space, context.agent.name):
         is_ours, reservation = reserver.reserve(task.id, lease_s, read_write_ids(db, task.id))
         if is_ours:
             return True, task, reservation

@@ -21,18 +21,13 @@ from waggle.commands.operation import (
 )
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.tasks import output
-from waggle.commands.tasks.add import (
-    PromptOpt,
-    ProtectOpt,
-    WorkOpt,
-    require_task_text,
-    validate_agent_name,
-)
+from waggle.commands.tasks.add import PromptOpt, ProtectOpt, WorkOpt, validate_agent_name
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ledger import task_locks
 from waggle.log.entry import Body
 from waggle.ranking import candidates
 from waggle.state import cycles
+from waggle.state.edit_rules import require_task_text, select_superseded_writes
 from waggle.state.fences import update_fences
 from waggle.state.targets import TargetMove
 from waggle.state.task_entries import (
@@ -260,7 +255,9 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
             "no changes were specified",
             "Specify a field to change, such as title, prompt, note or priority.",
         )
-    superseded = output.select_superseded_writes(context, task, values, request.supersedes)
+    superseded = select_superseded_writes(
+        context.space, context.writer, task, values, request.supersedes
+    )
     body = TaskEdit(task=task, over=superseded, **values)  # type: ignore[arg-type] # validated on append
     return _append_text_edit(context, body, settings, prompt, keep=request.keep)
 
@@ -283,9 +280,10 @@ def _build_setting_entries(
         )
         entries.append(bounds)
     if request.onto:
-        from waggle.commands.tasks import targets  # slow to load
+        from waggle.workqueue.integration import target_choice  # slow to load
 
-        entries.append(targets.build_move(context, task, request.onto))
+        onto = target_choice.resolve_target(context.repository, request.onto, context.environ)
+        entries.append(target_choice.build_move(context.space, task, onto.name))
     return entries
 
 
@@ -295,6 +293,7 @@ def _append_text_edit(
     """Append an edit whose full prompt is `prompt`, and report what a new text leads to."""
     from waggle.agents.runs import prompts, task_text
     from waggle.commands.tasks import text_edits
+    from waggle.workqueue.text_changes import keep_results
 
     space, task = context.space, context.resolve_task(body.task)
     if body.title or body.prompt is not None:
@@ -303,7 +302,7 @@ def _append_text_edit(
     before = task_text.hash_task_text(space, task)
     if context.earlier_write_with_same_key and (body.title or body.prompt or body.note):
         before = ""  # the first call has changed the text already
-    body = text_edits.keep_results(context, task, body, prompt) if keep else body
+    body = keep_results(space, task, body, prompt) if keep else body
     outcome = _append_task_edit(
         context, body, *settings, content=prompts.build_prompt_attachment(prompt)
     )
@@ -350,15 +349,15 @@ def task_done(
     names: tuple[Field, ...] = ("state",) if note is None else ("state", "note")
     body = TaskEdit(
         task=task,
-        over=output.select_superseded_writes(context, task, names, supersedes),
+        over=select_superseded_writes(context.space, context.writer, task, names, supersedes),
         state="done",
         result=None if result is None else context.resolve_candidate(result, task),
         note=UNSET if note is None else note,
     )
     if note is not None:  # it reports on the work, and asks for nothing
-        from waggle.commands.tasks.text_edits import keep_results
+        from waggle.workqueue.text_changes import keep_results
 
-        body = keep_results(context, context.resolve_task(task), body)
+        body = keep_results(context.space, context.resolve_task(task), body)
     # Release the claim in the same transaction, so that a crash cannot leave only half done.
     outcome = _append_task_edit(context, body, output.build_claim_release(context, task))
     task_locks.release_task(context.space, task, context.writer, done_entry=outcome.entry)
@@ -391,7 +390,7 @@ def task_remove(
     The task is kept if it has an edit that you have not seen.
     """
     task = context.resolve_task(task).id
-    superseded = output.select_superseded_writes(context, task, FIELDS, supersedes)
+    superseded = select_superseded_writes(context.space, context.writer, task, FIELDS, supersedes)
     return _append_task_edit(
         context,
         TaskRemove(task=task, over=tuple(write_id for write_id in superseded if write_id != task)),

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from hashlib import blake2b
 from typing import Literal
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.commands.context import Context
@@ -15,6 +13,10 @@ from waggle.commands.forge_links import ForgeLinks, format_brief_links, read_for
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates
 from waggle.state import claims, task_lists, tasks
+from waggle.state.claim_rules import (
+    get_claim_state,
+    list_claimed_tasks,
+)
 from waggle.state.claims import Claim, TaskRelease
 from waggle.state.duplicate_titles import Similar
 from waggle.state.effect_tasks import is_effect_writer
@@ -22,15 +24,13 @@ from waggle.state.fields import (
     Fields,
     FieldWrite,
     find_edits_surviving_removal,
-    is_bookkeeping,
     list_current_writes,
-    read_write_ids,
 )
 from waggle.state.registers import Register
-from waggle.state.task_entries import SUPERSEDED_MAX, Field, State
+from waggle.state.task_entries import Field, State
 from waggle.state.task_lists import TaskDependency
 from waggle.state.tasks import Task
-from waggle.utils.ids import SEEN_ID_CHARS, normalize_id_prefix, require_unique_match
+from waggle.utils.ids import SEEN_ID_CHARS
 from waggle.utils.model import Model
 from waggle.utils.text import (
     format_epoch_ms,
@@ -41,11 +41,8 @@ from waggle.utils.text import (
 )
 from waggle.workqueue.integration.task_targets import load_targets
 
-_SEEN_HINT = "Use the `seen` value from `waggle task show TASK --json`."
 MAX_BLOCKERS_SHOWN = 5
 """How many blocking tasks are printed."""
-READY_MAX = 100
-"""How many ready tasks a device chooses from."""
 NOT_EXCLUSIVE_NOTE = (
     "claimed, but not exclusively: another agent may claim it too before you both sync"
 )
@@ -147,38 +144,10 @@ def list_own_claims(context: Context, task: str | None = None) -> list[Claim]:
     )
 
 
-def list_claimable_tasks(context: Context) -> list[Task]:
-    """Return the tasks that the caller may start, in the order in which it should claim them.
-
-    Tasks are ordered by priority and then by age. If other devices take part, ties are shuffled per
-    device, because all devices would otherwise claim the same task until they sync.
-    """
-    space = context.space
-
-    def sort_key(task: Task) -> tuple[int, bytes]:
-        return task.body.priority, blake2b(f"{space.replica}{task.id}".encode()).digest()
-
-    ready_tasks = task_lists.list_ready_tasks(
-        space.refresh_view(), context.runtime.now_ms(), READY_MAX, agent=context.agent.name
-    )
-    return (
-        sorted(ready_tasks, key=sort_key)
-        if space.view.get_accepted_heads().keys() - {space.replica}
-        else ready_tasks
-    )
-
-
 def build_claim_release(context: Context, task: str) -> TaskRelease | None:
     """Return an entry that releases the caller's claims on `task`; None if there are none."""
     claim_ids = tuple(claim.id for claim in list_own_claims(context, task))
     return TaskRelease(claims=claim_ids) if claim_ids else None
-
-
-def get_claim_state(claim: Claim, winner: Claim | None) -> Literal["held", "lost", "lapsed"]:
-    """Return the state of `claim`, given the claim that currently wins."""
-    if winner is not None:
-        return "held" if winner.by == claim.by else "lost"
-    return "lost" if claim.taken_over else "lapsed"
 
 
 def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[TaskRow]:
@@ -317,65 +286,6 @@ def _format_field_values(field: Field, register: Register[FieldWrite]) -> Iterat
             yield str(value)
 
 
-def select_superseded_writes(
-    context: Context, task: str, names: Iterable[Field], supersedes: Iterable[str]
-) -> tuple[str, ...]:
-    """Return the writes that an edit of the fields `names` supersedes.
-
-    These are the task's original entry, the same agent's writes, workers' bookkeeping, and those in
-    `supersedes`: id prefixes, optionally separated by commas, or `all` for every current write.
-    Another agent's write is superseded only by name, because a writer that has not seen it cannot
-    have judged it.
-
-    Raises `not_found` if an id matches no write to this task, and `ambiguous` if it matches
-    several.
-    """
-    fields, writer = tasks.read_task_fields(context.space.refresh_view(), task), context.writer
-    write_ids = read_write_ids(context.space.refresh_view(), task)
-    arguments = {argument.strip() for part in supersedes for argument in part.split(",")} - {""}
-    include_all, named_ids = "all" in arguments, set()
-    for prefix in map(normalize_id_prefix, sorted(arguments - {"all"})):
-        matches = [write_id for write_id in write_ids if write_id.startswith(prefix)]
-        named_ids.add(require_unique_match(prefix, matches, "write to this task", _SEEN_HINT))
-    superseded = {
-        head.id: None
-        for name in names
-        for head in fields[name].heads
-        if include_all
-        or head.id == task
-        or head.by == writer
-        or head.id in named_ids
-        or is_bookkeeping(name, head)
-    }
-    return tuple(superseded)[:SUPERSEDED_MAX]
-
-
-class ClaimedTask(Struct, frozen=True):
-    """A task that the caller claimed, and the state of its newest claim."""
-
-    task: Task
-    claim_state: Literal["held", "lost", "lapsed", "over"]
-    """`over` means that someone else has since finished or removed the task."""
-    winner: Claim | None
-
-
-def list_claimed_tasks(context: Context) -> list[ClaimedTask]:
-    """Return the caller's claimed tasks, including closed ones whose claim is still active."""
-    db, now_ms = context.space.refresh_view(), context.runtime.now_ms()
-    newest: dict[str, Claim] = {}
-    for claim in list_own_claims(context):
-        if not claim.placeholder:
-            newest.setdefault(claim.task, claim)
-    claimed = []
-    for task in tasks.list_tasks_by_id(db, newest):
-        winner = claims.find_winning_claim(db, task.id, now_ms)
-        if task.visible and task.state == "open":
-            claimed.append(ClaimedTask(task, get_claim_state(newest[task.id], winner), winner))
-        elif newest[task.id].is_active(now_ms):
-            claimed.append(ClaimedTask(task, "over", winner))
-    return claimed
-
-
 def list_lost_claims(context: Context) -> list[LostClaim]:
     """Return the caller's claims on open tasks that lost to another agent's."""
     return [
@@ -384,7 +294,7 @@ def list_lost_claims(context: Context) -> list[LostClaim]:
             title=claimed.task.body.title,
             to=claimed.winner.by if claimed.winner else None,
         )
-        for claimed in list_claimed_tasks(context)
+        for claimed in list_claimed_tasks(context.space, context.writer)
         if claimed.claim_state == "lost"
     ]
 

@@ -9,6 +9,12 @@ from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.races import resume, run_planning
+from waggle.agents.races.open_questions import (
+    list_resuming_slots,
+    select_answerable_questions,
+    validate_answer_text,
+)
+from waggle.agents.races.undecided import filter_race_questions
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import RequiredTaskArg, arg, operation
 from waggle.commands.race.launch import run_race_slots, try_run_in_active_race
@@ -17,26 +23,22 @@ from waggle.commands.results import output
 from waggle.commands.results.output import CandidateShape
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.commands.worker.single_run import run_single_attempt
-from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.errors import EXIT_FAILED
 from waggle.state.agent_questions import (
-    ANSWER_CHARS_MAX,
     AgentQuestion,
     RunAnswer,
     find_question,
-    list_questions,
 )
 from waggle.state.remarks import list_comments_for_run
-from waggle.state.runs import Run, RunPlan, RunStatus, list_runs, list_worker_runs
+from waggle.state.runs import Run, RunPlan, RunStatus, list_runs
 from waggle.state.tasks import Task
 from waggle.utils.model import Model
 from waggle.utils.text import (
     format_count,
-    format_truncated_list,
     replace_control_chars,
     sanitize_line,
     shorten_id,
 )
-from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling import leaderboard
 
 
@@ -108,27 +110,16 @@ def answer(
     immediately.
     """
     resolved_task = context.resolve_task(task)
-    _validate_answer_text(text)
-    questions = _select_answerable_questions(context, resolved_task)
-    db, local_replica = context.space.refresh_view(), context.space.replica
-    queue_runs = {
-        (run.replica, run.slot) for run in list_worker_runs(db) if run.task == resolved_task.id
-    }
-    raced = [
-        question for question in questions if (question.replica, question.slot) not in queue_runs
-    ]
-    if context.earlier_write_with_same_key is None:
+    validate_answer_text(text)
+    space = context.space
+    written = context.earlier_write_with_same_key
+    earlier = None if written is None else context.read_recorded_body(written, RunAnswer)
+    questions = select_answerable_questions(space, resolved_task, earlier)
+    raced = filter_race_questions(space, questions)
+    if earlier is None:
         _record_answers_and_plan_runs(context, resolved_task, questions, raced, text)
-    context.space.commit_journal()
-    raced_ids = {question.id for question in raced}
-    slots = [
-        run.slot
-        for run in list_runs(context.space.refresh_view(), resolved_task.id, local_replica)
-        if any(
-            question.id in raced_ids
-            for _, question in resume.list_questions_leading_to_run(context.space, run)[-1:]
-        )
-    ]
+    space.commit_journal()
+    slots = list_resuming_slots(space, resolved_task.id, raced)
     _resume_runs(context, resolved_task, slots)
     refresh_snapshot(context, resolved_task.id)
     return Answered(
@@ -140,64 +131,6 @@ def answer(
             for run in _list_runs(context, resolved_task, slots)
         ],
         durable=Durable(frame=True),
-    )
-
-
-def _validate_answer_text(text: str) -> None:
-    if not text.strip():
-        raise WaggleError(
-            "usage",
-            "the answer is empty; nothing was recorded",
-            'Give it after the task: `waggle answer TASK "Use EUR"`.',
-        )
-    if len(text) > ANSWER_CHARS_MAX:
-        raise WaggleError(
-            "limit",
-            f"the answer is longer than {ANSWER_CHARS_MAX} characters; nothing was recorded",
-            "Shorten it, or commit the details to a file and name that file in the answer.",
-        )
-
-
-def _select_answerable_questions(context: Context, task: Task) -> list[AgentQuestion]:
-    """Return the open questions of `task` that this device can act on; raise if there are none."""
-    db, local_replica = context.space.refresh_view(), context.space.replica
-    all_questions = list_questions(db, get_trusted_replicas(db, local_replica))
-    task_questions = [question for question in all_questions if question.task == task.id]
-    if context.earlier_write_with_same_key is not None:  # a repeated --key
-        first = context.read_recorded_body(context.earlier_write_with_same_key, RunAnswer)
-        return [question for question in task_questions if question.answer == first.text]
-    queue_runs = {(run.replica, run.slot) for run in list_worker_runs(db) if run.task == task.id}
-    unanswered = [question for question in task_questions if question.answer is None]
-    answerable = [
-        question
-        for question in unanswered
-        if question.replica == local_replica or (question.replica, question.slot) in queue_runs
-    ]
-    if answerable:
-        return answerable
-    if unanswered:
-        raise WaggleError(
-            "environment",
-            f"the agent asked in a race on device {unanswered[0].replica[:8]}, and only that device"
-            " can resume it; nothing was recorded",
-            f"Run `waggle answer {shorten_id(task.id)} TEXT` there.",
-        )
-    waiting = list(
-        dict.fromkeys(
-            shorten_id(question.task) for question in all_questions if question.answer is None
-        )
-    )
-    reason = "its question was already answered" if task_questions else "no agent has asked one"
-    raise WaggleError(
-        "not_found",
-        f"task {shorten_id(task.id)} has no open question: {reason}; nothing was recorded",
-        f"These tasks have one: {format_truncated_list(waiting, 5)}. `waggle status` shows the "
-        "questions."
-        if waiting
-        else (
-            f"To leave a note for its next agent, run `waggle task edit {shorten_id(task.id)} "
-            "--note TEXT`."
-        ),
     )
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import zip_longest
@@ -11,8 +9,12 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
-from waggle.agents import command_lines
-from waggle.agents.races import feedback, race_status, recipients, run_planning
+from waggle.agents.races import race_status, recipients, run_planning
+from waggle.agents.races.revision_requests import (
+    find_author_command,
+    require_revisable,
+    resolve_location,
+)
 from waggle.agents.races.single_attempt import end_abandoned_runs
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import Arg, Tool, arg, operation, opt
@@ -27,23 +29,20 @@ from waggle.commands.worker.single_run import run_single_attempt
 from waggle.decisions.selection import find_leading_candidate
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.git.locate import Repository
-from waggle.log.entry import format_writer
 from waggle.ranking import candidates
 from waggle.ranking.ballot import BallotCandidate, find_candidate_by_agent
 from waggle.ranking.candidates import CandidateOrigin
 from waggle.ranking.rules import has_failed
 from waggle.ranking.verdicts import REASON_CHARS_MAX, format_verdict
 from waggle.space import Draft
-from waggle.state.fields import get_task_state_candidate
 from waggle.state.remarks import Remark, list_comments_for_run
 from waggle.state.runs import RunPlan, RunStatus, list_race_tasks, list_runs
 from waggle.state.steering import AgentMessage, MessageReceipt
-from waggle.state.tasks import Task, read_task_fields
-from waggle.utils.ids import get_writer_replica
+from waggle.state.tasks import Task
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
-from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.scheduling import leaderboard, status_cache
+from waggle.workqueue.scheduling import leaderboard
+from waggle.workqueue.text_changes import require_open_task
 from waggle.worktree import commits
 from waggle.worktree.diff import build_patch, format_change_size
 
@@ -166,12 +165,12 @@ def _remark_on_task(
 ) -> RevisionResult | SentMessage:
     """Send a message to the agents of `task`. If its race has finished, request a revision."""
     space = context.space
-    _require_open_task(context, task)
+    require_open_task(context.space, task)
     is_race = task.id in list_race_tasks(space.refresh_view())
     runs = [run for run in list_runs(space.refresh_view(), task.id) if agent in {None, run.name}]
     if is_race and not any(run.is_pending for run in runs):
         return _revise_best_candidate(context, task, text, at, agent)
-    recipients.list_addressed_runs(context.space, task, agent)
+    recipients.list_addressed_runs(space, task, agent)
     joined = "\n\n".join(
         f"{place}: {part}" if place else part for part, place in zip_longest(text, at)
     )
@@ -182,20 +181,19 @@ def _remark_on_task(
         run_race_slots(context, task, ())
 
     def is_delivered() -> bool:
-        working = recipients.list_working_slots(context.space, task.id, agent)
-        return working <= recipients.list_receivers(context.space, task.id, sent)
+        working = recipients.list_working_slots(space, task.id, agent)
+        return working <= recipients.list_receivers(space, task.id, sent)
 
     if not context.run_async(recipients.wait_until(is_delivered)):
         waiting = "its race or worker, which is not responding"
-    receivers = recipients.list_receivers(context.space, task.id, sent)
+    receivers = recipients.list_receivers(space, task.id, sent)
     local_runs = race_status.select_runs(space, task, ())
     others = [run for run in local_runs if run.slot not in receivers and agent in {None, run.name}]
     if not (receivers or waiting):
         if is_race and others and not any(run.is_pending for run in others):
             return _revise_best_candidate(context, task, text, at, agent, sent)
-        refresh_snapshot(
-            context, task.id
-        )  # its candidate is out of date now, or its stop is lifted
+        # Its candidate is out of date now, or its stop is lifted.
+        refresh_snapshot(context, task.id)
         waiting = "the task's next agent" + ("" if is_race else ", which `waggle work` starts")
     return SentMessage(
         task=task.id,
@@ -204,20 +202,6 @@ def _remark_on_task(
         waiting=waiting,
         missed=[run.candidate for run in others if is_race and run.candidate],
     )
-
-
-def _require_open_task(context: Context, task: Task) -> None:
-    """Raise `invalid` if no agent will work on `task` again."""
-    landed = status_cache.find_accepted_candidate(context.space.store_dir, task.id, landed=True)
-    fields = read_task_fields(context.space.refresh_view(), task.id)
-    is_closed = task.state != "open" and not get_task_state_candidate(fields)
-    if landed or is_closed or not task.visible:
-        raise WaggleError(
-            "invalid",
-            f"task {shorten_id(task.id)} {'has landed' if landed else 'is closed'}, so no agent "
-            "would get the message; nothing was sent",
-            "Request the change with `waggle task add TITLE`.",
-        )
 
 
 def _revise_best_candidate(
@@ -250,20 +234,7 @@ def _revise_candidate(
     leaderboard.require_candidate_files(context.space, old)
     leaderboard.require_base_commit(context.space, task)
     origin = candidates.get_origin(context.space.refresh_view(), candidate_id)
-    if task.body.wants_answer:
-        raise WaggleError(
-            "invalid",
-            "an answer cannot be sent back to its agent; nothing was started",
-            f"To ask again with your comment, run `waggle task edit {shorten_id(task.id)} --note "
-            "TEXT`, and then `waggle work`.",
-        )
-    if origin.commit is None:
-        raise WaggleError(
-            "invalid",
-            f"{shorten_id(candidate_id)} is not a commit",
-            "Only candidates that are commits can be sent back. Nothing was started.",
-        )
-    _require_trusted_author(context, origin.author)
+    require_revisable(context.space, task, candidate_id, origin)
     spec = _resolve_revising_agent(context, task, candidate_id, agent)
     comments = _build_review_comments(context, task, candidate_id, origin, text, at)
     if origin.worked or not race_status.is_race_running(context.space, task.id):
@@ -281,19 +252,6 @@ def _revise_candidate(
     return _build_revision_result(context, task, candidate_id, slot)
 
 
-def _require_trusted_author(context: Context, author: str) -> None:
-    """Raise `not_allowed` if the author's device is untrusted, since agents obey its files."""
-    device = get_writer_replica(author)
-    if device not in get_trusted_replicas(context.space.refresh_view(), context.space.replica):
-        raise WaggleError(
-            "not_allowed",
-            f"{format_writer(author)} made this candidate on a device that you do not trust, so "
-            "your agents will not continue from its files",
-            f"If the device is yours, run `waggle members trust {device[:8]} --operator --reason "
-            "TEXT`.",
-        )
-
-
 def _resolve_revising_agent(
     context: Context, task: Task, candidate_id: str, requested: str | None
 ) -> str:
@@ -302,20 +260,7 @@ def _resolve_revising_agent(
     if requested is not None:
         spec = run_planning.anchor_command_paths(requested, context.repository, base, context.cwd)
     else:
-        run = feedback.find_authoring_run(context.space, task.id, candidate_id)
-        if run is None:
-            author = candidates.get_origin(context.space.refresh_view(), candidate_id).author
-            is_local = author.startswith(f"{context.space.replica}/")
-            author_name = format_writer(author, context.space.replica)
-            reason = "was not started by waggle" if is_local else "runs on another device"
-            raise WaggleError(
-                "environment",
-                f"{author_name}, who made this candidate, {reason}, so there is no agent to send "
-                "it back to",
-                "Nothing was started. Run the command again with `--agent CMD`; that agent gets "
-                "the task, the change and your comments.",
-            )
-        spec = command_lines.expand_home(run.command)
+        spec = find_author_command(context.space, task.id, candidate_id)
     require_runnable_agent(context, [spec], base)
     return spec
 
@@ -348,42 +293,13 @@ def _build_review_comments(
 ) -> list[Remark]:
     """Return the review comments with their locations, for a run that is not planned yet."""
     locations = [
-        _parse_location(context, origin, location)
+        resolve_location(context.repository, origin, location, context.subdirectory)
         for location in (*at, *[""] * (len(text) - len(at)))
     ]
     return [
         Remark(task=task.id, candidate=candidate_id, text=comment, path=path, line=line, slot=1)
         for comment, (path, line) in zip(text, locations, strict=True)
     ]
-
-
-def _parse_location(
-    context: Context, origin: CandidateOrigin, location: str
-) -> tuple[str | None, int | None]:
-    """Resolve an `--at` value to a file and line in the candidate, or raise `not_found`."""
-    if not location:
-        return None, None
-    match = re.fullmatch(r"(.+):([0-9]{1,9})", location, re.DOTALL)
-    for path, line in ((location, None), (match[1], int(match[2])) if match else (location, None)):
-        for full_path in dict.fromkeys((os.path.join(context.subdirectory, path), path)):
-            normalized, repository = os.path.normpath(full_path), context.repository
-            if line is None and any(
-                commits.commit_has_path(repository, commit, normalized)
-                for commit in (origin.commit, origin.base)
-            ):
-                return normalized, None
-            if (
-                line
-                and feedback.read_file_line(repository, origin.commit or "", normalized, line)
-                is not None
-            ):
-                return normalized, line
-    raise WaggleError(
-        "not_found",
-        f"{sanitize_line(location)} does not exist in the candidate; nothing was started",
-        "Give a path relative to the repository root, and a line number in the candidate's "
-        "version. `waggle diff RESULT` shows its changes.",
-    )
 
 
 def _record_comments_and_plan_run(

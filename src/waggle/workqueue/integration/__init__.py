@@ -21,6 +21,7 @@ history          its recent commits, and the candidates that they name
 squashes         finds candidates in commits that do not name them
 landing_states   whether a candidate has landed, given the log and that history
 task_targets     the branch that each task is meant for
+target_choice    the branch that a user chooses for a task
 target_discovery renamed targets, and the targets of older candidates
 target_files     where the store keeps each target's files
 work_settings    the last worker's settings for each target

@@ -6,10 +6,7 @@ from collections.abc import Mapping
 
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.ids import get_writer_replica
-from waggle.workqueue.integration.model import (
-    Attempt,
-    QueueState,
-)
+from waggle.workqueue.integration.model import Attempt, QueueState
 from waggle.workqueue.scheduling import retries
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
 

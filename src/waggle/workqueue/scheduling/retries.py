@@ -6,10 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from waggle.utils.clock import timestamp_to_millis
-from waggle.workqueue.integration.model import (
-    Attempt,
-    QueuedCandidate,
-)
+from waggle.workqueue.integration.model import Attempt, QueuedCandidate
 
 ATTEMPTS_MAX = 3
 """A task fails after this many failed attempts. Editing the task resets the count."""

@@ -4,11 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
-from waggle.workqueue.integration.model import (
-    Attempt,
-    QueuedTask,
-    QueueState,
-)
+from waggle.workqueue.integration.model import Attempt, QueuedTask, QueueState
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
 
 ENTANGLED_REBASES_MIN = 2

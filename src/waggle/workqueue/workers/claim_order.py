@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from waggle.space import LocalSpace
 from waggle.state import claims
+from waggle.state.claim_rules import list_replaceable_claims
 from waggle.utils.ids import get_writer_replica
 from waggle.workqueue.integration.model import LEASE_S, ClaimHolder, QueuedTask
 from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
@@ -32,12 +33,7 @@ class ClaimOrder(Struct, frozen=True):
 
     def list_replaceable_claims(self, task: QueuedTask) -> list[str]:
         """Return the claims on a task that no longer block this worker."""
-        now_ms = self.now_ms()
-        return [
-            claim.id
-            for claim in claims.list_unreleased_claims(self.space.refresh_view(), task.id)
-            if claim.by == self.writer or claim.placeholder or not claim.is_active(now_ms)
-        ]
+        return list_replaceable_claims(self.space, task.id, self.writer, self.now_ms())
 
     def count_claims(self, task: str) -> int:
         """Return the number of claims in force on a task."""

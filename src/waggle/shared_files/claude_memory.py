@@ -1,12 +1,13 @@
-"""`share --claude`, which moves Claude Code's memory into a shared directory and back."""
+"""Moves Claude Code's memory into a shared directory and back."""
 
 from __future__ import annotations
 
 import contextlib
 import os
+from collections.abc import Mapping
 
-from waggle.commands.context import Context
 from waggle.errors import WaggleError
+from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.onboarding import claude_memory
 from waggle.onboarding.managed_blocks import UnsafeEditError
@@ -14,9 +15,9 @@ from waggle.textmerge.merge import merge_text
 from waggle.utils.files import open_atomic_write, read_file
 
 
-def require_compatible_settings(context: Context) -> None:
+def require_compatible_settings(repository: Repository) -> None:
     """Raise `invalid` if Claude Code's settings conflict with sharing or cannot be edited."""
-    work_tree = context.repository.work_tree or ""
+    work_tree = repository.work_tree or ""
     try:
         configured_dir = claude_memory.read_configured_memory_dir(work_tree)
     except UnsafeEditError as error:
@@ -33,9 +34,7 @@ def require_compatible_settings(context: Context) -> None:
             "Remove `autoMemoryDirectory` from it, and move the files to "
             f"{claude_memory.MEMORY_DIR}/.",
         )
-    if Git(context.repository.git_dir, work_tree).run(
-        "ls-files", "-z", "--", claude_memory.SETTINGS_FILE
-    ):
+    if Git(repository.git_dir, work_tree).run("ls-files", "-z", "--", claude_memory.SETTINGS_FILE):
         raise WaggleError(
             "invalid",
             f"git tracks {claude_memory.SETTINGS_FILE}, but it has to hold a path that is "
@@ -44,24 +43,24 @@ def require_compatible_settings(context: Context) -> None:
         )
 
 
-def start_sharing(context: Context) -> None:
+def start_sharing(repository: Repository, environ: Mapping[str, str]) -> None:
     """Point Claude Code at the shared directory, and move its existing memory there."""
-    work_tree = context.repository.work_tree or ""
-    claude_memory.configure_memory_dir(work_tree, context.repository.common_dir, remove=False)
+    work_tree = repository.work_tree or ""
+    claude_memory.configure_memory_dir(work_tree, repository.common_dir, remove=False)
     os.makedirs(os.path.join(work_tree, claude_memory.MEMORY_DIR), exist_ok=True)
     _move_files(
-        claude_memory.get_default_memory_dir(work_tree, context.environ),
+        claude_memory.get_default_memory_dir(work_tree, environ),
         os.path.join(work_tree, claude_memory.MEMORY_DIR),
     )
 
 
-def stop_sharing(context: Context) -> None:
+def stop_sharing(repository: Repository, environ: Mapping[str, str]) -> None:
     """Point Claude Code back at its own directory, and move all files there."""
-    work_tree = context.repository.work_tree or ""
-    claude_memory.configure_memory_dir(work_tree, context.repository.common_dir, remove=True)
+    work_tree = repository.work_tree or ""
+    claude_memory.configure_memory_dir(work_tree, repository.common_dir, remove=True)
     _move_files(
         os.path.join(work_tree, claude_memory.MEMORY_DIR),
-        claude_memory.get_default_memory_dir(work_tree, context.environ),
+        claude_memory.get_default_memory_dir(work_tree, environ),
     )
 
 

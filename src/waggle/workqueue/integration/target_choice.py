@@ -1,9 +1,12 @@
-"""The `--onto` and `--base` options of tasks."""
+"""Which branch a task's `--onto` or `--base` names, and whether the task may move there."""
 
 from __future__ import annotations
 
-from waggle.commands.context import Context
+from collections.abc import Mapping
+
 from waggle.errors import NotFoundError, WaggleError
+from waggle.git.locate import Repository
+from waggle.space import LocalSpace
 from waggle.state.targets import TargetMove
 from waggle.store.identity import is_race_agent
 from waggle.utils.text import shorten_id
@@ -12,16 +15,16 @@ from waggle.workqueue.integration.task_targets import format_onto_option, map_ta
 from waggle.worktree.commits import open_common_git
 
 
-def resolve_target(context: Context, onto: str) -> target.Target:
+def resolve_target(repository: Repository, onto: str, environ: Mapping[str, str]) -> target.Target:
     """Fetch the branch that `--onto` names. Raise `not_found`, or `not_allowed` for an agent."""
-    if is_race_agent(context.environ):
+    if is_race_agent(environ):
         raise WaggleError(
             "not_allowed",
             "a running agent cannot choose the branch of a task; nothing was changed",
             "Omit --onto. A task that you add is for the same branch as yours.",
         )
     try:
-        return target.fetch_target_branch(context.repository, onto, context.environ)
+        return target.fetch_target_branch(repository, onto, environ)
     except NotFoundError as error:
         raise WaggleError(
             "not_found",
@@ -30,12 +33,12 @@ def resolve_target(context: Context, onto: str) -> target.Target:
         ) from error
 
 
-def find_named_branch(context: Context, revision: str) -> tuple[str, str]:
+def find_named_branch(repository: Repository, revision: str) -> tuple[str, str]:
     """Return the target that `revision` names or "", and a revision that git can resolve.
 
     If the repository has a remote, only that remote's branches count.
     """
-    git = open_common_git(context.repository)
+    git = open_common_git(repository)
     remote = target.choose_remote(git)
     prefix = f"refs/remotes/{remote}/" if remote else "refs/heads/"
     name = revision.removeprefix("refs/heads/").removeprefix(prefix).removeprefix(f"{remote}/")
@@ -45,14 +48,13 @@ def find_named_branch(context: Context, revision: str) -> tuple[str, str]:
     return name, revision if git.find_commit(revision) else prefix + name
 
 
-def build_move(context: Context, task: str, onto: str) -> TargetMove:
+def build_move(space: LocalSpace, task: str, onto: str) -> TargetMove:
     """Return the entry that moves `task` to `onto`. Raise `invalid` if it has landed elsewhere."""
-    name = resolve_target(context, onto).name
-    landed_on = map_tasks_to_landings(context.space).get(task)
-    if landed_on and name not in landed_on:
+    landed_on = map_tasks_to_landings(space).get(task)
+    if landed_on and onto not in landed_on:
         raise WaggleError(
             "invalid",
             f"task {shorten_id(task)} was not moved: the log records a landing on {min(landed_on)}",
-            f"Add a new task with `waggle task add TITLE{format_onto_option(name)}`.",
+            f"Add a new task with `waggle task add TITLE{format_onto_option(onto)}`.",
         )
-    return TargetMove(task=task, onto=name)
+    return TargetMove(task=task, onto=onto)

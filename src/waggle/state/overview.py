@@ -1,4 +1,4 @@
-"""Queries shared by `prime` and `status`: a few items of each kind, and their counts."""
+"""An overview of the work in progress: a few items of each kind, and their counts."""
 
 from __future__ import annotations
 

@@ -1,0 +1,68 @@
+"""The review at the end of a race: who gives it, and how the leader's grade is recorded."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+
+from msgspec.structs import replace
+
+from waggle.agents import command_lines
+from waggle.agents.races.race import Race
+from waggle.agents.races.race_status import select_runs
+from waggle.agents.reviews import reviewer as single_review
+from waggle.agents.reviews.pair_review import PairReviewer
+from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.outcome import Outcome
+from waggle.space import Draft, LocalSpace
+from waggle.state.tasks import Task
+
+
+def describe_open_choice(outcome: Outcome) -> str:
+    """Return why a person has to choose the candidate that lands, or "" if nobody has to."""
+    if outcome.finding.needs_person:
+        return outcome.finding.line
+    if outcome.equals and outcome.finding.kind not in {"better", "disagree"}:
+        return f"{len(outcome.equals)} different candidates pass all tests"
+    return ""
+
+
+def choose_adviser(race: Race, outcome: Outcome) -> str | None:
+    """Choose among the agents that finished. Another may lack a login or be over its limit."""
+    runs = select_runs(race.space, race.task, ())
+    specs = {run: command_lines.expand_home(run.command) for run in runs}
+    authors = [specs[run] for run in runs if outcome.winner and run.candidate == outcome.winner.id]
+    finished = [specs[run] for run in runs if run.status == "done"]
+    return single_review.choose_reviewer(authors, finished)
+
+
+async def grade_leader(
+    space: LocalSpace, task: Task, reviewer: PairReviewer, leader: BallotCandidate
+) -> None:
+    """Record a grade for `leader`. A rejection becomes the highest risk.
+
+    Only a judge's rejection is recorded as one, which stops `--land`.
+    """
+    if not (leader.base and leader.commit and leader.verdict):
+        return
+    os.makedirs(reviewer.directory, exist_ok=True)
+    vote = await single_review.review_candidate(
+        await reviewer.environments.prepare(leader.commit),
+        (leader.base, leader.commit),
+        reviewer.spec,
+        single_review.load_task_text(space, task),
+        tempfile.mkdtemp(prefix="review-", dir=reviewer.directory),
+        space.get_run_path(task.id, f"review-{leader.id[:12]}.log"),
+        lambda answer: space.append(
+            Draft(body=answer.build_cost_entry("reviewer", task.id)), reviewer.by
+        ),
+        verdict=leader.verdict,
+    )
+    if vote.rejects:
+        doubt = " ".join(f"The reviewer would reject it. {vote.check or vote.reason}".split())
+        vote = replace(vote, risk="high", check=single_review.clean_reason(doubt))
+    if task.body.electorate:  # an abstention would use up a designated voter's first vote
+        vote = replace(vote, by=replace(vote.by, name="race-reviewer"))
+    is_advice = reviewer.is_adviser or not vote.rejects
+    single_review.record_review(space, leader.id, vote, is_advice=is_advice, is_unranked=True)
+    space.commit_journal()

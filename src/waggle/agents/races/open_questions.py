@@ -1,0 +1,91 @@
+"""Which of the agents' questions this device can answer, and which runs an answer resumes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from waggle.agents.races import resume
+from waggle.agents.races.undecided import filter_race_questions
+from waggle.errors import WaggleError
+from waggle.space import LocalSpace
+from waggle.state.agent_questions import ANSWER_CHARS_MAX, AgentQuestion, RunAnswer, list_questions
+from waggle.state.runs import list_runs
+from waggle.state.tasks import Task
+from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.view.trust import get_trusted_replicas
+
+
+def validate_answer_text(text: str) -> None:
+    """Raise `usage` if `text` is blank, and `limit` if it is too long."""
+    if not text.strip():
+        raise WaggleError(
+            "usage",
+            "the answer is empty; nothing was recorded",
+            'Give it after the task: `waggle answer TASK "Use EUR"`.',
+        )
+    if len(text) > ANSWER_CHARS_MAX:
+        raise WaggleError(
+            "limit",
+            f"the answer is longer than {ANSWER_CHARS_MAX} characters; nothing was recorded",
+            "Shorten it, or commit the details to a file and name that file in the answer.",
+        )
+
+
+def select_answerable_questions(
+    space: LocalSpace, task: Task, earlier: RunAnswer | None
+) -> list[AgentQuestion]:
+    """Return the open questions of `task` that this device can act on; raise if there are none.
+
+    For a repeated call, return the questions that got its `earlier` answer.
+    """
+    db, local_replica = space.refresh_view(), space.replica
+    all_questions = list_questions(db, get_trusted_replicas(db, local_replica))
+    task_questions = [question for question in all_questions if question.task == task.id]
+    if earlier is not None:
+        return [question for question in task_questions if question.answer == earlier.text]
+    unanswered = [question for question in task_questions if question.answer is None]
+    raced = filter_race_questions(space, unanswered)
+    answerable = [
+        question
+        for question in unanswered
+        if question.replica == local_replica or question not in raced
+    ]
+    if answerable:
+        return answerable
+    if unanswered:
+        raise WaggleError(
+            "environment",
+            f"the agent asked in a race on device {unanswered[0].replica[:8]}, and only that device"
+            " can resume it; nothing was recorded",
+            f"Run `waggle answer {shorten_id(task.id)} TEXT` there.",
+        )
+    waiting = list(
+        dict.fromkeys(
+            shorten_id(question.task) for question in all_questions if question.answer is None
+        )
+    )
+    reason = "its question was already answered" if task_questions else "no agent has asked one"
+    name = shorten_id(task.id)
+    if waiting:
+        names = format_truncated_list(waiting, 5)
+        hint = f"These tasks have one: {names}. `waggle status` shows the questions."
+    else:
+        hint = f"To leave a note for its next agent, run `waggle task edit {name} --note TEXT`."
+    raise WaggleError(
+        "not_found", f"task {name} has no open question: {reason}; nothing was recorded", hint
+    )
+
+
+def list_resuming_slots(
+    space: LocalSpace, task: str, questions: Sequence[AgentQuestion]
+) -> list[int]:
+    """Return the local runs of `task` that continue with the answer to one of `questions`."""
+    ids = {question.id for question in questions}
+    return [
+        run.slot
+        for run in list_runs(space.refresh_view(), task, space.replica)
+        if any(
+            question.id in ids
+            for _, question in resume.list_questions_leading_to_run(space, run)[-1:]
+        )
+    ]

@@ -1,0 +1,55 @@
+"""What races leave to a person. The questions and reviews of the queue are in its snapshot."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from waggle.agents.races.race_status import is_race_running
+from waggle.ranking import candidates
+from waggle.space import LocalSpace
+from waggle.state import overview, runs, task_lists
+from waggle.state.agent_questions import AgentQuestion
+from waggle.state.fields import get_task_state_candidate
+from waggle.state.tasks import list_tasks_by_id, read_task_fields
+
+MAX_TASKS_RANKED = 40
+"""How many tasks with candidates are ranked."""
+
+
+def list_open_races(space: LocalSpace, listed: Collection[str]) -> dict[str, str]:
+    """Return the titles of the open tasks whose candidates the queue does not handle, newest first.
+
+    Races that are still running or ask for an answer, and the tasks in `listed`, are left out.
+    """
+    db = space.refresh_view()
+    recent = candidates.list_newest(db, overview.RECENT_CANDIDATES)
+    newest = dict.fromkeys(task for _, task in recent)
+    titles = task_lists.read_open_titles(db, newest)
+    queue_tasks = {*listed, *runs.filter_worker_tasks(db, titles)}
+    queue_tasks.update(task.id for task in list_tasks_by_id(db, titles) if task.body.wants_answer)
+    waiting = [
+        task
+        for task in newest
+        if task in titles and task not in queue_tasks and not is_race_running(space, task)
+    ]
+    return {
+        task: titles[task]
+        for task in waiting[:MAX_TASKS_RANKED]
+        if get_task_state_candidate(read_task_fields(db, task)) is None
+    }
+
+
+def filter_race_questions(
+    space: LocalSpace, questions: Sequence[AgentQuestion]
+) -> list[AgentQuestion]:
+    """Return those of `questions` that were asked in a race, and not in a worker's run."""
+    if not questions:
+        return []
+    queue_runs = {
+        (run.task, run.replica, run.slot) for run in runs.list_worker_runs(space.refresh_view())
+    }
+    return [
+        question
+        for question in questions
+        if (question.task, question.replica, question.slot) not in queue_runs
+    ]

@@ -1,0 +1,59 @@
+"""What an edit of a task must contain, and which earlier writes it supersedes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from waggle.errors import WaggleError
+from waggle.space import LocalSpace
+from waggle.state import tasks
+from waggle.state.fields import is_bookkeeping, read_write_ids
+from waggle.state.task_entries import SUPERSEDED_MAX, Field
+from waggle.utils.ids import normalize_id_prefix, require_unique_match
+
+_SEEN_HINT = "Use the `seen` value from `waggle task show TASK --json`."
+
+
+def select_superseded_writes(
+    space: LocalSpace, writer: str, task: str, names: Iterable[Field], supersedes: Iterable[str]
+) -> tuple[str, ...]:
+    """Return the writes that an edit of the fields `names` by `writer` supersedes.
+
+    These are the task's original entry, the same agent's writes, workers' bookkeeping, and those in
+    `supersedes`: id prefixes, optionally separated by commas, or `all` for every current write.
+    Another agent's write is superseded only by name, because a writer that has not seen it cannot
+    have judged it.
+
+    Raises `not_found` if an id matches no write to this task, and `ambiguous` if it matches
+    several.
+    """
+    db = space.refresh_view()
+    fields = tasks.read_task_fields(db, task)
+    write_ids = read_write_ids(db, task)
+    arguments = {argument.strip() for part in supersedes for argument in part.split(",")} - {""}
+    include_all = "all" in arguments
+    named_ids = set()
+    for prefix in map(normalize_id_prefix, sorted(arguments - {"all"})):
+        matches = [write_id for write_id in write_ids if write_id.startswith(prefix)]
+        named_ids.add(require_unique_match(prefix, matches, "write to this task", _SEEN_HINT))
+    superseded = {
+        head.id: None
+        for name in names
+        for head in fields[name].heads
+        if include_all
+        or head.id == task
+        or head.by == writer
+        or head.id in named_ids
+        or is_bookkeeping(name, head)
+    }
+    return tuple(superseded)[:SUPERSEDED_MAX]
+
+
+def require_task_text(title: str, prompt: str) -> None:
+    """Raise `invalid` if an agent would get only white space as its task."""
+    if not (prompt or title).strip():
+        raise WaggleError(
+            "invalid",
+            "the text that agents would get for this task is blank; nothing was changed",
+            "Describe the work in the prompt, or in the title of a task that has no prompt.",
+        )

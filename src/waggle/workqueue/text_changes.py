@@ -1,0 +1,80 @@
+"""What a change of a task's text means for its runs and candidates."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from waggle.agents.runs import prompts, task_text
+from waggle.agents.runs.chosen_answers import AnswerReader
+from waggle.agents.runs.text_versions import hash_text
+from waggle.errors import WaggleError
+from waggle.space import LocalSpace
+from waggle.state import claims
+from waggle.state.fields import get_task_state_candidate
+from waggle.state.runs import list_runs
+from waggle.state.task_entries import SUPERSEDED_MAX, TaskEdit
+from waggle.state.tasks import Task, find_task, read_task_fields
+from waggle.utils.ids import get_writer_replica
+from waggle.utils.text import shorten_id
+from waggle.workqueue.scheduling import leaderboard, status_cache
+
+
+def keep_results(space: LocalSpace, task: Task, edit: TaskEdit, prompt: str = "") -> TaskEdit:
+    """Return `edit` so that it leaves the work on `task` valid. `prompt` is its full prompt.
+
+    An edit without text instead declares the newest out-of-date candidates valid.
+    """
+    kept = {*task_text.list_current_hashes(space, task)}
+    if (edit.title, edit.prompt, edit.note, edit.state) == (UNSET,) * 4:
+        kept.update([*task_text.find_outdated_candidates(space, task).values()][-1:])
+    if edit.prompt is UNSET:
+        prompt = task.body.prompt and prompts.load_full_prompt(space, task)
+    text_hash = hash_text(
+        prompt or edit.title or task.body.title,
+        prompts.load_trusted_note(space, task) if edit.note is UNSET else edit.note,
+        *AnswerReader(space).read_text_version(task).answers,
+    )
+    return replace(edit, text_hash=text_hash, keeps=tuple(sorted(kept))[:SUPERSEDED_MAX])
+
+
+def require_open_task(space: LocalSpace, task: Task) -> None:
+    """Raise `invalid` if no agent will work on `task` again."""
+    landed = status_cache.find_accepted_candidate(space.store_dir, task.id, landed=True)
+    fields = read_task_fields(space.refresh_view(), task.id)
+    is_closed = task.state != "open" and not get_task_state_candidate(fields)
+    if landed or is_closed or not task.visible:
+        raise WaggleError(
+            "invalid",
+            f"task {shorten_id(task.id)} {'has landed' if landed else 'is closed'}, so no agent "
+            "would get the message; nothing was sent",
+            "Request the change with `waggle task add TITLE`.",
+        )
+
+
+def explain_text_change(space: LocalSpace, task: Task, holders: Sequence[claims.Claim]) -> str:
+    """Return what follows from the new text of `task`, or "". `holders` are its active claims.
+
+    The queue must have been refreshed since the edit.
+    """
+    db = space.refresh_view()
+    name = shorten_id(task.id)
+    if status_cache.find_accepted_candidate(space.store_dir, task.id, landed=True):
+        return f"task {name} has landed, so the new text has no effect; add a new task"
+    runs = (
+        run for claim in holders for run in list_runs(db, task.id, get_writer_replica(claim.by))
+    )
+    if any(run.status is None for run in runs):
+        return f"task {name} is running; its work continues with the new text"
+    cached = status_cache.find_task(space.store_dir, task.id)
+    stored_state = find_task(db, task.id).state  # the refresh may have reopened it
+    is_open = cached.state != "done" if cached else stored_state == "open"
+    if not is_open:
+        return f"task {name} is done, so the new text has no effect"
+    if outdated := [*task_text.find_outdated_candidates(space, task)]:
+        hint = leaderboard.format_revision_hint(space, task.id, outdated[-1])
+        outcome = "be chosen" if task.body.wants_answer else "land"
+        return f"the work on task {name} is out of date and cannot {outcome}; {hint}"
+    return ""
