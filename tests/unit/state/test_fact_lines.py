@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.commands.facts.import_export import _split_input
 from waggle.errors import WaggleError
 from waggle.state.fact_lines import (
     DOCUMENT_VALUES_MAX,
     IMPORT_FACTS_MAX,
     BadLine,
     FactLine,
+    _split_input,
     format_fact_line,
     parse_fact_lines,
 )
