@@ -94,3 +94,9 @@ def test_broken_links_and_missing_paths_are_detected(tmp_path: Path) -> None:
     assert list(find_broken_links(page)) == ["page.md#gone", "gone.png"]
     text = "docs/README.md, docs/gone.md, src/waggle/errors.py and `waggle/gone.py`"
     assert find_missing_paths(text) == ["docs/gone.md", "gone.py"]
+
+
+def test_index_links_to_every_page() -> None:
+    index = ROOT / "docs" / "README.md"
+    linked = {index.parent / target for target in list_link_targets(index.read_text("utf-8"))}
+    assert set(index.parent.rglob("*.md")) - linked == {index}
