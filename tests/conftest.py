@@ -22,7 +22,6 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import Phase, settings
 from tests.support.git.memory import MemoryRepo
 
-from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import Repository, find_repository
 from waggle.git.repo import Repo
 from waggle.log.entry import Agent, Body
@@ -42,6 +41,7 @@ from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
 from waggle.store.identity import KEY_FILE, get_birth_time_ns
 from waggle.store.journal import Written
+from waggle.store_creation import initialize_store
 from waggle.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
 
 if TYPE_CHECKING:

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from waggle import system
-from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent, get_body_fields
 from waggle.log.line import encode_body
@@ -21,6 +20,7 @@ from waggle.space import Draft, LocalSpace, Runtime
 from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
 from waggle.store.journal import PendingLine
+from waggle.store_creation import initialize_store
 
 ANN = Agent(name="ann")
 _GIT_IDENTITY = {"NAME": "Bench", "EMAIL": "bench@waggle.invalid"}

@@ -19,8 +19,6 @@ from waggle.clients.output.transcript_render import Passage
 from waggle.commands.answer_text import AnswerShape, TaskAnswers, VoteShape
 from waggle.commands.context import Durable
 from waggle.commands.device.bug import BugReport
-from waggle.commands.device.checks.findings import Diagnosis
-from waggle.commands.device.checks.protection import Protection
 from waggle.commands.device.doctor import DoctorReport, Examined
 from waggle.commands.device.init_result import DraftedSettings, Initialised
 from waggle.commands.device.services import DeclaredService, ServiceList
@@ -157,6 +155,8 @@ from waggle.commands.worker.summary import (
 from waggle.commands.worker.work import QueueRunResult, Worked
 from waggle.decisions.answers import AnswerConsequences
 from waggle.decisions.review_diffs import ReviewDiff
+from waggle.diagnostics.findings import Diagnosis
+from waggle.diagnostics.protection import Protection
 from waggle.git.remote_errors import RemoteProblem, Trouble
 from waggle.log.invitations import Enroll, Invite, Revoke
 from waggle.logstore.tips import Finding

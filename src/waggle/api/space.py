@@ -355,10 +355,8 @@ def _create_context(
 
 def _initialize_store(context: Context) -> None:
     """Create the store and, as `waggle init` does, make the caller its operator."""
-    from waggle.commands.device.store_setup import (  # it loads libgit2
-        ensure_operators,
-        initialize_store,
-    )
+    from waggle.commands.device.store_setup import ensure_operators  # these load libgit2
+    from waggle.store_creation import initialize_store
 
     try:
         operators = ensure_operators(context)

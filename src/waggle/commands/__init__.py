@@ -14,7 +14,6 @@
   verdict_text     formats verdicts and questions as text
   briefing_lines   formats an author's report and a review
   change_rows      the list of changes, the riskiest first
-  forge_config     the [forge] settings, and the driver for them
   forge_links      each task's issue and pull request
   sandbox_options  the options of the commands that run programs
   task_tests       compares a task's candidates after a test run

@@ -22,24 +22,16 @@ from waggle.git.locate import (
     is_owned_by_other_user,
 )
 from waggle.log.entry import Agent, Body, decode_envelope
-from waggle.log.line import (
-    format_caller_key,
-    make_key_reused_error,
-    validate_caller_key,
-)
+from waggle.log.line import format_caller_key, make_key_reused_error, validate_caller_key
 from waggle.space import Draft, LocalSpace, Runtime
 from waggle.store.identity import is_race_agent, resolve_agent_fields
 from waggle.store.journal import JOURNAL_FILE, Written
 from waggle.utils.clock import CONTENT_BYTES_HARD_MAX
 from waggle.utils.ids import normalize_id_prefix
 from waggle.utils.model import Model
-from waggle.utils.parsing import (
-    decode_json,
-)
+from waggle.utils.parsing import decode_json
 from waggle.utils.text import shorten_id
-from waggle.utils.user_dirs import (
-    create_worktrees_dir,
-)
+from waggle.utils.user_dirs import create_worktrees_dir
 from waggle.utils.user_files import read_user_file
 
 if TYPE_CHECKING:
@@ -255,9 +247,11 @@ class Context:
 
     @property
     def subdirectory(self) -> str:
+        """The current directory relative to the working tree's root; "" at the root."""
         return self.checkout.subdirectory
 
     def make_command_portable(self, command: str, directory: str = "") -> str:
+        """Rewrite `command` so that any device can run it in `directory`; raise `invalid`."""
         return self.checkout.make_command_portable(command, directory)
 
     def make_cwd_command_portable(self, command: str) -> str:

@@ -36,4 +36,8 @@ feedback.py        plans feedback from failing CI and reviews, up to a cap
 feedback_text.py   cleans CI logs and review comments
 log_excerpt.py     chooses the lines of a log that explain a failure
 hook_output.py     quotes the output of hooks in comments
+config.py          the [forge] settings on the target branch and in the working tree
+connection.py      opens the driver for those settings
+setup.py           completes the settings and creates the labels, for `forge init`
+round_hooks.py     a round's options, and the hooks and signing for its commits
 """

@@ -11,4 +11,5 @@ detection          the test commands that the project's files suggest
 service_detection  the services that they suggest
 proposals          those suggestions as values
 settings_file      edits .waggle.toml in the working tree
+draft_rules        what an agent's draft of that file may change
 """

@@ -10,10 +10,7 @@ from waggle.agents.settings_files import RACE_HOSTS_FILE
 from waggle.errors import WaggleError
 from waggle.project.checkout import Checkout
 from waggle.project.local_servers import warn_about_local_servers
-from waggle.project.policy_sources import (
-    find_head_commit,
-    read_checkout_file,
-)
+from waggle.project.policy_sources import find_head_commit, read_checkout_file
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network import gateway
 from waggle.sandbox.services import checks, host

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
-from waggle.agents.events import Event
+from waggle.agents.events import Event, EventName
 from waggle.git.locate import Repository
 from waggle.utils.user_dirs import get_home_dir
 
@@ -28,7 +28,10 @@ class Checkout(Struct, frozen=True, kw_only=True):
     """Receives what the user must know about the settings that are read here."""
 
     def warn(self, message: str) -> None:
-        self.on_event(Event(event="warning", task="", message=message))
+        self.report("warning", message)
+
+    def report(self, event: EventName, message: str) -> None:
+        self.on_event(Event(event=event, task="", message=message))
 
     @property
     def subdirectory(self) -> str:

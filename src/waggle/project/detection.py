@@ -12,10 +12,7 @@ from msgspec import structs
 from waggle.agents.events import Event
 from waggle.errors import WaggleError
 from waggle.project.checkout import Checkout
-from waggle.project.policy_sources import (
-    read_checkout_policy,
-    read_committed_policy,
-)
+from waggle.project.policy_sources import read_checkout_policy, read_committed_policy
 from waggle.project.proposals import ProposedTests
 from waggle.testrunner.changes.relative_paths import strip_leading_cd
 from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck

@@ -19,6 +19,7 @@ from waggle.git.private_refs import PrivateKind, format_private_ref, list_privat
 from waggle.git.repo import PUBLISHED_REF_PREFIXES
 from waggle.utils.files import read_cache_file
 from waggle.utils.model import Model
+from waggle.utils.text import format_size
 
 if TYPE_CHECKING:
     from waggle.git.libgit2 import Objects
@@ -114,3 +115,14 @@ def delete_withheld_refs(
 ) -> None:
     """Delete the private refs of `commits`, which an entry now references."""
     objects.refs.delete_refs([format_private_ref(kind, space, commit) for commit in commits])
+
+
+def format_withheld_candidates(withheld: WithheldCandidates) -> str:
+    """Describe the candidates whose files are not sent, and why."""
+    subject = (
+        "1 candidate is based"
+        if withheld.results == 1
+        else f"{withheld.results} candidates are based"
+    )
+    commits = "a commit" if withheld.commits == 1 else f"{withheld.commits} commits"
+    return f"{subject} on {commits} ({format_size(withheld.bytes)}) that no remote has"

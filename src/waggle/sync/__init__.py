@@ -26,4 +26,6 @@ Nothing that arrives is trusted until it is verified, whichever path it took.
     wire.py                the encoding of its messages
     peer.py, zenoh.py      the live transport, which is faster but never required
     local_discovery.py     how daemons on one machine find each other
+    reachability.py        drops unreachable remotes between the spaces of one sync
+    refused_spaces.py      continues all spaces of a refused store as a trusted new device
 """

@@ -20,7 +20,6 @@ from tests.support.state.task_oracle import TaskOracle
 from tests.support.state.task_worker import Job
 
 from waggle import system
-from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
 from waggle.git.transport import Transport
@@ -29,6 +28,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state import claims, tasks
 from waggle.state.registry import FOLDS
 from waggle.state.task_entries import FIELDS, KINDS, TaskAdd, TaskEdit
+from waggle.store_creation import initialize_store
 from waggle.sync.git_sync import GitSync
 
 PROCESSES = 20 if IS_SOAK else 8

@@ -14,7 +14,6 @@ from tests.integration.sync.test_git_sync import get_only_remote, read_accepted_
 from tests.support.sync.hosts import Host, create_bare_repo, http_host
 
 from waggle.audit import verify_logs
-from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
 from waggle.git.remote_errors import FailureKind
@@ -23,6 +22,7 @@ from waggle.log.entry import Agent
 from waggle.logstore.commit import CommittedSegment
 from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
+from waggle.store_creation import initialize_store
 from waggle.sync import git_sync
 from waggle.sync.git_sync import GitSync
 

@@ -10,8 +10,8 @@ from tests.conftest import World
 from tests.integration.sync.test_git_sync import make_remote
 from tests.support.sync.hosts import create_bare_repo
 
-from waggle.commands.device.checks.findings import Diagnosis
-from waggle.commands.device.doctor import diagnose_ref_layouts
+from waggle.diagnostics.findings import Diagnosis
+from waggle.diagnostics.remotes import diagnose_ref_layouts
 from waggle.git.transport import LOG_REF_PREFIXES, Transport, probe_ref_prefixes
 
 REFUSE = """case "$1" in {pattern}) echo "refs outside what this host takes" >&2; exit 1;; esac"""

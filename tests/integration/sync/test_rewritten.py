@@ -16,13 +16,13 @@ from tests.integration.sync.test_git_sync import (
     sync,
 )
 
-from waggle.commands.device.store_setup import initialize_store
 from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
 from waggle.logstore.commit import format_log_ref
 from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
+from waggle.store_creation import initialize_store
 
 FILTER = "git rm -q --cached --ignore-unmatch secret"
 

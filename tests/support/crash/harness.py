@@ -23,13 +23,13 @@ import msgspec
 import pytest
 from tests.support.crash.writer import Job
 
-from waggle.commands.device.store_setup import initialize_store
 from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
+from waggle.store_creation import initialize_store
 from waggle.system import create_runtime
 
 SPACE = "main"

@@ -22,7 +22,6 @@ from msgspec import Struct
 from tests.conftest import START_MS, Forger
 from tests.support.fleet.backends import Backend, InlineExecutor
 
-from waggle.commands.device.store_setup import initialize_store
 from waggle.commands.device.sync import SpaceSynced, Synced
 from waggle.errors import WaggleError
 from waggle.git.libgit2 import Objects
@@ -38,6 +37,7 @@ from waggle.state.registry import FOLDS
 from waggle.state.replicas import list_replicas
 from waggle.state.tasks import TaskAdd
 from waggle.store import identity
+from waggle.store_creation import initialize_store
 from waggle.sync import git_sync
 from waggle.sync.git_sync import GitSync, Report
 from waggle.sync.gossip import Gossip

@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from tests.conftest import World, git
 from tests.support.forge.world import ForgeWorld
 
-from waggle.commands.device.store_setup import initialize_store
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.reconciler import RoundReport, reconcile, sync_log
 from waggle.forge.round import Round
@@ -28,6 +27,7 @@ from waggle.state.agent_questions import RunQuestion
 from waggle.state.runs import RunEnd, RunPlan
 from waggle.state.tasks import Task, find_task
 from waggle.store.operator_key import derive_public_key
+from waggle.store_creation import initialize_store
 from waggle.testrunner.comparison.contenders import list_uncompared_pairs
 from waggle.view.trust import Trust
 from waggle.workqueue.integration.loader import load_queue_state

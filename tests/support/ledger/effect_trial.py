@@ -16,11 +16,11 @@ from typing import Literal
 
 from tests.support.ledger.servers import find_free_port, run_etcd
 
-from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import find_repository
 from waggle.ledger import effects, factory
 from waggle.space import LocalSpace
 from waggle.state.registry import FOLDS
+from waggle.store_creation import initialize_store
 from waggle.system import create_runtime
 
 Engine = Literal["git", "etcd"]

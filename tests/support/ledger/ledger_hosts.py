@@ -11,12 +11,12 @@ from pathlib import Path
 from tests.conftest import git
 from tests.support.ledger.servers import find_free_port, run_server
 
-from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import find_repository
 from waggle.ledger import factory
 from waggle.ledger.base import Ledger
 from waggle.space import LocalSpace, Runtime
 from waggle.state.registry import FOLDS
+from waggle.store_creation import initialize_store
 from waggle.system import now_ms
 
 SSH = '#!/bin/sh\nexec sh -c "$2"\n'

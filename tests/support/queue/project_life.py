@@ -8,7 +8,6 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from msgspec.structs import replace
 from tests.conftest import World
 
-from waggle.commands.device.store_setup import initialize_store
 from waggle.log.entry import Agent, Body
 from waggle.log.sshsig import sign_message
 from waggle.log.statements import SignedStatement
@@ -21,6 +20,7 @@ from waggle.state.targets import TargetAssign
 from waggle.state.task_entries import TaskAdd, TaskEdit
 from waggle.state.tasks import read_task_fields
 from waggle.store.operator_key import derive_public_key
+from waggle.store_creation import initialize_store
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
 

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.commands.device.store_setup import initialize_store
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository, find_repository
+from waggle.store_creation import initialize_store
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -139,9 +139,9 @@ def test_sha256_repository_is_rejected_before_store_is_created(world: World) -> 
 
 
 def test_unsafe_file_system_is_rejected(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    from waggle.commands.device import store_setup
+    from waggle import store_creation
 
-    monkeypatch.setattr(store_setup, "get_filesystem_type", lambda _path: "nfs4")
+    monkeypatch.setattr(store_creation, "get_filesystem_type", lambda _path: "nfs4")
     with pytest.raises(WaggleError) as caught:
         initialize_store(world.create_repository(), world.runtime)
     assert caught.value.code == "environment"

@@ -6,8 +6,8 @@ import tomllib
 
 import pytest
 
-from waggle.commands.device.draft_rules import admit_draft, list_removals
 from waggle.errors import WaggleError
+from waggle.project.draft_rules import admit_draft, list_removals
 from waggle.project.settings_file import add_settings
 
 PROPOSAL = """\

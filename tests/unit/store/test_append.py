@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.audit import verify_logs
-from waggle.commands.device.store_setup import initialize_store
 from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent
@@ -19,6 +18,7 @@ from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd, list_visible_tasks
 from waggle.store import config
+from waggle.store_creation import initialize_store
 from waggle.utils.clock import AUTO_COMMIT_ENTRIES, CONTENT_BYTES_HARD_MAX
 
 if TYPE_CHECKING:

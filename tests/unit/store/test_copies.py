@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.audit import verify_logs
-from waggle.commands.device.store_setup import initialize_store
 from waggle.git.locate import Repository, find_repository
 from waggle.log.entry import Agent
 from waggle.logstore.segments import SegmentReader
@@ -25,6 +24,7 @@ from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import list_visible_tasks
 from waggle.store.identity import KEY_FILE, NEXT_KEY_FILE
+from waggle.store_creation import initialize_store
 
 if TYPE_CHECKING:
     from tests.conftest import World

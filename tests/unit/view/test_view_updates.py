@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.audit import verify_logs
-from waggle.commands.device.doctor import run_checks
+from waggle.diagnostics.device import run_checks
 from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent, Body

@@ -13,8 +13,8 @@ from typing import Annotated
 from waggle import __version__
 from waggle.clients import CLIENTS
 from waggle.commands.context import Context
-from waggle.commands.device.doctor import run_checks
 from waggle.commands.operation import arg, operation
+from waggle.diagnostics.device import run_checks
 from waggle.errors import WaggleError
 from waggle.secretscan.scanner import scan_text
 from waggle.store.journal import JOURNAL_FILE

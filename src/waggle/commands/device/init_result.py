@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from waggle.commands.device.checks.findings import Diagnosis, format_diagnoses
+from waggle.diagnostics.findings import Diagnosis, format_diagnoses
 from waggle.onboarding.draft_prompt import REFERENCE_PATH
 from waggle.onboarding.installer import Change
 from waggle.project.proposals import ProposedServices, ProposedTests

@@ -3,22 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from waggle.commands.context import Context
 from waggle.git.remote import Remote
 from waggle.git.transport import Transport
-from waggle.log.statements import sign_statement
 from waggle.ranking.candidates import list_ids_by_commits
-from waggle.space import Draft, LocalSpace
 from waggle.sync import refused_log
 from waggle.sync.git_sync import Report
+from waggle.sync.refused_spaces import continue_as_trusted_device, find_refused_pushes
 from waggle.utils.model import Model
 from waggle.utils.text import format_count, format_truncated_list, shorten_id
-from waggle.view import trust
-
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 
 class Skipped(Model, frozen=True, kw_only=True):
@@ -42,14 +36,7 @@ def skip_refused_content(
     Return None if no log was refused. This needs the operator's key, because the store gets a new
     device id and both ids must be trusted.
     """
-    sent_seqs = {
-        report.space: {
-            exchanged.remote: exchanged.own
-            for exchanged in report.remotes
-            if exchanged.fetched and refused_log.may_be_about_content(exchanged.trouble)
-        }
-        for report in reports
-    }
+    sent_seqs = find_refused_pushes(reports)
     if not any(sent_seqs.values()):
         return None
     key = context.load_operator_key()
@@ -66,37 +53,13 @@ def skip_refused_content(
                 )
                 candidates += list_ids_by_commits(space.refresh_view(), refused[name].commits)
     previous = context.space.replica
-    names = context.space.journal.list_spaces()
-    # The old id is trusted first, so that its tasks stay trusted here if this is interrupted.
-    _trust_in_spaces(context, names, key, previous)
-    refused_log.continue_without_refused(context.space, refused)
-    _trust_in_spaces(context, names, key, context.space.replica)
+    continue_as_trusted_device(context.space, context.open_space, refused, key, context.agent)
     return Skipped(
         entries={entry: kind for log in refused.values() for entry, kind in log.entries.items()},
         candidates=candidates,
         was=previous,
         replica=context.space.replica,
     )
-
-
-def _trust_in_spaces(
-    context: Context, names: Sequence[str], key: Ed25519PrivateKey, replica: str
-) -> None:
-    for name in names:
-        with context.open_space(name) as space:
-            if replica not in trust.load_decisions(space.refresh_view()).effective:
-                space.append(Draft(body=_sign_trust_decision(space, key, replica)), context.agent)
-
-
-def _sign_trust_decision(space: LocalSpace, key: Ed25519PrivateKey, replica: str) -> trust.Trust:
-    decision = trust.Trust(
-        replica=replica,
-        reason="one store, before and after `waggle sync --skip-refused`",
-        made=space.next_decision_time(0),
-        operator="",
-        signature="",
-    )
-    return sign_statement(key, decision, space.name)
 
 
 def format_skipped(skipped: Skipped) -> Iterator[str]:

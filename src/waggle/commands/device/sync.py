@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from functools import partial
@@ -18,24 +17,21 @@ from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.git.remote import Remote
 from waggle.git.remote_errors import REFUSAL_CHARS_MAX
 from waggle.git.transport import Transport
-from waggle.ranking.candidates import has_worker_candidates
 from waggle.space import LocalSpace
-from waggle.store.unpushed import WithheldCandidates, summarize_withheld
+from waggle.store.unpushed import WithheldCandidates, format_withheld_candidates, summarize_withheld
 from waggle.sync.first_push import FirstPush, announce_first_push, describe_first_push
 from waggle.sync.git_sync import Exchanged, GitSync, Report
 from waggle.sync.lfs_upload import LargeContent, upload_candidate_content
+from waggle.sync.reachability import drop_unreachable_remotes
 from waggle.sync.send_check import get_hidden_replicas
 from waggle.sync.withheld_commits import publish_withheld_commits
 from waggle.utils.model import Model
-from waggle.utils.text import (
-    format_count,
-    format_size,
-    format_truncated_list,
-    sanitize_line,
-    shorten_id,
-)
-from waggle.workqueue.scheduling.checkpoint_refs import lock_record
+from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.workers.auto_archive import archive_when_due
+from waggle.workqueue.workers.sync_upkeep import (
+    refresh_integration_branch,
+    update_leftover_checkpoint_refs,
+)
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -136,7 +132,12 @@ def sync(
     skipped = skip_refused_content(context, reachable, reports, timeout) if skip_refused else None
     if skipped is not None:
         results = _sync_all_spaces(context, reachable, timeout, unpushed=unpushed)
-    _refresh_integration_branch(context)
+    refresh_integration_branch(
+        context.space,
+        context.environ,
+        partial(_refresh_snapshot, context),
+        partial(context.emit, "warning"),
+    )
     sync_shared_files(context, wait_until_stable=True)
     return Synced(spaces=results, skipped=skipped)
 
@@ -162,43 +163,14 @@ def _sync_all_spaces(
             )
             synced = _sync_space(context, space, reachable, timeout_s, withheld, send=send)
         results.append(synced)
-        # Try an unreachable remote only once, not once per space.
-        unreachable = {
-            exchanged.remote
-            for exchanged in synced.report.remotes
-            if exchanged.trouble
-            and not (exchanged.fetched or exchanged.pushed or (send and exchanged.checked))
-        }
-        reachable = [remote for remote in reachable if remote.name not in unreachable]
-        if unreachable and not any(remote.can_push or not send for remote in reachable):
-            raise _build_unreachable_error(results)
+        reachable = drop_unreachable_remotes(reachable, synced.report, send=send)
     return results
 
 
-def _refresh_integration_branch(context: Context) -> None:
-    """Rebuild `waggle/next` with the new entries, if any device has run the queue."""
-    has_settings = os.path.exists(os.path.join(context.repository.store_dir, "work.json"))
-    if not (has_settings or has_worker_candidates(context.space.refresh_view())):
-        return
-    from waggle.workqueue.integration.work_settings import load_settings
-    from waggle.workqueue.workers.idle_refresh import QueueRefresher
+def _refresh_snapshot(context: Context) -> Snapshot:
+    from waggle.commands.landing.land import refresh_queue_snapshot  # slow to import
 
-    def refresh() -> Snapshot:
-        from waggle.commands.landing.land import refresh_queue_snapshot  # slow to import
-
-        return refresh_queue_snapshot(context, is_complete=False)
-
-    refresher = QueueRefresher(
-        context.space, context.environ, lambda text: context.emit("warning", text)
-    )
-    try:
-        settings = load_settings(context.space.store_dir)
-        if refresher.is_current(settings.onto if settings else ""):
-            refresher.update_status_time()
-        else:
-            refresher.refresh(refresh)
-    except WaggleError as error:
-        context.emit("warning", f"waggle/next was not updated: {error.message}. {error.next_step}")
+    return refresh_queue_snapshot(context, is_complete=False)
 
 
 def _confirm_unpushed_commits(context: Context, space: LocalSpace, refs: Sequence[str]) -> bool:
@@ -208,17 +180,6 @@ def _confirm_unpushed_commits(context: Context, space: LocalSpace, refs: Sequenc
         f"{format_withheld_candidates(withheld)}.\nLog entries are sent either way. Publish these "
         "commits under refs/waggle too?"
     )
-
-
-def format_withheld_candidates(withheld: WithheldCandidates) -> str:
-    """Describe the candidates whose files are not sent, and why."""
-    subject = (
-        "1 candidate is based"
-        if withheld.results == 1
-        else f"{withheld.results} candidates are based"
-    )
-    commits = "a commit" if withheld.commits == 1 else f"{withheld.commits} commits"
-    return f"{subject} on {commits} ({format_size(withheld.bytes)}) that no remote has"
 
 
 def _sync_space(
@@ -269,45 +230,9 @@ def _sync_space(
         from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
 
         duplicates = remove_duplicate_tasks(space, context.agent)
-    for warning in _update_checkpoint_refs(space, transport, sent.report):
+    for warning in update_leftover_checkpoint_refs(space, transport, sent.report):
         context.emit("warning", warning)
     return msgspec.structs.replace(sent, admitted=admitted, held_back=held_back, doubles=duplicates)
-
-
-def _update_checkpoint_refs(space: LocalSpace, transport: Transport, report: Report) -> list[str]:
-    """Update or delete the checkpoint refs that workers have left, and return warnings."""
-    try:
-        with lock_record(space) as record:
-            if not record:
-                return []
-        from waggle.workqueue.scheduling import checkpoint_sync  # slow to import
-
-        reached = {exchanged.remote for exchanged in report.remotes if exchanged.fetched}
-        skipped = [remote for remote in space.list_log_remotes() if remote.name not in reached]
-        update = checkpoint_sync.update_checkpoint_refs(space, transport, skipped)
-    except WaggleError as error:
-        if error.code == "interrupted":
-            raise
-        return [f"the checkpoint refs were not updated: {error.message}. {error.next_step}"]
-    if update.push_error:
-        return [*update.warnings, checkpoint_sync.describe_push_error(update.push_error)]
-    return update.warnings
-
-
-def _build_unreachable_error(results: Sequence[SpaceSynced]) -> WaggleError:
-    """Return the error for a sync in which no remote could be reached."""
-    report = results[-1].report
-    exchanged, error = next(
-        (exchanged, exchanged.trouble)
-        for exchanged in report.remotes
-        if exchanged.trouble is not None
-    )
-    return WaggleError(
-        "unreachable",
-        f"{exchanged.remote}: {error.text}; the log ({format_count(report.head, 'entry')}) is "
-        "stored safely, but only on this device",
-        error.next_step,
-    )
 
 
 def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:

@@ -2,34 +2,36 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import closing
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
 
 from waggle.catalog.forges import ForgeKind
-from waggle.commands import forge_config
 from waggle.commands.context import Context
 from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import operation, opt
-from waggle.errors import WaggleError
-from waggle.project.settings_file import LocalPolicyFile, SettingsTable, edit_settings
+from waggle.forge.config import load_forge_config
+from waggle.forge.connection import (
+    build_http_options,
+    open_forge_driver,
+    read_remote_url,
+    require_write_access,
+)
+from waggle.forge.setup import (
+    create_missing_labels,
+    detect_missing_settings,
+    follow_rename,
+    require_valid_settings,
+    write_forge_table,
+)
+from waggle.project.settings_file import LocalPolicyFile
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
 from waggle.workqueue.settings import policy
-from waggle.workqueue.settings.forge_settings import (
-    NEEDS_HUMAN_LABEL,
-    REQUIRED_SETTINGS,
-    ForgeMode,
-    ForgeSettings,
-    find_invalid_setting,
-    is_repository_name,
-)
+from waggle.workqueue.settings.forge_settings import ForgeMode
 from waggle.workqueue.settings.policy import POLICY_FILE
-
-_TASK_LABEL_STYLE = ("#f5b301", "An agent works on this issue")
-_NEEDS_HUMAN_LABEL_STYLE = ("#d93f0b", "waggle has stopped and needs a person")
 
 
 class ForgeInitialized(Model, frozen=True, kw_only=True):
@@ -99,25 +101,21 @@ def forge_init(
     """
     options = {"kind": kind, "url": url, "repository": repository, "label": label, "mode": mode}
     requested = {name: value for name, value in options.items() if value is not None}
-    _require_valid_settings(requested)
+    require_valid_settings(requested)
     file = LocalPolicyFile(context.repository.work_tree)
-    remote_url = forge_config.read_remote_url(context.repository)
-    config = forge_config.load_forge_config(context)
+    remote_url = read_remote_url(context.repository)
+    config = load_forge_config(context.repository, context.environ)
     existing = file.policy.forge or config.active
     values = (msgspec.structs.asdict(existing) if existing else {}) | requested
-    settings = _detect_missing_settings(context, remote_url, values)
-    with closing(forge_config.open_forge_driver(context, settings)) as driver:
-        access = forge_config.require_write_access(driver)
-    was_renamed = access.repository.lower() != settings.repository.lower()
-    if was_renamed and is_repository_name(access.repository):
-        settings = msgspec.structs.replace(settings, repository=access.repository)
+    http_options = build_http_options(context.checkout, context.runtime)
+    settings = detect_missing_settings(http_options, remote_url, values)
+    with closing(open_forge_driver(context.checkout, context.runtime, settings)) as driver:
+        access = require_write_access(driver)
+    settings = follow_rename(settings, access.repository)
     updated = file.content if settings == existing else write_forge_table(file.content, settings)
     policy.parse_policy(updated)  # the table may have made the file too large
-    with closing(forge_config.open_forge_driver(context, settings)) as driver:
-        styles = {settings.label: _TASK_LABEL_STYLE, NEEDS_HUMAN_LABEL: _NEEDS_HUMAN_LABEL_STYLE}
-        missing = tuple(name for name in styles if not driver.has_label(name))
-        for name in missing:
-            driver.create_label(name, *styles[name])
+    with closing(open_forge_driver(context.checkout, context.runtime, settings)) as driver:
+        created_labels = create_missing_labels(driver, settings)
     ensure_store(context)
     is_written = file.write(updated)
     return ForgeInitialized(
@@ -126,50 +124,9 @@ def forge_init(
         repository=settings.repository,
         label=settings.label,
         login=access.login,
-        created_labels=missing,
+        created_labels=created_labels,
         written=is_written,
         active=settings == config.active,
         onto=config.target.name,
         remote=config.target.remote or "origin",
     )
-
-
-def _require_valid_settings(values: Mapping[str, Any]) -> None:
-    if problem := find_invalid_setting(values):
-        raise WaggleError(
-            "usage",
-            f"--{problem.removeprefix('forge.')}",
-            "Nothing was changed. Correct the value.",
-        )
-
-
-def _detect_missing_settings(
-    context: Context, remote_url: str, values: Mapping[str, Any]
-) -> ForgeSettings:
-    from waggle.forge.detect import detect_forge  # only commands that use the forge may load httpx
-
-    location = detect_forge(
-        remote_url,
-        forge_config.build_http_options(context),
-        kind=values.get("kind"),
-        url=values.get("url", ""),
-        repository=values.get("repository", ""),
-    )
-    complete = {**msgspec.structs.asdict(location), **values}
-    _require_valid_settings(complete)
-    return msgspec.convert(complete, ForgeSettings)
-
-
-def write_forge_table(data: bytes, settings: ForgeSettings) -> bytes:
-    """Return a policy file with `settings`, keeping its comments and everything else in it."""
-    return edit_settings(data, lambda document: _set_forge_table(document, settings))
-
-
-def _set_forge_table(document: SettingsTable, settings: ForgeSettings) -> None:
-    document.setdefault("forge", {})
-    table = document["forge"]
-    for field in msgspec.structs.fields(settings):
-        value = getattr(settings, field.name)
-        is_always_written = field.name in {*REQUIRED_SETTINGS, "label"}
-        if value != table.get(field.name, None if is_always_written else field.default):
-            table[field.name] = value

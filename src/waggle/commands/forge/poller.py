@@ -6,8 +6,9 @@ from contextlib import suppress
 
 from waggle.commands.context import Context
 from waggle.commands.forge import rounds
-from waggle.commands.forge.rounds import ForgeProblem, ForgeSynced, RoundOptions
+from waggle.commands.forge.rounds import ForgeProblem, ForgeSynced
 from waggle.errors import WaggleError
+from waggle.forge.round_hooks import RoundOptions
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.workers.worker_factory import WorkerFactory
 from waggle.workqueue.workers.worker_setup import WorkerOptions

@@ -2,28 +2,16 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Callable
 from contextlib import closing
-from functools import partial
 from typing import TYPE_CHECKING
 
 import msgspec
-from msgspec import Struct
 
 from waggle.commands.context import Context
-from waggle.commands.forge_config import open_forge_driver
-from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.testrunner.setup.environments import EnvironmentCache
+from waggle.forge.connection import open_forge_driver
+from waggle.forge.round_hooks import RoundOptions, prepare_rewrite
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line
-from waggle.workqueue.integration.work_settings import WorkSettings
-from waggle.workqueue.landing.landing import (
-    announce_skipped_push_hook,
-    rewrite_with_hooks_and_signing,
-)
-from waggle.workqueue.settings.forge_settings import ForgeSettings
-from waggle.workqueue.workers import untrusted_tasks
 
 if TYPE_CHECKING:
     from waggle.forge.reconciler import ReportedAction
@@ -64,25 +52,20 @@ class ForgeSynced(Model, frozen=True, kw_only=True):
     """What waits for a person."""
 
 
-class RoundOptions(Struct, frozen=True, kw_only=True):
-    """How to run a round."""
-
-    forge: ForgeSettings
-    work: WorkSettings
-    name: str
-    """Keeps the directories in which different processes run commit hooks apart."""
-    build_test_env: Callable[[], TestEnvironment]
-    """Returns the sandbox for commit hooks. Most rounds push nothing and do not call it."""
-    wait_s: float
-    """How long to wait while another device is reconciling."""
-    dry_run: bool = False
-
-
 def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
     """Run a round, emit its actions and return its problems. Raise if no driver can be opened."""
     from waggle.forge import reconciler  # slow to load, and most workers have no forge
 
-    with closing(open_forge_driver(context, options.forge, is_dry_run=options.dry_run)) as driver:
+    def rewrite(base: str, tip: str, previous_tip: str) -> str:
+        return context.run_async(
+            prepare_rewrite(context.checkout, context.space, options, base, tip, previous_tip)
+        )
+
+    with closing(
+        open_forge_driver(
+            context.checkout, context.runtime, options.forge, is_dry_run=options.dry_run
+        )
+    ) as driver:
         report = reconciler.reconcile(
             context.space,
             driver,
@@ -92,7 +75,7 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
             onto=options.work.onto,
             dry_run=options.dry_run,
             wait_s=options.wait_s,
-            rewrite=partial(_apply_hooks_and_signing, context, options),
+            rewrite=rewrite,
             on_done=lambda step: context.emit("forge", format_step(step)),
         )
     context.space.commit_journal()
@@ -107,35 +90,6 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
         )
         failed = (*failed, busy)
     return msgspec.structs.replace(result, dry_run=options.dry_run, failed=failed)
-
-
-def _apply_hooks_and_signing(
-    context: Context, options: RoundOptions, base: str, tip: str, previous_tip: str
-) -> str:
-    directory = os.path.join(context.worktrees_dir, context.space.replica[:12], options.name)
-    test_env = untrusted_tasks.withhold_forge_tokens(options.build_test_env())
-    if test_env.sandbox.capabilities.restricts_network:  # the code was written for an issue
-        test_env = untrusted_tasks.restrict_for_forge_tasks(test_env)
-    environments = EnvironmentCache(
-        test_env,
-        options.work.setup,
-        directory,
-        context.space.get_run_path(options.name),
-        partial(context.emit, "set_up"),
-    )
-    warn = partial(context.emit, "warning")
-    announce_skipped_push_hook(context.repository, context.environ, warn)
-    return context.run_async(
-        rewrite_with_hooks_and_signing(
-            environments.base_env,
-            base,
-            tip,
-            context.environ,
-            directory,
-            environments=environments,
-            previous_tip=previous_tip or None,
-        )
-    )
 
 
 def format_step(step: ForgeStep | ReportedAction) -> str:

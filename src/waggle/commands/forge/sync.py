@@ -8,17 +8,17 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
-from waggle.commands import forge_config
 from waggle.commands.context import Context
 from waggle.commands.device.store_setup import ensure_store, has_store
 from waggle.commands.forge import rounds
-from waggle.commands.forge.rounds import ForgeSynced, RoundOptions
+from waggle.commands.forge.rounds import ForgeSynced
 from waggle.commands.landing.suites import build_hook_sandbox
 from waggle.commands.operation import operation, opt
 from waggle.errors import EXIT_PARTIAL, WaggleError
+from waggle.forge.config import load_forge_config, select_sync_settings
+from waggle.forge.round_hooks import RoundOptions
 from waggle.project.precedence import load_or_create_work_settings
 from waggle.utils.text import format_count, sanitize_line
-from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 LEASE_WAIT_S = 60.0
 
@@ -63,8 +63,8 @@ def forge_sync(
     several devices. A dry run uses the log as of the last sync, and can preview a [forge] table
     that is only in your working tree.
     """
-    config = forge_config.load_forge_config(context)
-    settings = _select_settings(config, dry_run=dry_run)
+    config = load_forge_config(context.repository, context.environ)
+    settings = select_sync_settings(config, dry_run=dry_run)
     if dry_run and not has_store(context):
         raise WaggleError(
             "environment",
@@ -92,22 +92,6 @@ def forge_sync(
     else:
         notes = (config.describe_unused_settings(),)
     return replace(result, notes=tuple(filter(None, (*notes, *result.notes))))
-
-
-def _select_settings(config: forge_config.ForgeConfig, *, dry_run: bool) -> ForgeSettings:
-    if settings := config.active or (config.local if dry_run else None):
-        return settings
-    if unused := config.describe_unused_settings():
-        raise WaggleError(
-            "invalid",
-            f"nothing was synced: {unused}",
-            config.advise_on_unused_settings(),
-        )
-    raise WaggleError(
-        "not_found",
-        f"nothing was synced: .waggle.toml on {config.target_label} has no [forge] table",
-        "Run `waggle forge init`.",
-    )
 
 
 def _raise_if_nothing_happened(result: ForgeSynced) -> None:

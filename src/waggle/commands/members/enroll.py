@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from waggle.commands.context import Context
-from waggle.commands.device.store_setup import ensure_store, initialize_store
+from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.landing.background_sync import build_background_sync
 from waggle.errors import WaggleError
 from waggle.log.invitations import Invitation
 from waggle.membership import enrollment
 from waggle.store import config, invitation_secret
 from waggle.store.invitation_secret import FILE_VARIABLE, SECRET_VARIABLE
+from waggle.store_creation import initialize_store
 from waggle.utils.text import shorten_id
 
 

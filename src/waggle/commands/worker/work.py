@@ -12,7 +12,6 @@ import msgspec
 
 from waggle.agents.events import Event
 from waggle.agents.races.event_log import wrap_with_event_log
-from waggle.commands import forge_config
 from waggle.commands.answer_status import list_answers_since, read_decisions
 from waggle.commands.answer_text import BRIEF, SUMMARY, TaskAnswers, format_answered_task
 from waggle.commands.context import Context
@@ -33,6 +32,7 @@ from waggle.commands.worker.config import (
 )
 from waggle.commands.worker.departure import Departure
 from waggle.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
+from waggle.forge.config import load_forge_config
 from waggle.project import allow_list
 from waggle.project.detection import announce_unrun_checks
 from waggle.project.precedence import build_environment, resolve_test_config
@@ -173,11 +173,8 @@ def _process_queue(
     for command in loaded_policy.policy.tests:
         context.emit("tests", f"from {policy.POLICY_FILE}", command=command)
     settings = build_work_settings(context, request, onto.name)
-    test_env = build_environment(
-        context.checkout,
-        context.space,
-        resolve_test_config(context.checkout, context.space, settings, onto.commit),
-    )
+    config = resolve_test_config(context.checkout, context.space, settings, onto.commit)
+    test_env = build_environment(context.checkout, context.space, config)
     allow_list.announce_allow_list(context.checkout, test_env.sandbox)
     if not test_env.sandbox.capabilities.hides_files:
         context.emit("warning", describe_isolation(test_env.sandbox))
@@ -229,7 +226,7 @@ def _warn_about_target(context: Context, onto: target.Target, *, is_requested: b
         context.repository, onto, context.environ, is_requested=is_requested
     ):
         context.emit("warning", warning)
-    config = forge_config.load_forge_config(context, onto)
+    config = load_forge_config(context.repository, context.environ, onto)
     if unused := config.describe_unused_settings():
         context.emit("warning", f"{unused}. {config.advise_on_unused_settings()}")
 

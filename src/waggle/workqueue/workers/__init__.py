@@ -25,4 +25,5 @@ target_pace         notices a target that moves faster than its tests run
 claim_order         which worker gets a task that several have claimed
 reservations        reserves its tasks in the ledger
 tree_claims         lets only one device test each of its trees
+sync_upkeep         what `waggle sync` does for the queue in place of a worker
 """

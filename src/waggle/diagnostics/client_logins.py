@@ -11,19 +11,14 @@ from waggle.agents import command_lines
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.clients import CLIENTS
 from waggle.clients.base import Client
-from waggle.commands.context import Context
-from waggle.commands.device.checks.findings import (
-    Diagnoses,
-    Diagnosis,
-    make_note,
-    make_ok,
-    make_warning,
-)
+from waggle.diagnostics.findings import Diagnoses, Diagnosis, make_note, make_ok, make_warning
 from waggle.errors import WaggleError
+from waggle.git.locate import Repository
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.process import run_process
+from waggle.utils.user_dirs import create_worktrees_dir
 from waggle.worktree import commits, run_dirs
 
 STATUS_TIMEOUT_S = 60.0
@@ -33,17 +28,16 @@ _NO_BROWSER = {"NO_BROWSER": "1"}
 """Makes a client fail instead of starting a new login."""
 
 
-def check_client_logins(context: Context, test_env: TestEnvironment) -> Diagnoses:
+def check_client_logins(repository: Repository, test_env: TestEnvironment) -> Diagnoses:
     """Run the login check of each installed client inside the sandbox and outside it."""
     path = test_env.environ.get("PATH", "")
     installed = [client for client in CLIENTS if shutil.which(client.program, path=path)]
     try:
-        base = commits.resolve_head_commit(context.cwd_repository) if installed else ""
+        base = commits.resolve_head_commit(repository) if installed else ""
     except WaggleError:  # without a commit there is nothing to start an agent on
         return
     for client in installed:
-        os.makedirs(context.worktrees_dir, exist_ok=True)
-        directory = tempfile.mkdtemp(prefix="doctor-", dir=context.worktrees_dir)
+        directory = tempfile.mkdtemp(prefix="doctor-", dir=create_worktrees_dir(test_env.environ))
         try:
             yield from _check_client(test_env, client, base, directory)
         finally:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.commands.forge.init import write_forge_table
+from waggle.forge.setup import write_forge_table
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 from waggle.workqueue.settings.policy import parse_policy
 

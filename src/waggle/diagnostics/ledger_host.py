@@ -3,20 +3,14 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 
-from waggle.commands.context import Context
-from waggle.commands.device.checks.findings import (
-    Diagnoses,
-    make_error,
-    make_note,
-    make_ok,
-    make_warning,
-)
-from waggle.commands.device.sync import TIMEOUT_S
+from waggle.diagnostics.findings import Diagnoses, make_error, make_note, make_ok, make_warning
 from waggle.errors import BusyError
 from waggle.git.remote import Remote
 from waggle.git.transport import Transport
 from waggle.ledger.host_probe import HostProbe, ProbeResult, delete_scratch_refs
+from waggle.space import LocalSpace
 from waggle.utils.text import format_count
 
 MIN_CONTENDED_PUSHES = 10
@@ -26,25 +20,30 @@ _MOVE_LEDGER_HINT = (
 )
 
 
-def probe_ledger_support(context: Context, remote: Remote, seconds: float) -> Diagnoses:
+def probe_ledger_support(
+    space: LocalSpace,
+    remote: Remote,
+    seconds: float,
+    *,
+    open_transport: Callable[[], Transport],
+    register_stop: Callable[[Callable[[], object]], object],
+    on_progress: Callable[[str], None],
+) -> Diagnoses:
     """Run concurrent writers against `remote`, and report whether it can host a ledger."""
-    space, directory = context.space, context.repository.common_dir
-    transport = Transport(directory, context.environ, TIMEOUT_S)
-    context.register_stop(transport.cancel)
+    transport = open_transport()
+    register_stop(transport.cancel)
     trial = HostProbe(
         space.store_dir,
         remote,
         transport,
         space.objects,
-        context.runtime.now_ms,
-        context.runtime.entropy,
+        space.runtime.now_ms,
+        space.runtime.entropy,
     )
     try:
-        outcome = trial.run(
-            seconds, lambda message: context.emit("remote", f"{remote.name}: {message}")
-        )
-    finally:
-        cleanup_findings = list(delete_leftover_probe_refs(context))
+        outcome = trial.run(seconds, lambda message: on_progress(f"{remote.name}: {message}"))
+    finally:  # with a new transport, because the first may have been cancelled
+        cleanup_findings = list(delete_leftover_probe_refs(space.store_dir, open_transport()))
     yield from _diagnose_probe(remote.name, outcome)
     yield from cleanup_findings
     yield make_ok("trial", f"every operation is recorded in {outcome.history}, for bug reports")
@@ -100,15 +99,12 @@ def _diagnose_probe(name: str, outcome: ProbeResult) -> Diagnoses:
         )
 
 
-def delete_leftover_probe_refs(context: Context) -> Diagnoses:
+def delete_leftover_probe_refs(store_dir: str, transport: Transport) -> Diagnoses:
     """Delete the refs left behind by an interrupted probe."""
-    store_dir = context.repository.store_dir
     if not os.path.exists(store_dir):
         return
     try:
-        leftovers = delete_scratch_refs(
-            store_dir, Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
-        )
+        leftovers = delete_scratch_refs(store_dir, transport)
     except BusyError:  # a probe is running and using its refs
         return
     for ref, failure in leftovers.items():

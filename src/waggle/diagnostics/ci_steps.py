@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from itertools import groupby
 
-from waggle.commands.context import Context
-from waggle.commands.device.checks.findings import Diagnoses, make_ok, make_warning
+from waggle.diagnostics.findings import Diagnoses, make_ok, make_warning
+from waggle.project.checkout import Checkout
 from waggle.project.detection import build_proposal, describe_check, summarize_unrun_checks
 from waggle.utils.text import sanitize_line
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
@@ -20,9 +20,9 @@ To leave one out, add `"KEY" = "the reason"` below `[skipped]`, with the key in 
 A key is FILE/JOB/STEP; FILE/JOB skips the rest of a job, and FILE the rest of a file."""
 
 
-def check_ci_steps(context: Context, settings: WorkPolicy) -> Diagnoses:
+def check_ci_steps(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
     """Yield the steps that `settings` settle, those that are not run, and unused keys."""
-    checks = build_proposal(context.checkout, settings).checks
+    checks = build_proposal(checkout, settings).checks
     for state in ("no check", "run", "skipped"):
         settled = [check for check in checks if check.state == state]
         for (job, reason), group in groupby(settled, lambda check: (check.job_key, check.reason)):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 
-from waggle.commands.device.checks.findings import (
+from waggle.diagnostics.findings import (
     DeviceState,
     Diagnoses,
     format_age,

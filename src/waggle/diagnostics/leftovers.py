@@ -5,13 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 
-from waggle.commands.device.checks.findings import (
-    DeviceState,
-    Diagnoses,
-    format_age,
-    make_note,
-    make_warning,
-)
+from waggle.diagnostics.findings import DeviceState, Diagnoses, format_age, make_note, make_warning
 from waggle.utils.text import format_count
 
 STALE_LOCK_AGE_MS = 60_000

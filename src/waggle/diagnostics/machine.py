@@ -8,15 +8,9 @@ import shutil
 from contextlib import suppress
 from tempfile import gettempdir
 
-from waggle.commands.device.checks.findings import (
-    DeviceState,
-    Diagnoses,
-    make_error,
-    make_note,
-    make_warning,
-)
-from waggle.commands.device.store_setup import UNSAFE_FILESYSTEMS, get_filesystem_type
+from waggle.diagnostics.findings import DeviceState, Diagnoses, make_error, make_note, make_warning
 from waggle.git.subprocess_git import Git
+from waggle.store_creation import UNSAFE_FILESYSTEMS, get_filesystem_type
 from waggle.testrunner.ecosystems.readers.shell import parse_script
 from waggle.utils.text import format_truncated_list
 from waggle.utils.user_dirs import get_worktrees_dir

@@ -9,13 +9,7 @@ from contextlib import closing, suppress
 from glob import escape, glob
 from urllib.parse import quote
 
-from waggle.commands.device.checks.findings import (
-    DeviceState,
-    Diagnoses,
-    make_error,
-    make_note,
-    make_warning,
-)
+from waggle.diagnostics.findings import DeviceState, Diagnoses, make_error, make_note, make_warning
 from waggle.git.private_refs import list_private_refs
 from waggle.git.subprocess_git import MissingObjectError
 from waggle.logstore.segments import InvalidSegmentError, SegmentReader

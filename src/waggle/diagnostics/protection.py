@@ -2,11 +2,28 @@
 
 from __future__ import annotations
 
+from typing import cast
+
 from msgspec import structs
 
-from waggle.commands.device.checks.findings import Diagnoses, make_note, make_ok
+from waggle.diagnostics import client_logins
+from waggle.diagnostics.findings import (
+    Diagnoses,
+    Diagnosis,
+    make_error,
+    make_note,
+    make_ok,
+    make_warning,
+)
+from waggle.errors import WaggleError
+from waggle.project.checkout import Checkout
+from waggle.project.policy_sources import read_committed_policy
+from waggle.project.sandbox_access import SandboxOptions, build_test_environment
+from waggle.sandbox.backend import SandboxChoice
 from waggle.sandbox.base import BackendName, RejectedBackend, Sandbox
+from waggle.space import Runtime
 from waggle.utils.model import Model
+from waggle.workqueue.settings.suite_config import TestOptions
 
 _CAPABILITY_TEXTS = {
     "withholds_secrets": (
@@ -58,7 +75,7 @@ class Protection(Model, frozen=True, kw_only=True):
     rejected: list[RejectedBackend]
 
 
-def build_report(sandbox: Sandbox) -> Protection:
+def _build_report(sandbox: Sandbox) -> Protection:
     """Return what `sandbox` does, and why it was selected."""
     return Protection(
         backend=sandbox.name,
@@ -68,7 +85,7 @@ def build_report(sandbox: Sandbox) -> Protection:
     )
 
 
-def check_protection(sandbox: Sandbox) -> Diagnoses:
+def _check_protection(sandbox: Sandbox) -> Diagnoses:
     """Yield the backend, the reasons against better ones, the canary's outcome and capabilities."""
     if sandbox.fallback_reason:
         message = f"agents and tests run without a sandbox because {sandbox.fallback_reason}"
@@ -91,3 +108,37 @@ def check_protection(sandbox: Sandbox) -> Diagnoses:
             missing.append(without_it)
     if missing:
         yield make_note("sandbox-capability", "; ".join(missing), _COMPARISON_HINT)
+
+
+def run_sandbox_checks(
+    checkout: Checkout, runtime: Runtime, options: TestOptions, *, starts_clients: bool
+) -> tuple[Protection | None, list[Diagnosis]]:
+    """Report on the sandbox and, with `starts_clients`, start the clients in it.
+
+    An invalid network allow-list is an error, because no agent can start. The other findings are at
+    most warnings, because the exit status describes the store, the machine and their settings.
+    """
+    report, findings = None, list[Diagnosis]()
+    access = SandboxOptions(
+        writable=options.writable,
+        readable=options.readable,
+        variables=options.env,
+        ports=(*read_committed_policy(checkout).ports, *options.port),
+        choice=cast("SandboxChoice | None", options.sandbox),
+    )
+    try:
+        test_env = build_test_environment(checkout, runtime, access)
+        report = _build_report(test_env.sandbox)
+        findings += _check_protection(test_env.sandbox)
+        if starts_clients:
+            findings += client_logins.check_client_logins(checkout.cwd_repository, test_env)
+    except WaggleError as caught:
+        if caught.code in {"usage", "interrupted"}:
+            raise
+        make_finding = make_error if caught.code == "invalid" and report is None else make_warning
+        findings.append(make_finding("sandbox", caught.message, caught.next_step))
+    except OSError as caught:
+        message = f"cannot run the sandbox checks: {caught.filename}: {caught.strerror}"
+        hint = "Fix that, then run `waggle doctor` again."
+        findings.append(make_warning("sandbox", message, hint))
+    return report, findings

@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.commands.device.checks import machine
-from waggle.commands.device.checks.findings import Diagnosis, format_age
-from waggle.commands.device.checks.machine import (
+from waggle.diagnostics import machine
+from waggle.diagnostics.device import run_checks
+from waggle.diagnostics.findings import Diagnosis, format_age
+from waggle.diagnostics.machine import (
     DISK_BYTES_FULL,
     DISK_BYTES_LOW,
     diagnose_free_space,
 )
-from waggle.commands.device.doctor import run_checks
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
@@ -375,7 +375,7 @@ def test_worktree_with_missing_directory_is_reported(world: World) -> None:
 
 
 def test_store_in_bare_repository_is_healthy(world: World) -> None:
-    from waggle.commands.device.store_setup import initialize_store
+    from waggle.store_creation import initialize_store
 
     bare = world.create_repository("bare", "--bare")
     initialize_store(bare, world.runtime)

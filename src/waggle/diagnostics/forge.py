@@ -4,34 +4,36 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from waggle.commands import forge_config
-from waggle.commands.context import Context
-from waggle.commands.device.checks.findings import Diagnoses, make_ok, make_warning
+from waggle.diagnostics.findings import Diagnoses, make_ok, make_warning
 from waggle.errors import WaggleError
+from waggle.forge.config import has_local_forge_table, load_forge_config
+from waggle.forge.connection import open_forge_driver, require_write_access
 from waggle.forge.errors import make_missing_label_error
+from waggle.project.checkout import Checkout
+from waggle.space import Runtime
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 
-def check_forge(context: Context) -> Diagnoses:
+def check_forge(checkout: Checkout, runtime: Runtime) -> Diagnoses:
     """Yield findings about the forge, or none if the working tree's settings name no forge.
 
     They are at most warnings, because the exit status describes the store and the machine.
     """
     try:
-        if not forge_config.has_local_forge_table(context):
+        if not has_local_forge_table(checkout.repository):
             return
-        config = forge_config.load_forge_config(context)
+        config = load_forge_config(checkout.repository, checkout.environ)
         if unused := config.describe_unused_settings():
             yield make_warning("forge", unused, config.advise_on_unused_settings())
         if settings := config.active or config.local:
-            yield make_ok("forge", _check_access(context, settings))
+            yield make_ok("forge", _check_access(checkout, runtime, settings))
     except WaggleError as error:
         yield make_warning("forge", error.message, error.next_step)
 
 
-def _check_access(context: Context, settings: ForgeSettings) -> str:
-    with closing(forge_config.open_forge_driver(context, settings, is_dry_run=True)) as driver:
-        forge_config.require_write_access(driver)
+def _check_access(checkout: Checkout, runtime: Runtime, settings: ForgeSettings) -> str:
+    with closing(open_forge_driver(checkout, runtime, settings, is_dry_run=True)) as driver:
+        require_write_access(driver)
         if not driver.has_label(settings.label):
             raise make_missing_label_error(settings.repository, settings.label)
     return f"{settings.url} accepts the token, and its user can write to {settings.repository}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from waggle.commands.device.checks.findings import (
+from waggle.diagnostics.findings import (
     Diagnoses,
     Diagnosis,
     make_error,

@@ -6,32 +6,35 @@ import os
 import re
 from collections.abc import Iterator
 
-from waggle.commands.context import Context
-from waggle.commands.device.checks.findings import Diagnoses, make_note, make_ok
+from waggle.diagnostics.findings import Diagnoses, make_note, make_ok
+from waggle.project.checkout import Checkout
 from waggle.sandbox.services import presets
 from waggle.testrunner.discovery.containers import Container
 from waggle.testrunner.discovery.service_proposal import ServiceFinder
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.utils.text import sanitize_line
+from waggle.utils.user_dirs import create_worktrees_dir
 from waggle.workqueue.settings.policy import WorkPolicy
 
 CODE = "presets"
 _MAJOR_VERSION = re.compile(r"(?::|.*[:-]pg)(\d+)[^/]*$")
 
 
-def check_presets(context: Context, settings: WorkPolicy) -> Diagnoses:
+def check_presets(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
     """Report the server of each preset. Raise `environment` if it is missing or cannot run."""
     services = {name: service for name, service in settings.services.items() if service.kind}
     if not services:
         return
-    project = Project(context.cwd_repository.work_tree or os.devnull, context.environ)
+    project = Project(checkout.cwd_repository.work_tree or os.devnull, checkout.environ)
     containers = ServiceFinder(project).containers
     for name, service in services.items():
-        program = presets.find_program(name, service, context.environ)
+        program = presets.find_program(name, service, checkout.environ)
         version, collation = presets.read_version(program), ""
         message = f"service {name} runs {os.path.basename(program)} {version}"
         if service.kind == "postgres":
-            collation = presets.read_collation(program, name, service, context.worktrees_dir)
+            collation = presets.read_collation(
+                program, name, service, create_worktrees_dir(checkout.environ)
+            )
             message += f" and sorts text {collation}"
         differences = [
             f"{container.image} in {container.file} {' and '.join(clauses)}"

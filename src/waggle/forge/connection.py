@@ -1,0 +1,83 @@
+"""Connect to the forge that the settings name. httpx is loaded only when that happens."""
+
+from __future__ import annotations
+
+import os
+import time
+from typing import TYPE_CHECKING
+
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.project.checkout import Checkout
+from waggle.space import Runtime
+from waggle.workqueue.integration import target
+from waggle.workqueue.settings.forge_settings import ForgeSettings
+from waggle.worktree.commits import open_common_git
+
+if TYPE_CHECKING:
+    from waggle.forge.driver import ForgeDriver
+    from waggle.forge.http import HttpOptions
+    from waggle.forge.model import Access
+
+
+def read_remote_url(repository: Repository) -> str:
+    """Return the URL of the remote that has the target branch, or raise `not_found`."""
+    git = open_common_git(repository)
+    remote = target.choose_remote(git)
+    if remote is None:
+        raise WaggleError(
+            "not_found",
+            "the forge was not contacted, because this repository has no remote named origin",
+            "Add the forge's repository with `git remote add origin URL`, and push your branch.",
+        )
+    return git.run_text("remote", "get-url", remote)
+
+
+def build_http_options(
+    checkout: Checkout, runtime: Runtime, *, is_dry_run: bool = False
+) -> HttpOptions:
+    from waggle.forge.http import HttpOptions  # only commands that use the forge may load httpx
+    from waggle.forge.http_transport import apply_git_settings
+
+    git = open_common_git(checkout.repository)
+    remote_url = read_remote_url(checkout.repository)
+    store_dir = checkout.repository.store_dir
+    return HttpOptions(
+        now_ms=runtime.now_ms,
+        sleep_s=time.sleep,
+        environ=apply_git_settings(git, remote_url, checkout.environ),
+        cache_dir=os.path.join(store_dir, "forge") if os.path.isdir(store_dir) else None,
+        is_dry_run=is_dry_run,
+    )
+
+
+def open_forge_driver(
+    checkout: Checkout, runtime: Runtime, settings: ForgeSettings, *, is_dry_run: bool = False
+) -> ForgeDriver:
+    """Return a driver that the caller must close. Raise if there is no token for the forge."""
+    from waggle.forge import detect, factory
+
+    remote_url = read_remote_url(checkout.repository)
+    options = build_http_options(checkout, runtime, is_dry_run=is_dry_run)
+    location = detect.detect_forge(
+        remote_url,
+        options,
+        kind=settings.kind,
+        url=settings.url,
+        repository=settings.repository,
+    )
+    return factory.open_driver(location, remote_url, options)
+
+
+def require_write_access(driver: ForgeDriver) -> Access:
+    """Return what the token may do. Raise if it is refused, or if its user cannot write."""
+    access, location = driver.get_access(), driver.location
+    if not access.can_write:
+        raise WaggleError(
+            "environment",
+            f"the token of {access.login or 'this user'} cannot write to {location.repository}, so "
+            "waggle could not open pull requests",
+            "Nothing was changed. Give that user write access, and use a token that has "
+            f"{location.traits.token_requirements}.",
+        )
+    return access

@@ -1,0 +1,71 @@
+"""A round's options, and the user's hooks and signing for the commits that it pushes."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Coroutine
+from functools import partial
+from typing import Any
+
+from msgspec import Struct
+
+from waggle.project.checkout import Checkout
+from waggle.space import LocalSpace
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.environments import EnvironmentCache
+from waggle.utils.user_dirs import create_worktrees_dir
+from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.landing.landing import (
+    announce_skipped_push_hook,
+    rewrite_with_hooks_and_signing,
+)
+from waggle.workqueue.settings.forge_settings import ForgeSettings
+from waggle.workqueue.workers import untrusted_tasks
+
+
+class RoundOptions(Struct, frozen=True, kw_only=True):
+    """How to run a round."""
+
+    forge: ForgeSettings
+    work: WorkSettings
+    name: str
+    """Keeps the directories in which different processes run commit hooks apart."""
+    build_test_env: Callable[[], TestEnvironment]
+    """Returns the sandbox for commit hooks. Most rounds push nothing and do not call it."""
+    wait_s: float
+    """How long to wait while another device is reconciling."""
+    dry_run: bool = False
+
+
+def prepare_rewrite(
+    checkout: Checkout,
+    space: LocalSpace,
+    options: RoundOptions,
+    base: str,
+    tip: str,
+    previous_tip: str,
+) -> Coroutine[Any, Any, str]:
+    """Set up the hooks' sandbox, and return a coroutine that rewrites `base..tip` in it."""
+    directory = os.path.join(
+        create_worktrees_dir(checkout.environ), space.replica[:12], options.name
+    )
+    test_env = untrusted_tasks.withhold_forge_tokens(options.build_test_env())
+    if test_env.sandbox.capabilities.restricts_network:  # the code was written for an issue
+        test_env = untrusted_tasks.restrict_for_forge_tasks(test_env)
+    environments = EnvironmentCache(
+        test_env,
+        options.work.setup,
+        directory,
+        space.get_run_path(options.name),
+        partial(checkout.report, "set_up"),
+    )
+    announce_skipped_push_hook(checkout.repository, checkout.environ, checkout.warn)
+    return rewrite_with_hooks_and_signing(
+        environments.base_env,
+        base,
+        tip,
+        checkout.environ,
+        directory,
+        environments=environments,
+        previous_tip=previous_tip or None,
+    )
