@@ -13,9 +13,8 @@ _PAGE = """\
 
 Written by `make generate` from `src/waggle/errors.py`; do not edit.
 
-Every error has a stable code, says whether the command took effect, and gives a safe next step.
-Programs should use the code, because the wording of a message may change. `waggle help exit-codes`
-prints a short form of this page.
+Programs should use an error's code, because the wording of its message may change.
+`waggle help exit-codes` prints a short form of this page.
 
 ## Error format
 
@@ -26,13 +25,8 @@ is one object on standard output:
 {example}
 ```
 
-| Field | Meaning |
-| --- | --- |
-| `code` | One of the [error codes](#error-codes). |
-| `message` | What went wrong. |
-| `happened` | Whether the command took effect: `no`, `maybe` or `yes`. |
-| `fault` | The cause: `caller`, `environment` or `waggle`. |
-| `next` | A next step, which is never a destructive command. |
+`happened` says whether the command took effect, and `fault` names the cause, as in the table below.
+`next` is a next step, which is never a destructive command.
 
 If `happened` is `maybe`, a write that was given a `--key` is safe to repeat with the same key.
 [MCP tools](mcp.md#errors) return the same fields, and the [Python API](python.md) raises a subclass

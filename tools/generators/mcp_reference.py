@@ -28,8 +28,7 @@ that directory. It needs a store (`waggle init`), but starts without one and use
 
 **Identity:** the agent's name comes from `--as`, which no call can override, then from `as` in the
 call, then from `WAGGLE_AGENT`, and finally from the client's own name. All sessions of a client
-share that name, so agents that work in parallel should pass `as`. `--model` and `--vendor` (or
-`WAGGLE_MODEL` and `WAGGLE_VENDOR`) describe the agent, and `WAGGLE_SESSION` names its session.
+share that name, so agents that work in parallel should pass `as`.
 
 **Idempotency keys:** every write takes a `key`. A call that is repeated with the same key runs once
 and returns the first result, so it is safe to retry after a lost response.
@@ -39,7 +38,7 @@ and returns the first result, so it is safe to retry after a lost response.
 
 ## Tools
 
-There are {tool_count} tools. The whole list is at most {tokens:,} tokens (o200k_base).
+The list of {tool_count} tools takes at most {tokens:,} tokens (o200k_base).
 Arguments in bold are required.
 
 {tools}
@@ -50,9 +49,7 @@ The announcement of the first push of the log follows the text, and is in the fi
 
 Most calls run one at a time, and finish once they have started, even if they are cancelled. The
 long-running tools ({long_tools}) run concurrently with other calls and stop when they are
-cancelled. `check` runs tests and takes as long as they do. A client that requests progress is
-notified when `check` starts a command, when `sync` finishes a remote, and every 20 s while a call
-is running.
+cancelled. A client that requests progress is notified at least every 20 seconds.
 
 ## Resources
 

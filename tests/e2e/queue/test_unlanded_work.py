@@ -249,7 +249,8 @@ def test_removal_steps_leave_nothing_of_waggle(clones: Clones, prefix: str) -> N
     clones.git("branch", "waggle/onto/release/1/next")
 
     clones.json("init", "--agent", "claude", "--remove")
-    script = "".join(re.findall(r"```sh\n(.*?)```", page, re.DOTALL))
+    steps = page.partition("## Remove waggle from a project\n")[2]
+    script = "".join(re.findall(r"```sh\n(.*?)```", steps, re.DOTALL))
     env = {**clones.env, "PATH": f"{Path(sys.executable).parent}:{clones.env['PATH']}"}
     subprocess.run(["sh", "-ec", script], cwd=clones.repo_root, env=env, check=True)
     assert [clones.git("show-ref", cwd=path) for path in repositories] == refs_before

@@ -244,8 +244,9 @@ def test_a_clone_that_syncs_with_this_repository_gets_its_archived_logs(fleet: F
 def test_the_documented_commands_restore_the_refs_for_earlier_versions(fleet: Fleet) -> None:
     tips = fleet.world.git(fleet.hub, "for-each-ref", "refs/waggle/main/")
     fleet.archive(fleet.lead)
-    page = Path(__file__).parents[3] / "docs" / "concepts" / "retirement.md"
-    script = page.read_text().split("```sh\n")[1].partition("```")[0]
+    page = Path(__file__).parents[3] / "docs" / "reference" / "refs-and-files.md"
+    section = page.read_text().partition("### The archive\n")[2]
+    script = section.split("```sh\n")[1].partition("```")[0]
     clone = fleet.world.directory / "old"
     fleet.world.create_repository("old")
     fleet.world.git(clone, "remote", "add", "origin", str(fleet.hub))
