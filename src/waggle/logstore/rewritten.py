@@ -12,6 +12,7 @@ segments can still be identified by their commit messages and compared with the 
 
 A filter that runs in this clone may prune the signed segments too. The entries are then read from
 the unsigned copy, but only if they lead to the chain hash that this store has verified before.
+That hash does not cover attachments, so they come only from this clone's refs, never a remote's.
 
 A deleted ref gives no hint of the reason, so that log is restored in full.
 """
