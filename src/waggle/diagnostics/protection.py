@@ -62,7 +62,7 @@ _CAPABILITY_TEXTS = {
     ),
 }
 """For each capability, what holds with it and what holds without it."""
-_COMPARISON_HINT = "docs/concepts/security.md compares the sandbox backends."
+_COMPARISON_HINT = "docs/reference/sandbox.md compares the sandbox backends."
 
 
 class Protection(Model, frozen=True, kw_only=True):
