@@ -9,9 +9,12 @@ GITLAB_DESCRIPTION := $(DESCRIPTIONS)/gitlab/openapi.json
 LINTERS := tests/support/fleet/linters
 INSPECTOR := tests/support/mcp/inspector
 CORES := $(shell $(PYTHON) -c 'import os; print(os.cpu_count() or 1)')
-# Each worker collects every test, so more than this costs more than the waiting that it fills.
-WORKERS ?= $(shell expr $(CORES) + $(CORES) / 2)
-PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --dist worksteal $(PYTEST_OPTIONS)
+# Each worker collects every test, so extra workers pay off only for the slow tests, which often wait.
+test: WORKERS ?= $(shell echo $$(($(CORES) < 4 ? $(CORES) : 4)))
+test-slow soak: WORKERS ?= $(shell echo $$(($(CORES) * 3 / 2)))
+# Otherwise pytest loads the plugins of all dependencies, and rewrites the assertions in their packages.
+PLUGINS := --disable-plugin-autoload -p xdist -p timeout -p hypothesispytest
+PYTEST = $(BIN)/python -m pytest $(PLUGINS) -n $(WORKERS) --dist worksteal $(PYTEST_OPTIONS)
 
 # Tests and the demo start thousands of processes, which must not compile waggle each time.
 export PYTHONDONTWRITEBYTECODE =
@@ -28,12 +31,12 @@ install: .venv/installed ## Install waggle and the development tools into .venv
 demo: .venv/installed ## Race agents on real bugs, then vote and deploy on three clones; needs no account
 	@$(BIN)/waggle demo
 
-test: bytecode ## Run the unit and property tests
+test: bytecode ## Run the quick unit and property tests
 	$(PYTEST) -m "not slow" tests/unit tests/property
 
-test-slow: bytecode install-npm describe-gitlab ## Run the tests that need sandboxes, servers, a browser or other toolchains
+test-slow: bytecode install-npm describe-gitlab ## Run the other tests, which take longer or need sandboxes, servers or other toolchains
 	$(PYTEST) -m "slow or integration or e2e" tests/e2e tests/integration \
-		$$(grep -rl --include='*.py' mark.slow tests/unit tests/property)
+		$$(grep -rl --include='*.py' 'mark[._]slow' tests/unit tests/property)
 
 test-all: test test-slow ## Run both
 

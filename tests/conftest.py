@@ -20,7 +20,9 @@ import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import Phase, settings
+from tests.support.fast_tier import PROCESSES_PER_TEST_MAX, is_in_fast_tier, limit_processes
 from tests.support.git.memory import MemoryRepo
+from tests.support.soak import IS_SOAK
 
 from waggle.git.locate import Repository, find_repository
 from waggle.git.repo import Repo
@@ -79,14 +81,21 @@ def clean_up_test(
     yield
     if request.session.testsfailed == failures_before:
         for directory in (tmp_path, temporary_home):
-            shutil.rmtree(directory, ignore_errors=True)
-            directory.mkdir(exist_ok=True)
+            if not _is_empty_directory(directory):
+                shutil.rmtree(directory, ignore_errors=True)
+                directory.mkdir(exist_ok=True)
+
+
+def _is_empty_directory(path: Path) -> bool:
+    try:
+        return not os.listdir(path)
+    except OSError:  # the test removed it or made it unreadable
+        return False
 
 
 @pytest.fixture
 def temporary_home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Return the directory that replaces the user's home during a test."""
-    # Not `mktemp`, which lists the directories of all earlier tests.
     home = tmp_path_factory.getbasetemp() / "h" / str(next(_home_numbers))
     home.mkdir(parents=True)
     return home
@@ -359,6 +368,15 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         item.add_marker(item.path.relative_to(Path(__file__).parent).parts[0])
     items.sort(key=lambda item: item.get_closest_marker("long") is None)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
+    """Fail a test of `make test` that starts too many processes, not counting its fixtures."""
+    if IS_SOAK or not is_in_fast_tier(item):
+        return (yield)
+    with limit_processes(PROCESSES_PER_TEST_MAX):
+        return (yield)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -45,6 +45,8 @@ TESTS = (
     "tests/unit",
     "tests/property",
     "tests/integration/store",
+    "tests/integration/diagnostics",
+    *(f"tests/integration/forge/test_{name}_stage.py" for name in ("issue", "pull", "repository")),
     "tests/integration/worktree",
     "tests/integration/sessions",
     "tests/integration/sync/test_rewritten.py",
@@ -52,11 +54,13 @@ TESTS = (
         f"tests/integration/cli/test_{name}.py"
         for name in (
             "apply",
+            "commands",
             "completion",
             "costs",
             "facts",
             "idempotency_keys",
             "members",
+            "stats",
             "tasks",
         )
     ),

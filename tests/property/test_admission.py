@@ -14,6 +14,7 @@ from random import Random
 import pytest
 from msgspec import Struct
 from tests.conftest import World
+from tests.support.fast_tier import mark_slow_seeds
 from tests.support.properties.log_delivery import OPERATORS, LogCourier
 from tests.support.properties.reference_ranking import Recount, list_admitted_ids
 from tests.support.properties.worlds import SPACE, EntryGenerator, Log, decode_entries
@@ -92,7 +93,7 @@ def count_admitted(space: LocalSpace) -> dict[str, int]:
     return {replica: head.seq for replica, head in space.compute_digest()[1].items()}
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", mark_slow_seeds(SEEDS, fast=2))
 def test_same_entries_are_admitted_in_any_arrival_order(seed: int, world: World) -> None:
     scenario, random = generate_scenario(seed), Random(-seed - 1)
     later_ms = scenario.now_ms + random.choice((0, DRIFT_MS_MAX, DRIFT_MS_MAX * 3))

@@ -71,6 +71,7 @@ def find_order_dependence(entries: Sequence[Entry]) -> str:
     return problem
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fold", FOLDS, ids=lambda fold: fold.name)
 def test_every_last_entry_leaves_the_same_tables(fold: Fold) -> None:
     for seed in range(SEEDS):
@@ -79,6 +80,7 @@ def test_every_last_entry_leaves_the_same_tables(fold: Fold) -> None:
         ), seed
 
 
+@pytest.mark.slow
 def test_a_planted_bug_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """Plant a bug that keeps the first of two claims on a tree."""
     whole = branch._UPSERT_CLAIM  # noqa: SLF001 - a bug is planted inside

@@ -133,6 +133,7 @@ def test_same_test_run_is_used_whichever_arrived_first(field: str) -> None:
         assert read_ballots(item) == read_ballots(two)
 
 
+@pytest.mark.slow
 @given(worlds(), SEEDS)
 def test_reading_in_between_changes_nothing(world: GeneratedWorld, seed: int) -> None:
     """A cached ballot is invalidated by every entry that affects it."""
@@ -234,6 +235,7 @@ def test_the_view_holds_no_floats(world: GeneratedWorld) -> None:
             assert not any(isinstance(value, float) for row in found for value in row), table
 
 
+@pytest.mark.slow
 @given(worlds(max_steps=40), SEEDS)
 def test_two_processes_fold_into_one_view(world: GeneratedWorld, seed: int) -> None:
     """Names are renumbered when the other process clears the view, so no number may be cached."""
@@ -260,6 +262,7 @@ def _fold_and_interrupt(view: View, entries: Sequence[Entry]) -> None:
         raise KeyboardInterrupt
 
 
+@pytest.mark.slow
 @given(worlds(max_steps=30))
 def test_a_fold_that_fails_leaves_the_view_as_it_was(world: GeneratedWorld) -> None:
     with open_folded_view([]) as view, open_folded_view([world.entries]) as straight:

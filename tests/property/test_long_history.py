@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from tests.conftest import World
 from tests.property.test_admission import generate_scenario, make_courier
 from tests.property.test_folds import SEEDS, open_folded_view
+from tests.support.fast_tier import mark_slow_seeds
 from tests.support.properties.log_delivery import LogCourier
 from tests.support.properties.worlds import (
     START_MS,
@@ -60,7 +61,7 @@ def describe_space(space: LocalSpace) -> tuple[object, ...]:
     return space.compute_digest(), trust.load_scans(db), space.updater.forked
 
 
-@pytest.mark.parametrize("seed", range(16))
+@pytest.mark.parametrize("seed", mark_slow_seeds(16, fast=2))
 def test_the_view_equals_that_of_the_simple_path_after_every_step(
     seed: int, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -81,7 +82,7 @@ def test_the_view_equals_that_of_the_simple_path_after_every_step(
         assert describe_space(random.choice((fast.space, fast.space, other_process))) == expected
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", mark_slow_seeds(12, fast=2))
 def test_the_leader_is_the_winner_of_the_full_ranking(
     seed: int, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -103,6 +104,7 @@ def test_the_leader_is_the_winner_of_the_full_ranking(
         assert {item.id for item in ranked} == {place.candidate.id for place in full.places}
 
 
+@pytest.mark.slow
 @given(worlds(TaskAdd, TaskEdit, TaskEdit, TaskEdit), SEEDS, st.integers(0, 3))
 def test_edits_read_in_bulk_are_those_of_each_task(
     world: GeneratedWorld, seed: int, invited_count: int
@@ -120,6 +122,7 @@ def test_edits_read_in_bulk_are_those_of_each_task(
         }
 
 
+@pytest.mark.slow
 @given(
     worlds(TaskAdd, RunPlan, RunPlan, RunEnd, RunUsage),
     SEEDS,

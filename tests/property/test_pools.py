@@ -9,6 +9,7 @@ from typing import Any, cast
 import msgspec
 import pytest
 from tests.conftest import World
+from tests.support.fast_tier import mark_slow_seeds
 from tests.support.properties.log_delivery import OPERATORS, LogCourier
 from tests.support.properties.worlds import SPACE, START_MS, Log, key, public
 
@@ -86,7 +87,7 @@ def write_worker(log: Log, lead: Log, random: Random) -> int | None:
     return None if flaw or number == FORGED else number
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", mark_slow_seeds(SEEDS, fast=2))
 def test_same_workers_are_trusted_in_any_arrival_order(seed: int, world: World) -> None:
     random, lead, laptop = Random(seed), Log(0), Log(1)
     is_listed = seed % 2 == 0
@@ -146,7 +147,7 @@ def test_readers_ignore_the_orders_of_a_worker(world: World) -> None:
     }
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", mark_slow_seeds(SEEDS, fast=2))
 def test_worker_changes_nothing_but_the_progress_of_open_tasks(seed: int, world: World) -> None:
     random, lead, worker = Random(seed), Log(0), Log(1)
     write(lead, sign(make_invite(lead, OLD, "ci", 1)), TaskAdd(title="first"))

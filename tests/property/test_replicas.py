@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 from tests.conftest import Forger, World
+from tests.support.fast_tier import mark_slow_seeds
 from tests.support.properties.log_delivery import OPERATORS, LogCourier
 from tests.support.properties.reference_ranking import Recount
 from tests.support.properties.worlds import AGENTS, START_MS, EntryGenerator, Log, generate_world
@@ -20,7 +21,7 @@ from waggle.store import config
 from waggle.utils.clock import DRIFT_MS_MAX
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", mark_slow_seeds(4, fast=2))
 def test_any_arrival_order_gives_the_same_view(seed: int, world: World) -> None:
     generated = generate_world(Random(seed), 60)
     world.clock.advance_ms(60_000)
@@ -61,7 +62,7 @@ def _make_twice_copied_logs() -> tuple[Log, Log, Log, str]:
     return original, left, right, candidate
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", mark_slow_seeds(4, fast=2))
 def test_a_store_copied_twice_is_one_candidate_and_two_voters(seed: int, world: World) -> None:
     original, left, right, candidate = _make_twice_copied_logs()
     digests = []

@@ -300,6 +300,7 @@ LEASED: dict[str, dict[str, Body]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [*FORGED, *LEASED])
 def test_small_entry_sets_fold_identically_in_every_order(name: str) -> None:
     bodies = {A_TASK: TaskAdd(title="t"), **FORGED.get(name, {}), **LEASED.get(name, {})}

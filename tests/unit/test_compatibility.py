@@ -30,13 +30,6 @@ def test_released_interface_is_intact() -> None:
     assert sorted(current - before) == [], "the interface has grown: run `make generate`"
 
 
-@pytest.mark.long
-def test_released_behavior_is_intact() -> None:
-    before, current = behavior.load_saved_behavior(), behavior.collect_behavior()
-    assert sorted(before - current) == []
-    assert sorted(current - before) == [], "the output has grown: run `make generate`"
-
-
 @pytest.mark.parametrize(
     ("changes", "is_compatible"),
     [

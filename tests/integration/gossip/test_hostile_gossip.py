@@ -15,6 +15,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 from tests.conftest import Forger, World
+from tests.integration.store.test_forged_logs import ENVELOPE
 from tests.support.logstore.live_writers import LiveWriter
 from tests.support.sync.hostile import (
     ATTACKS,
@@ -22,7 +23,6 @@ from tests.support.sync.hostile import (
     REFUSED_BY_GIT,
     UNUSUAL_SEGMENTS,
 )
-from tests.unit.logstore.test_forged_logs import ENVELOPE
 
 from waggle.audit import verify_logs
 from waggle.git.libgit2 import Objects

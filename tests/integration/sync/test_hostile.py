@@ -18,6 +18,7 @@ import pytest
 from tests.conftest import Forger, World, git
 from tests.integration.cli.test_members import YEAR_2100
 from tests.integration.cli.test_terminal import is_harmless
+from tests.integration.store.test_forged_logs import INVALID_LOGS, make_raw_line, make_two_histories
 from tests.support.properties import worlds
 from tests.support.properties.boundary_values import generate_mutated_entries
 from tests.support.soak import IS_SOAK
@@ -34,7 +35,6 @@ from tests.support.sync.hostile import (
     forge_compression_bomb,
     make_extra_entry_attack,
 )
-from tests.unit.logstore.test_forged_logs import INVALID_LOGS, make_raw_line, make_two_histories
 
 from waggle.git.libgit2 import Objects
 from waggle.git.remote import UNKNOWN_REFS_MAX

@@ -10,8 +10,8 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.integration.testrunner.test_setup_keys import commit_aside
 from tests.support.sandbox.host import Host
-from tests.unit.testrunner.test_setup_keys import commit_aside
 
 from waggle.git.locate import find_repository
 from waggle.sandbox import backend, mounts

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 from tests.integration.testrunner.test_environments import Project
+from tests.integration.testrunner.test_setup_keys import commit_aside
 from tests.support.testrunner.toolchains import HOME, require_program
-from tests.unit.testrunner.test_setup_keys import commit_aside
 
 from waggle.testrunner.runs import runner
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError

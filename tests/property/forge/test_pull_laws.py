@@ -7,6 +7,7 @@ import random
 from collections import Counter
 
 import pytest
+from tests.support.fast_tier import mark_slow_seeds
 from tests.support.forge.pull_simulation import PullSimulation
 
 from waggle.forge.pull_model import ObservedPull
@@ -77,7 +78,7 @@ def check_way_forward(simulation: PullSimulation, number: int) -> None:
     )
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", mark_slow_seeds(60, fast=10))
 def test_random_team_events(seed: int) -> None:
     rng = random.Random(seed)
     settings = ForgeSettings(

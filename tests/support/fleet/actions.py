@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 from tests.conftest import Forger
+from tests.integration.store.test_forged_logs import INVALID_LOGS, make_raw_line
 from tests.support.fleet.fleet import (
     AGENTS,
     DEVICES_MAX,
@@ -22,7 +23,6 @@ from tests.support.fleet.fleet import (
     Step,
 )
 from tests.support.properties import fact_entries, task_entries
-from tests.unit.logstore.test_forged_logs import INVALID_LOGS, make_raw_line
 
 from waggle.errors import WaggleError
 from waggle.logstore.commit import CRASH_POINTS, format_log_ref

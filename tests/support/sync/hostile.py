@@ -16,14 +16,14 @@ from typing import Any
 import pytest
 from msgspec import Struct
 from tests.conftest import START_MS, Forger, World, git
-from tests.integration.sync.test_git_sync import make_remote, sync
-from tests.support.race.workspace import CommandOutcome
-from tests.unit.logstore.test_forged_logs import (
+from tests.integration.store.test_forged_logs import (
     ENVELOPE,
     INVALID_LOGS,
     forge_with_lines,
     make_raw_line,
 )
+from tests.integration.sync.test_git_sync import make_remote, sync
+from tests.support.race.workspace import CommandOutcome
 
 from waggle.cli.main import main
 from waggle.git.libgit2 import Objects

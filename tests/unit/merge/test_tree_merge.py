@@ -202,6 +202,7 @@ def generate_versions(rng: random.Random, count: int) -> tuple[Files, list[Files
     return base, versions
 
 
+@pytest.mark.slow
 def test_independent_changes_give_the_same_tree_in_any_order(repo: BareRepo) -> None:
     base, versions = generate_versions(random.Random(1), 4)
     start, *commits = repo.commits([base, *versions])

@@ -132,6 +132,7 @@ def test_latest_pause_decision_applies(world: World, context: Context) -> None:
     assert pauses.find_active_pause(db()) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("known", [False, True])
 def test_other_devices_operator_is_accepted_only_once_trusted(
     world: World, tmp_path: Path, *, known: bool

@@ -206,6 +206,7 @@ def test_bulk_signatures_and_hashes_have_no_findings() -> None:
     assert find_rules("\n".join(RNG.randbytes(32).hex() for _ in range(5_000))) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("package", [waggle, email, http], ids=lambda package: package.__name__)
 def test_ordinary_code_has_no_findings(package: object) -> None:
     root = Path(str(vars(package)["__file__"])).parent
@@ -235,6 +236,7 @@ HOSTILE = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", HOSTILE)
 def test_adversarial_text_cannot_hide_secret(name: str) -> None:
     assert "AWS Access Key" in find_rules(f"{HOSTILE[name]}\n{AWS}")

@@ -162,6 +162,7 @@ with LocalSpace(find_repository(sys.argv[1], {}), "main", FOLDS, create_runtime(
 """
 
 
+@pytest.mark.slow
 def test_concurrent_processes_write_one_log_and_one_view(world: World) -> None:
     repository = world.create_repository()
     path = repository.work_tree or ""

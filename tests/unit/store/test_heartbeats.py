@@ -226,6 +226,7 @@ def test_agents_per_replica_are_limited(heartbeats: HeartbeatStore) -> None:
     assert names[0] == "agent 002", "the agent that was silent longest is evicted"
 
 
+@pytest.mark.slow
 def test_unknown_replicas_cannot_evict_known_ones(heartbeats: HeartbeatStore) -> None:
     merge(heartbeats, make_record(1))
     for number in range(RECORDS_MAX + 3):

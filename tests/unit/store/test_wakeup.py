@@ -97,6 +97,7 @@ def test_drain_reads_everything_without_blocking(tmp_path: Path, listener: Wakeu
     assert not wait_for_wakeup(listener, 0)
 
 
+@pytest.mark.slow
 def test_wakeup_does_not_block_when_daemon_is_not_reading(
     tmp_path: Path, listener: WakeupListener
 ) -> None:

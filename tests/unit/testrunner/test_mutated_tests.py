@@ -71,6 +71,7 @@ def test_assertion_that_honest_code_may_skip_is_not_mutated(body: str) -> None:
     )
 
 
+@pytest.mark.slow
 def test_correct_code_fails_every_mutated_test(tmp_path: Path) -> None:
     """The real runner decides, on tests that pass before they are mutated."""
     rows = [

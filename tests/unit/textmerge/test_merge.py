@@ -98,6 +98,7 @@ def test_change_wins_over_file_deletion() -> None:
     assert merge_text("a\n", "a\n", None) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1000, 30_000])
 @pytest.mark.parametrize("line", ["", "- a", "-|" + " " * 999 + "x", "a. b. ", "| - ", "[x] a:"])
 def test_hostile_input_cannot_make_merging_slow(line: str, count: int) -> None:

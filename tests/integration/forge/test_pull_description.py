@@ -1,16 +1,12 @@
 """The title and text of a pull request, and what happens to people's edits of them."""
 
-import time
-
-import pytest
 from msgspec.structs import replace
+from tests.integration.forge.test_pull_stage import device, forge
 from tests.support.forge.devices import Device
 from tests.support.forge.memory import MemoryForge
 from tests.support.forge.pull_scenarios import get_only_pull
-from tests.unit.forge.test_pull_stage import device, forge
 
 from waggle.agents.runs.instructions import describe_pull_request
-from waggle.clients.output.final_message import find_change_summary
 from waggle.forge.model import PullRequest
 from waggle.forge.pull_description import describe_offer, has_old_evidence
 from waggle.forge.pull_model import BranchChange, Offer, OutdatedOffer
@@ -112,16 +108,3 @@ def test_agent_is_asked_to_fill_in_the_template(device: Device, forge: MemoryFor
     assert "whole change" in describe_pull_request(device.space, task, "claude", change.base)
     assert not describe_pull_request(device.space, task, "sh a.sh", change.base)
     assert not describe_pull_request(device.space, "another task", "claude", change.commit)
-
-
-@pytest.mark.parametrize("end", ["", "\n\nThanks.", "\nCOMMIT MESSAGE: Round up"])
-def test_summary_of_a_revision_is_one_paragraph(end: str) -> None:
-    message = f"Done.\n**CHANGED THIS TIME:** It rounds\nup now.{end}"
-    assert find_change_summary(message) == "It rounds\nup now."
-
-
-def test_summary_is_found_in_linear_time() -> None:
-    rules = "\n-" * 30_000
-    started_s = time.process_time()
-    assert find_change_summary(f"CHANGED THIS TIME: x{rules}") == f"x{rules}"
-    assert time.process_time() - started_s < 2

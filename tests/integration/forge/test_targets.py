@@ -2,9 +2,9 @@
 
 import os
 
+from tests.integration.forge.test_pull_stage import device, forge, publish_for_new_issues
 from tests.support.forge.devices import TESTS
 from tests.support.forge.pull_scenarios import list_open_pulls, offer_one_change, run_git, settle
-from tests.unit.forge.test_pull_stage import device, forge, publish_for_new_issues
 
 from waggle.forge.reconciler import reconcile
 from waggle.state.targets import TargetMove
