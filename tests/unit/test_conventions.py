@@ -63,13 +63,11 @@ def test_no_source_module_is_named_like_a_test() -> None:
 
 
 def test_each_package_docstring_lists_its_modules() -> None:
-    for package in sorted(SOURCE.iterdir()):
-        index = package / "__init__.py"
-        if index.exists() and package.name != "commands":  # it lists subpackages instead
+    for index in sorted(SOURCE.glob("*/**/__init__.py")):
+        if index.parent != SOURCE / "commands":  # it lists subpackages instead
             mentioned = set(re.findall(r"\w+", index.read_text("utf-8")))
-            assert {path.stem for path in package.glob("*.py")} - mentioned <= {"__init__"}, (
-                package.name
-            )
+            modules = {path.stem for path in index.parent.glob("*.py")}
+            assert modules - mentioned <= {"__init__", "__main__"}, get_relative_name(index)
 
 
 # --- errors ------------------------------------------------------------------------------------

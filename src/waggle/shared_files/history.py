@@ -49,7 +49,7 @@ def read_version(
     """Return the save in `history` whose id starts with `prefix`, and the file's text after it."""
     ids = [item.id for item in history]
     hint = f"See `waggle files log {sanitize_line(path)}`."
-    save_id = require_unique_match(
-        normalize_id_prefix(prefix), [item for item in ids if item.startswith(prefix)], "save", hint
-    )
+    prefix = normalize_id_prefix(prefix)
+    matches = [item for item in ids if item.startswith(prefix)]
+    save_id = require_unique_match(prefix, matches, "save", hint)
     return save_id, replay_saves(space, history[: ids.index(save_id) + 1])

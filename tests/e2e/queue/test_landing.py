@@ -123,6 +123,11 @@ def test_hook_installed_later_stops_the_landing_with_a_working_hint(
     assert queue_project.count_marks("runs") == 3, "the good change is checked once"
 
 
+def test_landing_nothing_needs_no_valid_identity(queue_project: QueueProject) -> None:
+    queue_project.json("init")
+    assert "Nothing to land" in queue_project.waggle("land", env={"WAGGLE_MODEL": "padded "}).out
+
+
 def test_a_hook_that_cannot_run_can_be_skipped(queue_project: QueueProject) -> None:
     queue_files(queue_project, "a.txt")
     add_hook(queue_project, "pre-commit", "no-such-linter")

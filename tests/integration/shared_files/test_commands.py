@@ -64,6 +64,8 @@ def test_an_earlier_text_can_be_restored(clones: list[Path]) -> None:
         "changed"
     ]
     assert file.read_text() == "- a\n"
+    run_json(directory, "files", "restore", "notes/a.md", "--at", saves[0]["id"].upper())
+    assert file.read_text() == "- b\n"
     assert "`waggle files log notes/a.md`" in run_failing(
         directory, "files", "restore", "notes/a.md", "--at", "00000000", status=3
     )

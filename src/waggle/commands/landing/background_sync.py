@@ -13,5 +13,5 @@ def build_background_sync(
     if remote_errors is None:
         remote_errors = {}
     return BackgroundSync(
-        context.open_space, context.environ, context.agent, context.emit, remote_errors
+        context.open_space, context.environ, lambda: context.agent, context.emit, remote_errors
     )

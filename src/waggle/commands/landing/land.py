@@ -12,9 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from waggle.commands.context import Context
-from waggle.commands.landing.background_sync import (
-    build_background_sync,
-)
+from waggle.commands.landing.background_sync import build_background_sync
 from waggle.commands.landing.output import (
     BranchShape,
     build_branch_model,

@@ -1,8 +1,10 @@
 """Support for languages and their tools. No other part of `testrunner` names a language.
 
 base              the `Ecosystem` interface; subclass it and add yours to `ECOSYSTEMS`
+build_output      tells build output from installed packages, and finds what rebuilds it
 check_tools       the types with which an ecosystem declares its runners and linters
 ci_patterns       the type with which it declares what is harmless in a step of CI
+placeholders      stand-ins for the names that a change adds, so that its tests load without it
 project_files     bounded reads of an untrusted project's files
 reporter_env      the environment in which test runners report their results
 servers           how settings and container images name databases and other servers

@@ -8,6 +8,7 @@ background          jobs whose exceptions must not be lost
 worker_setup        a worker's options and dependencies
 start_conditions    whether a worker may start agents, and on which tasks
 shutdown            stops a worker in time and hands its tasks over
+finished_runs       keeps an agent's finished work for the next worker to judge
 worker_checkpoints  when a worker pushes its agents' checkpoints
 companion           runs a forge's reconciler beside the agents
 effect_rounds       runs this device's effects beside the agents

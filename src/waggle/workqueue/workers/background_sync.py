@@ -44,7 +44,8 @@ class BackgroundSync(Struct, frozen=True):
 
     open_space: Callable[[], LocalSpace]
     environ: Mapping[str, str]
-    agent: Agent
+    resolve_agent: Callable[[], Agent]
+    """Raises `invalid` for a malformed name, which does not matter without a remote."""
     emit: Callable[[EventName, str], None]
     remote_errors: dict[str, str]
     """The last error kind of each remote, so that a failure and a recovery are reported once."""
@@ -56,7 +57,7 @@ class BackgroundSync(Struct, frozen=True):
             if not remotes:
                 return LOCAL_POLL_INTERVAL_S  # there is no remote, so this device works alone
             report, _ = self._exchange_logs(space, remotes, TIMEOUT_S)
-            if duplicates := remove_duplicate_tasks(space, self.agent):
+            if duplicates := remove_duplicate_tasks(space, self.resolve_agent()):
                 self.emit(
                     "remote", f"{describe_removed_duplicates(duplicates)}; continuing with those"
                 )

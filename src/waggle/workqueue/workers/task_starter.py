@@ -14,14 +14,9 @@ from waggle.space import Draft
 from waggle.state.targets import TargetAssign
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, QueuedTask
-from waggle.workqueue.scheduling import checkpoint_sync
+from waggle.workqueue.scheduling import checkpoint_sync, joining
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start
-from waggle.workqueue.scheduling.joining import (
-    JOIN_DELAY_MS,
-    find_running_attempt,
-    list_joinable_tasks,
-)
 from waggle.workqueue.scheduling.other_work import describe_other_tasks
 from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, map_exclusions_to_claimed_tasks
@@ -310,7 +305,8 @@ class TaskStarter:
         self, snapshot: Snapshot, states: dict[str, ScheduledTask]
     ) -> None:
         """Start idle agents on tasks that other agents are already working on."""
-        queue_state, soon_ms = snapshot.queue, self._now_ms() + JOIN_DELAY_MS
+        queue_state = snapshot.queue
+        soon_ms = self._now_ms() + joining.JOIN_DELAY_MS
         if (
             not self._worker.options.joins
             or self._worker.options.race > 1
@@ -322,7 +318,7 @@ class TaskStarter:
         ) < self._worker.options.jobs and self._worker.conditions.list_available_agents(
             queue_state
         ):
-            joinable_tasks = list_joinable_tasks(
+            joinable_tasks = joining.list_joinable_tasks(
                 queue_state, states, self._now_ms(), self._worker.options.until_ms
             )
             judged = {item.plan.task for item in self._running if not item.progress.working}
@@ -337,7 +333,7 @@ class TaskStarter:
             await self._claim_and_start(
                 queue_state.tasks[scheduled.task],
                 scheduled,
-                find_running_attempt(queue_state, scheduled.task),
+                joining.find_running_attempt(queue_state, scheduled.task),
             )
             del states[scheduled.task]
 
