@@ -242,8 +242,12 @@ class Context:
             cwd_repository=self.cwd_repository,
             cwd=self.cwd,
             environ=self.environ,
-            on_event=self.on_event,
+            on_event=self._forward_event,
         )
+
+    def _forward_event(self, event: Event) -> None:
+        """Call the current listener, which a race replaces after it has built its sandbox."""
+        self.on_event(event)
 
     @property
     def subdirectory(self) -> str:
