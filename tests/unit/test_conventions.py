@@ -258,6 +258,12 @@ def test_small_commands_import_no_unused_library() -> None:
     assert process.stdout.split() == []
 
 
+def test_reading_a_fact_does_not_load_the_import_format() -> None:
+    code = "import sys, waggle.commands.facts.facts; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert "waggle.state.fact_lines" not in loaded
+
+
 def test_parsing_loads_only_the_named_command() -> None:
     code = (
         "import sys\n"

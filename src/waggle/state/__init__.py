@@ -24,7 +24,8 @@ agent_questions.py   agents' questions to the operator, and the answers
 forge_entries.py     the entry kinds for issues, pull requests and their feedback
 forge.py             their fold and queries
 facts.py             facts, with their time and author
-fact_writes.py       which facts a new one supersedes; imports
+fact_writes.py       which facts a new one supersedes
+fact_import.py       imports facts in batches
 fact_lines.py        the format of their import and export
 members.py           which agents have joined or left
 presence.py          which agents are alive and which are silent

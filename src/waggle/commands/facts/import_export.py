@@ -11,8 +11,8 @@ from typing import Annotated, BinaryIO
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import arg, operation
 from waggle.errors import EXIT_PARTIAL, WaggleError
+from waggle.state.fact_import import FactImporter
 from waggle.state.fact_lines import BadLine, FactLine, format_fact_line, read_fact_lines
-from waggle.state.fact_writes import FactImporter
 from waggle.state.facts import FACTS
 from waggle.utils.files import open_atomic_write
 from waggle.utils.model import Model
