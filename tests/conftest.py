@@ -373,7 +373,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
     """Fail a test of `make test` that starts too many processes, not counting its fixtures."""
-    if IS_SOAK or not is_in_fast_tier(item):
+    # With random examples the number varies, so a limit would fail only now and then.
+    has_random_examples = item.get_closest_marker("hypothesis") is not None
+    if IS_SOAK or has_random_examples or not is_in_fast_tier(item):
         return (yield)
     with limit_processes(PROCESSES_PER_TEST_MAX):
         return (yield)

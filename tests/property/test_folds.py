@@ -145,6 +145,7 @@ def test_reading_in_between_changes_nothing(world: GeneratedWorld, seed: int) ->
         assert found == read_ballots(straight)
 
 
+@pytest.mark.slow
 @given(worlds(), SEEDS)
 def test_folding_everything_again_changes_nothing(world: GeneratedWorld, seed: int) -> None:
     batches = shuffle_into_batches(Random(seed), world.entries)
@@ -186,6 +187,7 @@ def test_every_rule_orders_as_a_recount_does(world: GeneratedWorld, seed: int, n
                 ), expression
 
 
+@pytest.mark.slow
 @given(worlds(), SEEDS)
 def test_first_approvals_equal_a_recount(world: GeneratedWorld, seed: int) -> None:
     recount = Recount(world.entries, world.valid_rulings)
@@ -225,6 +227,7 @@ def test_decisions_are_never_undone(world: GeneratedWorld, needed: int) -> None:
                     decided[ballot.task] = winner.id
 
 
+@pytest.mark.slow
 @given(worlds())
 def test_the_view_holds_no_floats(world: GeneratedWorld) -> None:
     with open_folded_view([world.entries]) as view:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from random import Random
 from typing import TypeGuard, TypeVar
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.property.test_folds import SEEDS, open_folded_view, read_ballots
@@ -28,6 +29,8 @@ from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.votes import Vote
 from waggle.state.task_entries import TaskAdd
+
+pytestmark = pytest.mark.slow
 
 BodyT = TypeVar("BodyT", bound=Body)
 

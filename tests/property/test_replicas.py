@@ -126,6 +126,7 @@ def test_forked_log_is_admitted_up_to_the_fork(first: int, world: World) -> None
     assert vector[log.replica].seq == 2
 
 
+@pytest.mark.slow
 def test_opening_the_view_with_other_operators_does_not_corrupt_it(world: World) -> None:
     generated = generate_world(Random(3), 400)
     world.clock.advance_ms(60_000)
@@ -140,6 +141,7 @@ def test_opening_the_view_with_other_operators_does_not_corrupt_it(world: World)
     assert other.compute_digest() == fewer
 
 
+@pytest.mark.slow
 def test_failed_batch_leaves_vector_and_tables_unchanged(world: World) -> None:
     generated = generate_world(Random(4), 400)
     world.clock.advance_ms(60_000)

@@ -42,6 +42,8 @@ from waggle.state.task_entries import TaskAdd, TaskEdit
 from waggle.utils.clock import timestamp_to_millis
 from waggle.workqueue.scheduling.budget import compute_budget_use
 
+pytestmark = pytest.mark.slow
+
 BodyT = TypeVar("BodyT", bound=Body)
 MOMENTS = st.integers(START_MS - 1000, START_MS + 2 * EXPIRED_SHOWN_MS)
 

@@ -118,6 +118,7 @@ posix = pytest.mark.skipif(os.name != "posix", reason="the fake agent starts by 
 every_client = pytest.mark.parametrize("client", CLIENTS, ids=lambda client: client.name)
 
 
+@pytest.mark.slow
 @posix
 @every_client
 def test_sandboxed_client_gets_all_permissions(client: Client, tmp_path: Path) -> None:
@@ -196,6 +197,7 @@ def test_conversation_is_resumed_by_id(client: Client) -> None:
     )
 
 
+@pytest.mark.slow
 @posix
 @pytest.mark.parametrize("prompt", PROMPTS)
 @pytest.mark.parametrize("spec", ["claude", "codex:gpt-x", "./claude x={prompt}= '{prompt}'"])

@@ -80,6 +80,7 @@ ENDINGS = {
 """The last line of a failed step, and the first of what follows it."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tool", FAILURES)
 def test_failure_is_found_in_the_middle_of_a_long_log(tool: str) -> None:
     failure, noise = FAILURES[tool]

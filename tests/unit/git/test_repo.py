@@ -189,6 +189,7 @@ def test_objects_can_be_written_with_unknown_repository_extensions(world: World)
     assert repo.read_bytes(repo.write_blob(b"content")) == b"content"
 
 
+@pytest.mark.slow
 def test_finding_unpublished_commits_does_not_read_every_ref(world: World) -> None:
     """A project may have thousands of branches and tags."""
     repo, calls = Objects(world.create_repository().common_dir), Counter[int]()

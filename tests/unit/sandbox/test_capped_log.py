@@ -5,10 +5,13 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
+
 from waggle.sandbox import capped_log
 from waggle.utils.clock import OUTPUT_BYTES_MAX
 
 
+@pytest.mark.slow
 def test_log_keeps_both_ends_however_often_it_grows(tmp_path: Path) -> None:
     log, printed = tmp_path / "log", 0
     with log.open("ab") as file:

@@ -143,6 +143,7 @@ def provision(spares: SpareCopies, source: Path, run_dir: Path) -> Path:
     return run_dir / "modules"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 def test_reused_copy_equals_its_source(tmp_path: Path, spares: SpareCopies, seed: int) -> None:
     rng, source = random.Random(seed), create_tree(tmp_path / "user/source")

@@ -51,6 +51,7 @@ def test_wrapped_title_stays_whole(title: str) -> None:
         assert (task.title, task.details) == (" ".join(title.split()), "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("prefix", PREFIXES)
 @pytest.mark.parametrize("sentences", [1, 60])
 def test_task_with_a_joined_title_is_unchanged(device: Device, prefix: str, sentences: int) -> None:

@@ -301,6 +301,7 @@ def test_inline_rust_tests_come_from_the_base(candidate: str, expected: str | No
     assert candidate_work.edited_tests == (() if text == candidate else ("src/lib.rs",))
 
 
+@pytest.mark.slow
 def test_hostile_rust_does_not_take_quadratic_time() -> None:
     for text in ("#[cfg(test)]\n", 'r#"', '"\\', "#[cfg(test)]\n#[", "/*", "'\\u{", "mod a { "):
         apply_candidate({"src/lib.rs": text * 100_000}, "cargo test", {"src/lib.rs": RUST})

@@ -99,6 +99,7 @@ def test_env_table_counts_in_both_directions(tmp_path: Path) -> None:
     assert not list_unrun(propose(tmp_path, files, "pytest", "env -u A pytest", env={"A": "1"}))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shell", ["", "bash", "sh"])
 @pytest.mark.parametrize(
     "script",
