@@ -49,7 +49,7 @@ async def stream_events(request: Request) -> StreamingResponse:
     async def generate_events() -> AsyncIterator[bytes]:
         last = b""
         yield b"retry: 1000\n\n"
-        while not await request.is_disconnected():
+        while not site.is_stopping() and not await request.is_disconnected():
             current = msgspec.json.encode(
                 await run_in_threadpool(_collect_live_values, site, race_task)
             )

@@ -19,7 +19,8 @@ from waggle.utils.model import Model
 if TYPE_CHECKING:
     from waggle.web.site import Site
 
-GRACE_S = 1
+GRACE_S = 10
+"""How long Ctrl-C waits for requests to end. Live updates end at their next poll."""
 
 
 class WebUiStopped(Model, frozen=True, kw_only=True):
@@ -118,6 +119,7 @@ def _run_server(
             timeout_graceful_shutdown=GRACE_S,
         )
         server = uvicorn.Server(settings)
+        site.is_stopping = lambda: server.should_exit
         context.emit("page", url)
         with contextlib.suppress(KeyboardInterrupt):  # Ctrl-C is the normal way to stop
             server.run(sockets=[listener])

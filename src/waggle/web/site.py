@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from importlib.resources import files
 from typing import TYPE_CHECKING, Any
@@ -82,6 +82,7 @@ class Site:
         self.root = f"/{secret}"
         self.space = Space(context.repository, context.space_name, context.runtime)
         self.actions = ActionRunner(self.open_context)
+        self.is_stopping: Callable[[], bool] = lambda: False
         self.name = os.path.basename(context.repository.work_tree or context.repository.git_dir)
         self._attention_cache: tuple[object, Needs] | None = None
         self._lock = threading.Lock()
