@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 from pathlib import Path
 
 import pytest
@@ -107,6 +108,7 @@ def test_another_kind_of_server_is_not_taken_for_a_forge(reply: Reply, code: str
     assert (caught.value.code, "[forge]" in caught.value.next_step) == (code, True)
 
 
+@pytest.mark.skipif(not shutil.which("ssh"), reason="ssh is not installed")
 @pytest.mark.parametrize(
     ("remote", "url", "expected"),
     [
