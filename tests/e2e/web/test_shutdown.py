@@ -6,10 +6,10 @@ import httpx
 from tests.support.web.fixtures import WebProject
 
 
-def test_ctrl_c_with_an_open_page_prints_no_error(project: WebProject) -> None:
-    url = project.start_web_ui()
+def test_ctrl_c_with_an_open_page_prints_no_error(web_project: WebProject) -> None:
+    url = web_project.start_web_ui()
     with httpx.stream("GET", f"{url}live", trust_env=False, timeout=60) as response:
         lines = response.iter_lines()
         assert any(line.startswith("data:") for line in lines)
-        assert project.stop_web_ui() == 0
-    assert project.server.finish().err == ""
+        assert web_project.stop_web_ui() == 0
+    assert web_project.server.finish().err == ""
