@@ -3,7 +3,7 @@
 Each run gets a copy, and only the baseline's run is saved, so nothing that a candidate writes
 reaches another run. The build tool judges local crates by modification times and never looks at
 vendored ones again, so this module decides which crates are current. A path dependency is compiled
-again if any file other than Rust source differs, if its build script names no input, or if it has
+again if any file other than its source differs, if its build script names no input, or if it has
 tests and there are several test commands.
 
 DIR/PATH/    the files for PATH, which is relative to a run's directory and percent-encoded
