@@ -18,10 +18,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from playwright.sync_api import Page, ViewportSize, sync_playwright
+from playwright.sync_api import FloatRect, Page, ViewportSize, sync_playwright
 from tests.e2e.docs.test_documents import ShellSession, run_until_command
 
-VIEWPORT: ViewportSize = {"width": 1100, "height": 720}
+VIEWPORT: ViewportSize = {"width": 1100, "height": 740}
+MARGIN_PX = 10
 DEMO_TIMEOUT_MS = 30 * 60 * 1000
 PAGE_TIMEOUT_MS = 2 * 60 * 1000
 
@@ -45,23 +46,25 @@ def capture_summary(page: Page, path: Path) -> None:
         session.directory.mkdir()
         run_until_command(session, "first-queue-run", "waggle status")
         with serve_web_ui(session.cwd) as link:
-            _save_screenshot(page, link, path)
+            page.goto(link)
+            page.locator("#live.on").wait_for()
+            page.screenshot(path=path)
 
 
 def capture_candidates(page: Page, path: Path) -> None:
-    """Save the candidates of the demo's race to `path`."""
+    """Save the finding and the ranking of the demo's race to `path`."""
     with serve_web_ui(Path.cwd(), "--demo") as link:
         page.goto(link)
         page.locator("[data-action]", has_text="Finished").wait_for(timeout=DEMO_TIMEOUT_MS)
-        page.get_by_role("link", name="Tasks", exact=True).first.click()
         page.get_by_role("link", name="make the tests pass", exact=True).first.click()
-        _save_screenshot(page, page.url, path)
-
-
-def _save_screenshot(page: Page, link: str, path: Path) -> None:
-    page.goto(link)
-    page.locator("#live.on").wait_for()
-    page.screenshot(path=path)
+        finding = page.get_by_text("disagree:").first.bounding_box()
+        last_line = page.get_by_text("How the candidates are ranked").bounding_box()
+        if finding is None or last_line is None:
+            raise SystemExit(f"{path} was not saved: the page hides the finding or the ranking")
+        top = finding["y"] - MARGIN_PX
+        height = last_line["y"] + last_line["height"] + 2 * MARGIN_PX - top
+        area: FloatRect = {"x": 0, "y": top, "width": VIEWPORT["width"], "height": height}
+        page.screenshot(path=path, full_page=True, clip=area)
 
 
 def main() -> None:
