@@ -29,7 +29,7 @@ def describe_commit() -> str:
     """Return the measured commit, noting any uncommitted changes to the sources."""
     oid = fixtures.run_git(ROOT, "rev-parse", "--short=12", "HEAD")
     changed = fixtures.run_git(
-        ROOT, "status", "--porcelain", "--", "src", "bench", "pyproject.toml"
+        ROOT, "status", "--porcelain", "--", "src", "bench", ":!bench/*.md", "pyproject.toml"
     )
     return f"{oid} with uncommitted changes" if changed else oid
 
