@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from functools import cache
 from importlib.util import resolve_name
+from pathlib import Path
 
 import pytest
 from tests.support.source_tree import SOURCE, list_nodes_by_module
@@ -70,3 +71,11 @@ def test_renamed_type_is_imported_and_unpickled_by_its_released_name(name: str) 
     assert kind.__name__ != name
     assert getattr(shapes, kind.__name__) is kind
     assert pickle.loads(f"c{kind.__module__}\n{name}\n.".encode()) is kind  # noqa: S301 - a literal
+
+
+def test_result_types_are_unpickled_from_their_released_modules() -> None:
+    released = (Path(__file__).parents[1] / "result_modules.txt").read_text().splitlines()
+    assert released
+    for module, *names in map(str.split, released):
+        for name in names:
+            assert pickle.loads(f"c{module}\n{name}\n.".encode()) is getattr(shapes, name)  # noqa: S301 - our file

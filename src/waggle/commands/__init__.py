@@ -17,6 +17,7 @@
   forge_links      each task's issue and pull request
   sandbox_options  the options of the commands that run programs
   task_tests       compares a task's candidates after a test run
+  proposed_tests   lets older pickles load
 
 Each subpackage holds the commands for one subject:
 

@@ -17,6 +17,17 @@ def load_register(space: LocalSpace, entity: str, attribute: str) -> Register[Fa
     return FACTS.read_registers(space.refresh_view(), entity, attribute).get(attribute)
 
 
+def parse_superseded_ids(arguments: Iterable[str]) -> list[str]:
+    """Split comma-separated `arguments` into id prefixes and `all`; raise `invalid` for others."""
+    names = []
+    for part in map(str.strip, ",".join(arguments).split(",")):
+        if part == "all":
+            names.append(part)
+        elif part:
+            names.append(normalize_id_prefix(part))
+    return names
+
+
 def resolve_superseded_fact_ids(
     space: LocalSpace, writer: str, entity: str, attribute: str, supersedes: Iterable[str]
 ) -> tuple[str, ...]:
@@ -28,14 +39,12 @@ def resolve_superseded_fact_ids(
 def _resolve_fact_ids(
     space: LocalSpace, entity: str, attribute: str, arguments: Iterable[str]
 ) -> Iterator[str]:
-    """Yield the full ids that `arguments` name; raise `invalid`, `not_found`, `ambiguous`."""
+    """Yield the full ids that `arguments` name; raise `not_found` or `ambiguous`."""
     for argument in arguments:
-        for part in filter(None, (part.strip() for part in argument.split(","))):
-            if part != "all":
-                prefix = normalize_id_prefix(part)
-                yield facts.resolve_fact_id(space.refresh_view(), entity, attribute, prefix)
-            elif register := load_register(space, entity, attribute):
-                yield from (head.id for head in register.heads)
+        if argument != "all":
+            yield facts.resolve_fact_id(space.refresh_view(), entity, attribute, argument)
+        elif register := load_register(space, entity, attribute):
+            yield from (head.id for head in register.heads)
 
 
 def select_superseded_fact_ids(

@@ -23,7 +23,11 @@ from waggle.logstore.commit import CommittedSegment, LostSegmentError
 from waggle.logstore.tips import Finding
 from waggle.space import LocalSpace
 from waggle.sync import send_check
-from waggle.sync.first_push import FirstPush, announce_first_push
+from waggle.sync.first_push import (
+    First,  # noqa: F401 - older pickles look for it here
+    FirstPush,
+    announce_first_push,
+)
 from waggle.sync.heartbeats import HeartbeatsExchanged
 from waggle.sync.refused_log import list_refused_replicas
 from waggle.sync.remote_sync import RemoteSync

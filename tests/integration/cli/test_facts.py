@@ -349,3 +349,8 @@ def test_missing_paths_are_reported(fact_store: Workspace) -> None:
     assert expect_error(fact_store, "fact", "import", "nowhere.jsonl")["code"] == "not_found"
     assert expect_error(fact_store, "fact", "export", "no/folder.jsonl")["code"] == "environment"
     assert list(fact_store.repo_root.glob("tmp*")) == []
+
+
+def test_malformed_id_is_reported_before_a_missing_store(workspace: Workspace) -> None:
+    outcome = workspace.waggle("fact", "add", "db", "host", "a", "--supersedes", "!", "--json")
+    assert json.loads(outcome.out)["error"]["code"] == "invalid"

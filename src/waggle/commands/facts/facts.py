@@ -13,7 +13,11 @@ from waggle.commands.operation import Arg, LimitOpt, Tool, arg, operation, opt
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.state import facts
-from waggle.state.fact_writes import load_register, resolve_superseded_fact_ids
+from waggle.state.fact_writes import (
+    load_register,
+    parse_superseded_ids,
+    resolve_superseded_fact_ids,
+)
 from waggle.state.facts import (
     FACTS,
     SUPERSEDES_MAX,
@@ -188,7 +192,8 @@ def _validate_and_resolve_superseded(
 ) -> tuple[str, ...]:
     validate_entity_or_attribute("entity", entity)
     validate_entity_or_attribute("attribute", attribute)
-    return resolve_superseded_fact_ids(context.space, context.writer, entity, attribute, supersedes)
+    names = parse_superseded_ids(supersedes)
+    return resolve_superseded_fact_ids(context.space, context.writer, entity, attribute, names)
 
 
 def _build_not_found_error(entity: str, attribute: str | None) -> WaggleError:
