@@ -1,0 +1,147 @@
+"""The conclusion of an answer, by which answers are counted. Pure.
+
+An author stores where its conclusion is, and the hash of its normal form as the candidate's
+`result`. Every version groups by that field, so a change to this module regroups nothing.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+
+Span = tuple[int, int]
+"""The offsets of the first character of a part of a text, and of the one after its last."""
+
+_EXACT_FLOAT_MAX = 2**53
+_CODE_BLOCK = re.compile(r"(`{3,}|~{3,})[^\n`]*\n(.*?)\n[ \t]*\1[ \t]*$", re.DOTALL | re.MULTILINE)
+_BLANK_LINE = re.compile(r"\n[ \t\r]*\n")
+_END_OF_LINE = re.compile(r"\.?[ \t\r]*(\n|\Z)")
+_WRAPPED = re.compile(r"(\*{1,3}|`{1,3})([^*`]+)\1")
+"""Underscores are not emphasis here, because `__init__` is not `init`."""
+_UNOPENED_EMPHASIS = re.compile(r"([^*]*[^*/\s])\*\*")
+"""What is left of `**ANSWER: 42**` after the marker. The glob `src/**` keeps its stars."""
+_FINAL_STOP = re.compile(r"(?<=[^.\s])\.\Z")
+"""A dot after a space or another dot is an argument or an ellipsis."""
+
+
+def locate_conclusion(text: str, part: Span, *, is_marked: bool) -> Span:
+    """Return where the conclusion is in that `part` of `text` which holds the answer.
+
+    If the part `is_marked`, it follows `ANSWER:`, and evidence may come after the conclusion.
+    """
+    start, end = _strip_span(text, part)
+    answer = text[:end]
+    block = _CODE_BLOCK.match(answer, start)
+    if block and (is_marked or block.end() == end):
+        return block.span(2)
+    if not is_marked:
+        return start, end
+    if json_end := _find_json_end(answer, start):
+        return start, json_end
+    blank_line = _BLANK_LINE.search(answer, start)
+    if blank_line is None:
+        return start, end
+    paragraph = _strip_span(answer, (start, blank_line.start()))
+    if _announces_more(answer[slice(*paragraph)]):
+        return start, end
+    return paragraph
+
+
+def _strip_span(text: str, span: Span) -> Span:
+    part = text[slice(*span)]
+    start = span[0] + len(part) - len(part.lstrip())
+    return start, start + len(part.strip())
+
+
+def _find_json_end(text: str, start: int) -> int | None:
+    """Return where the JSON object or array at `start` ends, or None if there is none."""
+    if not text.startswith(("{", "["), start):
+        return None
+    try:
+        value, end = json.JSONDecoder().raw_decode(text, start)
+    except (ValueError, RecursionError):  # it is prose that starts with a bracket
+        return None
+    # A sentence can start with a citation, such as `[1]`.
+    if isinstance(value, list) and not _END_OF_LINE.match(text, end):
+        return None
+    return end
+
+
+def _announces_more(paragraph: str) -> bool:
+    """Return whether `paragraph` is incomplete, so that answers which differ later would agree."""
+    is_lead_in = paragraph.rstrip("*_").endswith(":")
+    is_heading = re.fullmatch(r"#{1,6} .*", paragraph) is not None
+    has_open_block = paragraph.count("```") % 2 == 1
+    return is_lead_in or is_heading or has_open_block
+
+
+def remove_decoration(conclusion: str) -> str:
+    """Return a one-line `conclusion` without emphasis around it and a final stop."""
+    if "\n" in conclusion:
+        return conclusion
+    text = conclusion.strip()
+    for _ in range(2):  # for both `**Yes**.` and `**Yes.**`
+        text = _FINAL_STOP.sub("", text)
+        if unopened := _UNOPENED_EMPHASIS.fullmatch(text):
+            text = unopened[1].strip()
+        elif wrapped := _WRAPPED.fullmatch(text):
+            text = wrapped[2].strip()
+            if wrapped[1].startswith("`"):  # a stop in code is a part of it
+                break
+    return text or conclusion
+
+
+def normalize_conclusion(conclusion: str) -> str:
+    """Return the form in which equal conclusions are identical."""
+    text = remove_decoration(conclusion)
+    # Scalars stay text, because as JSON the version 3.10 would equal 3.1.
+    if text.startswith(("{", "[")):
+        try:
+            return encode_json(decode_json(text))
+        except ValueError:
+            return _normalize_text(text)
+    return _normalize_text(text)
+
+
+def normalize_value(value: object) -> str:
+    """Return the form in which equal conclusions of a question with a schema are identical."""
+    if isinstance(value, str):
+        return _normalize_text(value)
+    return encode_json(value)
+
+
+def _normalize_text(text: str) -> str:
+    if "\n" in text:  # code and lists keep their case and indentation
+        return text
+    return " ".join(text.split()).casefold()
+
+
+def list_readings(conclusion: str) -> list[object]:
+    """Return the JSON values that `conclusion` can stand for. A string needs no quotes."""
+    text = remove_decoration(conclusion)
+    try:
+        return [decode_json(text), text]
+    except ValueError:
+        return [text]
+
+
+def decode_json(text: str) -> object:
+    """Return the JSON value `text`, in which 1.0 is 1. Raise ValueError if it is not JSON."""
+    try:
+        return json.loads(text, parse_float=_parse_float, parse_constant=_parse_float)
+    except RecursionError as error:
+        raise ValueError("it is nested too deeply") from error
+
+
+def _parse_float(text: str) -> float:
+    number = float(text)
+    if not abs(number) < float("inf"):
+        raise ValueError(f"{text} is not a JSON number")
+    if number.is_integer() and abs(number) < _EXACT_FLOAT_MAX:
+        return int(number)
+    return number
+
+
+def encode_json(value: object) -> str:
+    """Return `value` as JSON with sorted keys and no white space."""
+    return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
