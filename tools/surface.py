@@ -25,6 +25,7 @@ import waggle
 from waggle import compat, shapes
 from waggle.api import space
 from waggle.api.methods import METHODS, build_signature, to_python_name
+from waggle.api.step_agents import ProgramOptions
 from waggle.cli.click_app import build_root_group
 from waggle.cli.help_topics import TOPIC_NAMES
 from waggle.commands.operation import load_command
@@ -181,10 +182,7 @@ def _describe_signature(subject: str, call_signature: inspect.Signature) -> Iter
         if name == "self":
             continue
         if item.kind is item.VAR_KEYWORD and name == "options":
-            options = build_signature(
-                load_command("race")
-            ).parameters  # Only `race` takes **options.
-            yield from (f"{subject}() takes {option}" for option in options)
+            yield from (f"{subject}() takes {option}" for option in _list_options(subject))
             continue
         if item.kind in {item.POSITIONAL_ONLY, item.POSITIONAL_OR_KEYWORD}:
             position += 1
@@ -193,6 +191,13 @@ def _describe_signature(subject: str, call_signature: inspect.Signature) -> Iter
         if item.kind not in {item.VAR_KEYWORD, item.VAR_POSITIONAL}:
             yield f"{subject}() {'needs' if item.default is item.empty else 'without'} {name}"
             yield from _describe_default(f"{subject}() {name}", item.default)
+
+
+def _list_options(subject: str) -> list[str]:
+    """Return what `subject` takes as **options: those of a race, or of the programs in a step."""
+    if subject == "space.decide":
+        return list(ProgramOptions.__annotations__)
+    return list(build_signature(load_command("race")).parameters)
 
 
 def _describe_fields(subject: str, struct: type) -> Iterator[str]:

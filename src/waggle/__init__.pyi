@@ -5,6 +5,8 @@ from waggle.api.space import Space as Space
 from waggle.api.space import open as open
 from waggle.api.space import race as race
 from waggle.api.space import start_race as start_race
+from waggle.api.step_result import DecidedStep as DecidedStep
+from waggle.api.step_result import OpenQuestionError as OpenQuestionError
 from waggle.commands.race.output import RaceResult as RaceResult
 from waggle.commands.results.output import Choice as Choice
 from waggle.compat import choose as choose
@@ -56,6 +58,7 @@ __all__ = [
     "Checkpoint",
     "Choice",
     "DamagedError",
+    "DecidedStep",
     "Draft",
     "Entry",
     "Event",
@@ -72,6 +75,7 @@ __all__ = [
     "NotPushedError",
     "NotRunError",
     "NothingHappenedError",
+    "OpenQuestionError",
     "Outcome",
     "RaceResult",
     "Ruling",

@@ -17,6 +17,7 @@ from waggle.agents.races.running import RunningAgent
 from waggle.audit import Audit, Fork, Problem
 from waggle.clients.output.transcript_render import Passage
 from waggle.commands.answer_text import AnswerShape, TaskAnswers, VoteShape
+from waggle.commands.chain_status import ChainSummary
 from waggle.commands.context import Durable
 from waggle.commands.device.bug import BugReport
 from waggle.commands.device.doctor import DoctorReport, Examined
@@ -163,10 +164,11 @@ from waggle.logstore.tips import Finding
 from waggle.onboarding.installer import Change
 from waggle.project.proposals import ProposedServices, ProposedTests
 from waggle.ranking.briefings import Briefing, ChangeReview
-from waggle.ranking.candidates import AttachedCommits, Brought, Candidate
+from waggle.ranking.candidate_entries import AttachedCommits, Brought, Candidate
 from waggle.ranking.checks import Check
 from waggle.ranking.comparisons import Comparison
 from waggle.ranking.findings import RankingFinding, RivalFailure
+from waggle.ranking.question_records import BallotRequest
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import Verdict, VerdictRecord
@@ -245,6 +247,7 @@ __all__ = [
     "AttachedCommits",
     "Audit",
     "BadLine",
+    "BallotRequest",
     "Beaten",
     "BranchShape",
     "Briefing",
@@ -255,6 +258,7 @@ __all__ = [
     "CandidateCount",
     "CandidateShape",
     "Carried",
+    "ChainSummary",
     "Change",
     "ChangeReview",
     "Check",

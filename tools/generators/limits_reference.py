@@ -90,9 +90,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "The file `$WAGGLE_REPORT`": "worktree.agent_home:FILE_BYTES_MAX",
             "A final message": "clients.output.final_message:MESSAGE_CHARS_MAX",
             "Last lines of plain output in it": "clients.output.final_message:PLAIN_LINES_MAX",
-            "An author's report": "ranking.candidates:REPORT_CHARS_MAX",
-            "Follow-ups of an author or a reviewer": "ranking.candidates:FOLLOW_UPS_MAX",
-            "One follow-up": "ranking.candidates:FOLLOW_UP_CHARS_MAX",
+            "An author's report": "ranking.candidate_entries:REPORT_CHARS_MAX",
+            "Follow-ups of an author or a reviewer": "ranking.candidate_entries:FOLLOW_UPS_MAX",
+            "One follow-up": "ranking.candidate_entries:FOLLOW_UP_CHARS_MAX",
             "Reports in one prompt": "agents.runs.author_reports:QUOTED_REPORTS_MAX",
             "Their total length": "agents.runs.author_reports:QUOTED_CHARS_MAX",
             "A client's final message as an answer": (

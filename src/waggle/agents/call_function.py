@@ -9,11 +9,33 @@ further argument is a path that only the sandbox needs.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
+import enum
 import inspect
 import json
 import os
 import pkgutil
 import sys
+
+
+def encode_answer(result: object) -> str:
+    """Return what a function has returned as the text of its answer."""
+    if isinstance(result, str):
+        return result
+    return json.dumps(result, ensure_ascii=False, default=_convert_for_json)
+
+
+def _convert_for_json(value: object) -> object:
+    """Return the fields of a Pydantic or msgspec object or a dataclass, or else a text."""
+    if model_dump := getattr(value, "model_dump", None):
+        return model_dump(mode="json", by_alias=True)
+    if hasattr(value, "__struct_fields__"):
+        return sys.modules["msgspec"].to_builtins(value, str_keys=True, enc_hook=_convert_for_json)
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if isinstance(value, enum.Enum):
+        return value.value
+    return str(value)
 
 
 def main() -> None:
@@ -22,8 +44,8 @@ def main() -> None:
     if inspect.iscoroutine(result):
         result = asyncio.run(result)
     wants_answer = bool(os.environ.get("WAGGLE_ANSWER"))
-    if wants_answer and not isinstance(result, str | None):
-        result = json.dumps(result, ensure_ascii=False, default=str)
+    if wants_answer and result is not None:
+        result = encode_answer(result)
     if isinstance(result, str):
         print(result)  # noqa: T201 - the agent's output goes into its transcript
         with open(os.environ["WAGGLE_REPORT"], "w", encoding="utf-8") as report:

@@ -5,6 +5,12 @@ methods           every command as a method
 references        accepts result objects wherever an id is expected
 race_handle       a race that runs in the background
 function_agents   Python functions as agents
+decide            takes one step of a chain from its first sample to its choice
+step_tasks        finds or adds the task of a step
+step_agents       whose turn it is, and how a function is called
+step_programs     the agents of a step that need a race
+step_result       what a step returns or raises
+value_types       the type of its value
 error_text        rewrites command-line hints in errors as Python calls
 daemon_thread     runs the sync daemon beside the program's event loop
 fork_guard        prepares for a fork, and resets the child

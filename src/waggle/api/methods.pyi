@@ -125,6 +125,10 @@ class RaceOptions(TypedDict, total=False):
     land: bool
     answer: bool
     no_reviewer: bool
+    lead: int | None
+    attempts: int | None
+    check: str | None
+    schema: str | PathLike[str] | None
 
 class _Effects:
     def __call__(
@@ -407,6 +411,9 @@ class _Task:
         onto: str | None = ...,
         answer: bool = ...,
         attempts: int = ...,
+        lead: int | None = ...,
+        check: str | None = ...,
+        schema: str | PathLike[str] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskAdded:
@@ -497,7 +504,7 @@ class _Task:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskWritten:
-        """Mark a task as done and release your claim."""
+        """Mark a task as done and release your claim. On a question that you have answered, this ends your attempt, and the question is decided once it has the answers that it needs."""
     def remove(
         self,
         task: TaskLike,
@@ -603,7 +610,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Checked:
-        """Test a candidate and record the result. The tests run in a clean worktree. Checking your own candidate does not affect its rank."""
+        """Test a candidate and record the result. The tests run in a clean worktree. Checking your own candidate does not affect its rank. For an answer, this runs the --check of its question."""
     def try_(
         self,
         candidates: CandidateLike | Sequence[CandidateLike],

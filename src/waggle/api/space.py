@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
 from concurrent.futures import Future, InvalidStateError
 from contextlib import AsyncExitStack, ExitStack, contextmanager, suppress
 from functools import partial
@@ -19,6 +19,7 @@ from waggle.api.fork_guard import ForkGuard
 from waggle.api.function_agents import AgentLike, build_agent_commands
 from waggle.api.methods import MethodGroup, build_request
 from waggle.api.race_handle import RunningRace
+from waggle.api.step_result import DecidedStep
 from waggle.cancellable import CancellableThread, bind_stop_future
 from waggle.cli.chdir import get_repo_dir_from_env
 from waggle.commands.context import Context
@@ -39,9 +40,11 @@ from waggle.utils.sqlite import is_unwritable_error
 if TYPE_CHECKING:
     from waggle.agents.events import Event
     from waggle.api.methods import RaceOptions
+    from waggle.api.step_agents import ProgramOptions, StepAgent
     from waggle.commands.race.output import RaceResult
     from waggle.ledger.saga import Saga
     from waggle.log.chain import Head
+    from waggle.state.tasks import Task
     from waggle.sync.space_session import DaemonEvent
 
 R = TypeVar("R")
@@ -214,6 +217,71 @@ class Space(Entries, MethodGroup):
 
     async def __aexit__(self, *_: object) -> None:
         await self._stack.aclose()
+
+    async def decide(  # noqa: PLR0913 - the arguments are independent
+        self,
+        prompt: str,
+        *,
+        agents: StepAgent | Sequence[StepAgent] = (),
+        key: str = "",
+        after: DecidedStep[Any] | str | Sequence[DecidedStep[Any] | str] = (),
+        lead: int | None = None,
+        attempts: int | None = None,
+        check: str | Callable[[Any], object] | None = None,
+        type: Any = None,  # noqa: A002, ANN401 - as in msgspec
+        schema: Mapping[str, Any] | None = None,
+        judge: AgentLike | None = None,
+        shared: bool = False,
+        **options: Unpack[ProgramOptions],
+    ) -> DecidedStep[Any]:
+        """Ask `agents` in turn until one conclusion is `lead` ahead, and return it.
+
+        A call with the same `key`, prompt, terms and earlier answers continues from the recorded
+        samples, on any device. The prompt gets the answers of the steps in `after`. A conclusion
+        must have the `type` or fit the `schema`, and pass the `check`, which is a function of the
+        value or a command. `lead` is 2 by default, or 1 with a check. If it is out of reach within
+        `attempts`, the `judge` votes. With `shared`, workers add samples too.
+
+        Functions run concurrently in this process. Other agents run in a race, to which `options`
+        apply. Raises OpenQuestionError if no answer can be chosen, and what a function has raised.
+        """
+        from waggle.api import decide, step_agents, value_types  # few programs need these
+
+        with rewrite_errors_in_python_syntax():
+            race_options = step_agents.collect_race_options(options, judge)
+            if isinstance(check, str):
+                with self._open_context() as context:
+                    check = context.make_command_portable(check)
+            request = decide.StepRequest(
+                prompt=prompt,
+                agents=[agents] if isinstance(agents, str) or callable(agents) else list(agents),
+                key=key,
+                lead=lead,
+                attempts=attempts,
+                after=[after] if isinstance(after, str | DecidedStep) else list(after),
+                value_type=value_types.build_value_type(type, schema),
+                check=check,
+                has_judge=judge is not None,
+                shared=shared,
+            )
+            runner = decide.StepDecider(
+                request, self.stored, partial(self._race_step, race_options)
+            )
+        return await runner.run()
+
+    async def _race_step(
+        self, options: Mapping[str, Any], task: Task, programs: Sequence[str], attempts: int
+    ) -> list[str]:
+        from waggle.api import step_programs  # slow to load, and functions need no race
+        from waggle.api.step_tasks import CALLER
+
+        if programs:
+            with self._open_context() as context:
+                step_programs.plan_runs(context, task, programs)
+        path = self._repository.work_tree or self._repository.git_dir
+        given = {**options, "resume": True, "task": task.id, "attempts": attempts}
+        result = await race(path=path, space=self.name, by=CALLER, **given)
+        return step_programs.list_problems(result)
 
     def once(self, key: str, function: Callable[..., R], *args: Any, **given: Any) -> R:  # noqa: ANN401
         """Call `function` at most once across all devices. Later calls return the same result.

@@ -417,9 +417,12 @@ def _refuse_restricted_task_options(context: BrokerContext, request: Any) -> Non
         )
     forbidden = [
         name
-        for name in ("base", "rule", "test", "setup", "work", "protect", "results", "voter")
+        for name in (
+            "base", "rule", "test", "setup", "work", "protect", "results", "voter", "lead", "check",
+            "schema",
+        )
         if getattr(request, name)
-    ]
+    ]  # fmt: skip
     if request.attempts > 1:
         forbidden.append("attempts")
     if forbidden:

@@ -44,7 +44,9 @@ def _make_bounded_number_parser(
     low = -math.inf if minimum is None else minimum
     high = math.inf if maximum is None else maximum
 
-    def parse_number(text: str) -> int | float:
+    def parse_number(text: str | float) -> int | float:
+        if not isinstance(text, str):  # the default, which a command may tell from a typed value
+            return text
         try:
             value = number_type(text)
         except ValueError as error:

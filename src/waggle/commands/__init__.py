@@ -11,6 +11,8 @@
   answers          collects the answers to a task
   answer_status    which tasks are answered or on hold
   answer_text      their result type, and its text
+  answer_checks    runs a question's check outside a race or a worker
+  chain_status     each chain of `decide` as one line
   verdict_text     formats verdicts and questions as text
   briefing_lines   formats an author's report and a review
   change_rows      the list of changes, the riskiest first

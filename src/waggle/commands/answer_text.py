@@ -30,6 +30,8 @@ AnswerState = Literal[
     "out of date",
     "untrusted",
     "rejected",
+    "malformed",
+    "failed check",
 ]
 LINE_CHARS = 76
 """How many characters of a text count as one line when it is shortened."""
@@ -48,19 +50,25 @@ class VoteShape(Model, frozen=True, kw_only=True):
 
 
 class AnswerShape(Model, frozen=True, kw_only=True):
-    """One text, with everyone who gave it and the votes on it."""
+    """One conclusion, with everyone who reached it and the votes on it."""
 
     candidate: str
     """The id with which to vote on it, approve it or reject it."""
     text: str
-    """The whole text, which is untrusted."""
+    """The whole text of that answer, which is untrusted."""
     state: AnswerState
     """A blind review has `hidden`, and no authors, confidence or votes."""
     authors: tuple[str, ...] = ()
     confidence: int | None = None
     votes: tuple[VoteShape, ...] = ()
     note: str = ""
-    """Why the text is missing, or the operator's reason for rejecting it."""
+    """Why the text is missing or malformed, or the operator's reason for rejecting it."""
+    conclusion: str = ""
+    """The part of `text` that is counted."""
+    agreeing: tuple[str, ...] = ()
+    """The other answers that reach this conclusion in different words."""
+    passed_check: bool | None = None
+    """Whether it passed the question's check; None if there is none, or it has not run."""
 
 
 class TaskAnswers(Model, frozen=True, kw_only=True):
@@ -79,6 +87,8 @@ class TaskAnswers(Model, frozen=True, kw_only=True):
     """How devices have acted on different answers."""
     untrusted: tuple[str, ...] = ()
     """The devices that have answered but are not trusted."""
+    samples: int = 0
+    """How many attempts have been used, including those that gave a malformed answer."""
 
     @property
     def ranked(self) -> tuple[AnswerShape, ...]:
@@ -146,10 +156,15 @@ def _format_answer(
         heading += f" by {format_truncated_list(answer.authors, NAMES_SHOWN_MAX, 40)}"
     if answer.confidence is not None:
         heading += f" (confidence {answer.confidence}%)"
+    if answer.passed_check:
+        heading += " (passed the check)"
     yield heading
     yield from format_text(answer.candidate, answer.text, lines_max, blind=not answer.authors)
     if answer.note:
         yield f"  ! {sanitize_line(answer.note, 1000)}"
+    if answer.agreeing and limits is not BRIEF:
+        others = format_truncated_list([*map(shorten_id, answer.agreeing)], NAMES_SHOWN_MAX)
+        yield f"  in other words: {others}"
     shown = answer.votes[: limits.votes]
     is_shortened = len(shown) < len(answer.votes)
     for vote in shown:

@@ -2,19 +2,29 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Literal
 
 from msgspec.structs import replace
 
 from waggle.agents.runs.chosen_answers import AnswerReader, read_answer_text
+from waggle.agents.runs.samples import extract_conclusion
+from waggle.agents.runs.steps import describe_step_conflict, list_step_tasks
 from waggle.commands.answer_text import AnswerShape, AnswerState, TaskAnswers, VoteShape
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.ranking import votes
 from waggle.ranking.answer_choice import AnswerDecision, is_answer
 from waggle.ranking.answer_ranking import classify_exclusion
+from waggle.ranking.answer_tally import Conclusion
 from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.conclusions import (
+    list_readings,
+    normalize_conclusion,
+    normalize_value,
+    remove_decoration,
+)
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.track_records import UNTRUSTED_GROUP
 from waggle.space import LocalSpace
@@ -36,22 +46,22 @@ def build_task_answers(
 ) -> TaskAnswers:
     """Return the `top` answers to `task` in the order of `outcome`, or `only` one candidate's."""
     outcome = outcome or leaderboard.rank_candidates(space, task.id)
-    decision = AnswerReader(space).read_decision(task)
+    reader = AnswerReader(space)
+    decision = reader.read_decision(task)
     ranked = [place.candidate for place in outcome.places]
-    # An author states its own digest, so an equal one does not prove an equal text.
-    by_text = group_by(ranked, lambda item: (item.result, item.content, item.is_outdated))
-    groups = list(by_text.values())
+    groups = _group_agreeing_answers(space, task, decision, ranked)
     if only:
         groups += [[item] for item in outcome.superseded]
         groups = [group for group in groups if any(item.id == only for item in group)]
     if blind:
-        return TaskAnswers(
-            task=task.id, title=task.body.title, others=_build_blind_answers(space, groups)
-        )
-    answers = [
-        _build_answer(space, group, _classify_answer(group[0], decision, outcome))
-        for group in groups[:top]
-    ]
+        if only:
+            groups = [[item for item in group if item.id == only] for group in groups]
+        hidden = _build_blind_answers(space, groups, decision)
+        return TaskAnswers(task=task.id, title=task.body.title, others=hidden)
+    answers = [_build_answer(space, group, decision, outcome, only) for group in groups[:top]]
+    conflict = decision.conflict
+    if task.body.step and not conflict:
+        conflict = describe_step_conflict(reader, list_step_tasks(space, task.body.step))
     return TaskAnswers(
         task=task.id,
         title=task.body.title,
@@ -59,9 +69,39 @@ def build_task_answers(
         others=tuple(answer for answer in answers if answer.state != "chosen"),
         why=outcome.said,
         hold=decision.hold if task.state != "dropped" else "",
-        conflict=decision.conflict,
+        conflict=conflict,
         untrusted=list_untrusted_devices(ranked),
+        samples=len(decision.tally.authors),
     )
+
+
+def _group_agreeing_answers(
+    space: LocalSpace, task: Task, decision: AnswerDecision, ranked: Sequence[BallotCandidate]
+) -> list[list[BallotCandidate]]:
+    """Return `ranked` grouped by conclusion, in the order of each group's first answer."""
+    counted = {item.id: item for group in decision.tally.conclusions for item in group.answers}
+    digests = Counter(counted.get(item.id, item).result for item in ranked)
+
+    def build_key(item: BallotCandidate) -> object:
+        answer = counted.get(item.id)
+        if answer is None:
+            return item.result, item.content, item.is_outdated
+        if digests[answer.result] == 1:
+            return answer.result
+        # An author states its own digest, so an equal one does not prove an equal conclusion.
+        conclusion = extract_conclusion(answer, _read_anonymous_answer(space, answer).text)
+        if task.body.schema:
+            return answer.result, normalize_value(list_readings(conclusion)[0])
+        return answer.result, normalize_conclusion(conclusion)
+
+    return list(group_by(ranked, build_key).values())
+
+
+def _find_conclusion(decision: AnswerDecision, candidate: BallotCandidate) -> Conclusion | None:
+    for conclusion in decision.tally.conclusions:
+        if any(answer.id == candidate.id for answer in conclusion.answers):
+            return conclusion
+    return None
 
 
 def _classify_answer(
@@ -69,49 +109,70 @@ def _classify_answer(
 ) -> AnswerState:
     if candidate in outcome.superseded:
         return "replaced"
-    if all(answer.id != candidate.id for answer in decision.answers):
-        return classify_exclusion(candidate)
-    if decision.chosen:
-        return "chosen" if decision.chosen.id == candidate.id else "dissenting"
-    return "leading" if candidate is outcome.winner else "dissenting"
+    conclusion = _find_conclusion(decision, candidate)
+    if conclusion is None:
+        return classify_exclusion(candidate, decision)
+    if decision.chosen and decision.chosen.id == candidate.id:
+        return "chosen"
+    if conclusion.has_passed is False:
+        return "failed check"
+    return "leading" if not decision.chosen and candidate is outcome.winner else "dissenting"
 
 
 def _read_anonymous_answer(space: LocalSpace, candidate: BallotCandidate) -> AnswerShape:
     answer = AnswerShape(candidate=candidate.id, text="", state="hidden")
     try:
-        return replace(answer, text=read_answer_text(space, candidate))
+        text = read_answer_text(space, candidate)
     except WaggleError as error:  # One missing file must not hide the other answers.
         return replace(answer, note=f"{error.message}. {error.next_step}")
+    conclusion = "" if candidate.malformed else extract_conclusion(candidate, text)
+    return replace(answer, text=text, conclusion=remove_decoration(conclusion))
 
 
 def _build_blind_answers(
-    space: LocalSpace, groups: Iterable[Sequence[BallotCandidate]]
+    space: LocalSpace, groups: Iterable[Sequence[BallotCandidate]], decision: AnswerDecision
 ) -> tuple[AnswerShape, ...]:
     """Return an answer for each of `groups`. Neither its id nor the order depends on the ranks."""
     answers = []
     for group in groups:
         candidate = min(group, key=lambda item: (item.group.key == UNTRUSTED_GROUP, item.id))
         answer = _read_anonymous_answer(space, candidate)
-        if candidate.is_outdated or not is_answer(candidate):
-            answer = replace(answer, state=classify_exclusion(candidate))
+        if candidate.is_outdated or candidate.malformed or not is_answer(candidate):
+            answer = replace(answer, state=classify_exclusion(candidate, decision))
         answers.append(answer)
     return tuple(sorted(answers, key=lambda answer: answer.candidate))
 
 
 def _build_answer(
-    space: LocalSpace, identical: Sequence[BallotCandidate], state: AnswerState
+    space: LocalSpace,
+    agreeing: Sequence[BallotCandidate],
+    decision: AnswerDecision,
+    outcome: Outcome,
+    only: str | None,
 ) -> AnswerShape:
-    answer = _read_anonymous_answer(space, identical[0])
-    reasons = [item.rejected for item in identical if item.rejected]
+    """Return the conclusion of `agreeing`, in the words of the first or else of the one `only`."""
+    shown = next((item for item in agreeing if item.id == only), agreeing[0])
+    state = _classify_answer(agreeing[0], decision, outcome)
+    answer = _read_anonymous_answer(space, shown)
+    reasons = [item.rejected for item in agreeing if item.rejected]
     if reasons and state == "rejected":
         answer = replace(answer, note=f"the operator's reason: {reasons[0]}")
+    if state == "malformed":
+        answer = replace(answer, note=decision.malformed[shown.id])
+    conclusion = _find_conclusion(decision, shown)
     return replace(
         answer,
         state=state,
-        authors=tuple(dict.fromkeys(item.name for item in identical)),
-        confidence=identical[0].confidence,
-        votes=_list_votes(space, identical),
+        authors=tuple(dict.fromkeys(item.name for item in agreeing)),
+        confidence=shown.confidence,
+        votes=_list_votes(space, agreeing),
+        agreeing=tuple(item.id for item in agreeing if not _has_same_text(item, shown)),
+        passed_check=conclusion.has_passed if conclusion else None,
     )
+
+
+def _has_same_text(answer: BallotCandidate, other: BallotCandidate) -> bool:
+    return (answer.content, answer.size) == (other.content, other.size)
 
 
 def _list_votes(space: LocalSpace, identical: Sequence[BallotCandidate]) -> tuple[VoteShape, ...]:

@@ -185,6 +185,17 @@ class Context:
         """The most recent write through the space, if the space is open."""
         return None if self._space is None else self._space.last_written
 
+    @property
+    def may_block(self) -> bool:
+        """Whether a quick command may go on to run a program, which can take minutes."""
+        import asyncio
+
+        try:
+            asyncio.get_running_loop()
+        except RuntimeError:  # raised when no loop is running
+            return True
+        return False
+
     def run_async(self, coroutine: Coroutine[Any, Any, R]) -> R:
         """Run `coroutine` on a new event loop; raise CancelledError if it is stopped."""
         import asyncio

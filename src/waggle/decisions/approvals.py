@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cache
 from typing import TYPE_CHECKING
 
-from waggle.decisions.answers import find_answer_to_approve, require_answer
+from waggle.decisions.answers import find_answer_to_approve, require_answer, require_well_formed
 from waggle.errors import WaggleError
 from waggle.ranking import candidates
 from waggle.space import LocalSpace
@@ -40,6 +40,7 @@ def select_candidates_to_approve(
         is_held = cached is not None and cached.state == "waiting"
         if task.body.wants_answer:
             candidate = candidate or find_answer_to_approve(space, task)
+            require_well_formed(space, candidate, "Nothing was approved.")
             require_answer(ballot.get_candidate(candidate), task)
         elif is_held or any(is_from_queue_worker(space, entry.id) for entry in ballot.candidates):
             snapshots[task.id] = rebuild(find_task_target(space, task.id))

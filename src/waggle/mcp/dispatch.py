@@ -180,6 +180,11 @@ class ToolContext(Context):
         """Whether settings allow commands. By default the client decides what its agent runs."""
         return self.space.config.mcp_commands
 
+    @property
+    def may_block(self) -> bool:
+        """Never: the server must keep answering, so slow work has tools of its own."""
+        return False
+
 
 class Dispatcher:
     """Handles tool calls and resource reads. Use it from one thread and close it afterwards."""

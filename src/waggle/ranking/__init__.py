@@ -1,25 +1,31 @@
 """Candidate ranking: every candidate is kept, a vote is a write, and the winner is a local read.
 
-candidates     proposed changes and their authors
-votes          votes on candidates
-checks         results of commands that were run on candidates
-rulings        the operator's rulings and rejections
-verdicts       whether a candidate completes its task, with the evidence
-comparisons    how two candidates relate in their source changes and their tests
-tiebreak       the input on which tied candidates differ most, and its expected value
-projection     the fold that applies all of these entries to the view
-ballot         the data needed to rank one task's candidates
-families       groups the agents that are likely to make the same mistakes
-track_records  the voter groups of a space, and how often each was right
-voter_weights  the weight that a track record earns
-support        the voter groups for and against a change
-rivals         what comparisons say about one candidate
-rules          pure ranking rules over a ballot
-findings       whether the candidates agree, one is better, or a person must decide
-finding_text   the parts of a finding's presentation that all interfaces share
-briefings      what a candidate's author and reviewer wrote for the person
-briefing_text  their order and wording in all interfaces
-outcome        composes the rules and explains the ranking
-answer_choice  which answer completes a task
-answer_ranking  orders the answers to a task, with the chosen one first
+candidate_entries  the entries that publish a candidate
+candidates         proposed changes and their authors
+votes              votes on candidates
+checks             results of commands that were run on candidates
+rulings            the operator's rulings and rejections
+verdicts           whether a candidate completes its task, with the evidence
+comparisons        how two candidates relate in their source changes and their tests
+tiebreak           the input on which tied candidates differ most, and its expected value
+projection         the fold that applies all of these entries to the view
+ballot             the data needed to rank one task's candidates
+families           groups the agents that are likely to make the same mistakes
+track_records      the voter groups of a space, and how often each was right
+voter_weights      the weight that a track record earns
+support            the voter groups for and against a change
+rivals             what comparisons say about one candidate
+rules              pure ranking rules over a ballot
+findings           whether the candidates agree, one is better, or a person must decide
+finding_text       the parts of a finding's presentation that all interfaces share
+briefings          what a candidate's author and reviewer wrote for the person
+briefing_text      their order and wording in all interfaces
+outcome            composes the rules and explains the ranking
+conclusions        the part of an answer that is counted, and when two are equal
+answer_schemas     the JSON Schemas that conclusions must fit
+question_records   requested ballots, and the choices of the count
+answer_tally       counts the answers to a question by conclusion
+answer_rule        what an open question needs next
+answer_choice      which answer completes a task
+answer_ranking     orders the answers to a task, with the chosen one first
 """

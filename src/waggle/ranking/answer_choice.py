@@ -3,6 +3,8 @@
 1. The operator's choice applies, and then that of the task's named voters.
 2. Otherwise it is the earliest choice that a device has recorded, so later votes change nothing.
 3. But a choice on which a landed change or an effect relied stands against an earlier one.
+
+Until one is chosen, answer_rule.py says what the question needs.
 """
 
 from __future__ import annotations
@@ -10,9 +12,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from waggle.ranking.answer_rule import QuestionAction, RuleProposal, Terms, propose_next_step
+from waggle.ranking.answer_tally import Tally, adopt_conclusions
 from waggle.ranking.ballot import Ballot, BallotCandidate
-from waggle.ranking.track_records import UNTRUSTED_GROUP
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import shorten_id
 
@@ -27,6 +31,7 @@ class AnswerEvidence(Struct, frozen=True, kw_only=True):
     """Those that can win."""
     approved: str | None = None
     """The one that a person has chosen."""
+    approved_ms: int = 0
     elected: frozenset[str] = frozenset()
     """Those that enough of the named voters have approved."""
     chosen_at: Mapping[str, int] = {}
@@ -34,7 +39,14 @@ class AnswerEvidence(Struct, frozen=True, kw_only=True):
     relied_on_by: Mapping[str, str] = {}
     """For an answer, a task whose landed change or effect is based on it."""
     needs_approval: bool = False
-    has_named_voters: bool = False
+    electorate: tuple[str, ...] = ()
+    """Its named voters."""
+    reasons: Mapping[str, str] = {}
+    """Why the rule chose each, where that was recorded."""
+    terms: Terms = Terms()
+    tally: Tally = Tally()
+    malformed: Mapping[str, str] = {}
+    """Why each sample that is not among `answers` for its form cannot win."""
 
 
 class AnswerDecision(Struct, frozen=True):
@@ -49,6 +61,30 @@ class AnswerDecision(Struct, frozen=True):
     """How devices have acted on different answers, with the next step."""
     in_review: BallotCandidate | None = None
     """The answer that would be chosen if the task needed no approval."""
+    has_choice: bool = False
+    """Whether a choice is recorded, even if it waits for an approval or for named voters."""
+    reason: str = ""
+    """Why the rule chose `chosen`, if that was recorded."""
+    chosen_at: int = 0
+    """The timestamp at which a device first chose it."""
+    approved_ms: int = 0
+    """When a person chose it, or 0."""
+    electorate: tuple[str, ...] = ()
+    terms: Terms = Terms()
+    tally: Tally = Tally()
+    malformed: Mapping[str, str] = {}
+
+    def propose(self, *, is_sampling_over: bool = False) -> RuleProposal:
+        """Return what the question needs next. Once it `has_choice`, that is at most a person."""
+        if self.has_choice:
+            return RuleProposal(QuestionAction.ASK_PERSON, self.hold)
+        return propose_next_step(self.terms, self.tally, is_sampling_over=is_sampling_over)
+
+    def with_attempts(self, attempts: int | None) -> AnswerDecision:
+        """Return this decision for a caller that allows the lead so many `attempts`, if any."""
+        if attempts is None or not self.terms.lead:
+            return self
+        return _add_hold(replace(self, terms=replace(self.terms, attempts=attempts)))
 
 
 def is_answer(candidate: BallotCandidate) -> bool:
@@ -57,29 +93,20 @@ def is_answer(candidate: BallotCandidate) -> bool:
     return candidate.commit is None and (is_inline or candidate.content == f'["{ANSWER_FILE}"]')
 
 
-def drop_voted_down_answers(answers: Sequence[BallotCandidate]) -> list[BallotCandidate]:
-    """Return `answers` without the texts that voters on trusted devices have only voted down."""
-    approved = set()
-    rejected = set()
-    for answer in answers:
-        tallies = [tally for tally in answer.votes if tally.group.key != UNTRUSTED_GROUP]
-        if any(tally.ups for tally in tallies):
-            approved.add(answer.result)
-        if any(tally.downs for tally in tallies):
-            rejected.add(answer.result)
-    return [answer for answer in answers if answer.result not in rejected - approved]
-
-
 def drop_rejected_answers(
     ballot: Ballot, answers: Sequence[BallotCandidate]
 ) -> list[BallotCandidate]:
-    """Return `answers` without those that the operator has rejected, or whose text equals one."""
-    rejected = {answer.result for answer in answers if answer.rejected is not None}
+    """Return `answers` without those that the operator has rejected, or that agree with one."""
+    if not ballot.rulings and all(answer.rejected is None for answer in answers):
+        return list(answers)
+    digests = {answer.id: answer.result for answer in adopt_conclusions(answers)}
+    rejected = {digests[answer.id] for answer in answers if answer.rejected is not None}
     blanket_ms = max((item.made for item in ballot.rulings if item.candidate is None), default=0)
     approved = {ruling.candidate for ruling in ballot.rulings[:1]}
     kept = []
     for answer in answers:
-        is_ruled_out = answer.result in rejected or timestamp_to_millis(answer.at) <= blanket_ms
+        is_covered = timestamp_to_millis(answer.at) <= blanket_ms
+        is_ruled_out = digests[answer.id] in rejected or is_covered
         if answer.rejected is None and (answer.id in approved or not is_ruled_out):
             kept.append(answer)
     return kept
@@ -87,22 +114,34 @@ def drop_rejected_answers(
 
 def decide_answer(evidence: AnswerEvidence) -> AnswerDecision:
     """Apply this module's rules to `evidence`."""
-    answers = evidence.answers
-    for answer in answers:
+    undecided = AnswerDecision(
+        evidence.answers,
+        electorate=evidence.electorate,
+        terms=evidence.terms,
+        tally=evidence.tally,
+        malformed=evidence.malformed,
+    )
+    for answer in evidence.answers:
         if answer.id == evidence.approved:
-            return AnswerDecision(answers, answer)
+            return replace(
+                undecided, chosen=answer, has_choice=True, approved_ms=evidence.approved_ms
+            )
     choices = _list_choices(evidence)
-    if hold := _explain_hold(evidence, choices):
-        in_review = choices[0] if choices and evidence.needs_approval else None
-        return AnswerDecision(answers, hold=hold, in_review=in_review)
     if not choices:
-        return AnswerDecision(answers)
+        return _add_hold(undecided)
+    if hold := _explain_held_choice(evidence, choices):
+        in_review = choices[0] if evidence.needs_approval else None
+        return replace(undecided, hold=hold, in_review=in_review, has_choice=True)
     relied_on = [choice for choice in choices if choice.id in evidence.relied_on_by]
     chosen = (relied_on or choices)[0]
-    rivals = [choice for choice in (*relied_on, choices[0]) if choice.result != chosen.result]
-    if not rivals:
-        return AnswerDecision(answers, chosen)
-    return AnswerDecision(answers, chosen, conflict=_describe_conflict(evidence, chosen, rivals[0]))
+    return replace(
+        undecided,
+        chosen=chosen,
+        has_choice=True,
+        reason=evidence.reasons.get(chosen.id, ""),
+        chosen_at=evidence.chosen_at.get(chosen.id, 0),
+        conflict=_find_conflict(evidence, chosen, choices),
+    )
 
 
 def _list_choices(evidence: AnswerEvidence) -> list[BallotCandidate]:
@@ -111,26 +150,65 @@ def _list_choices(evidence: AnswerEvidence) -> list[BallotCandidate]:
     if elected:
         return sorted(elected, key=lambda answer: (answer.at, answer.id))
     chosen = [answer for answer in evidence.answers if answer.id in evidence.chosen_at]
-    return sorted(chosen, key=lambda answer: (evidence.chosen_at[answer.id], answer.id))
+    chosen.sort(key=lambda answer: (evidence.chosen_at[answer.id], answer.id))
+    if evidence.reasons:
+        # Older versions take the count's choices for a voter's, and name the oldest that agrees.
+        digests = [answer.result for answer in chosen]
+        chosen.sort(key=lambda answer: (digests.index(answer.result), answer.at, answer.id))
+    return chosen
 
 
-def _explain_hold(evidence: AnswerEvidence, choices: Sequence[BallotCandidate]) -> str:
-    if not choices:
-        if evidence.answers and not drop_voted_down_answers(evidence.answers):
-            return (
-                f"every answer was voted down; `waggle approve {shorten_id(evidence.answers[0].id)}"
-                "` accepts one anyway, and editing the task asks again"
-            )
-        return ""
+def _add_hold(decision: AnswerDecision) -> AnswerDecision:
+    """Return `decision` with the reason why it waits for a judge or a person, if it does."""
+    if decision.has_choice:
+        return decision
+    tally = decision.tally
+    # Without a lead, attempts that gave nothing to choose are retried like those at a change.
+    if not decision.terms.lead and not tally.conclusions:
+        return decision
+    proposal = decision.propose(is_sampling_over=True)
+    if proposal.action not in {QuestionAction.ASK_JUDGE, QuestionAction.ASK_PERSON}:
+        return replace(decision, hold="")
+    steps = []
+    if proposal.action is QuestionAction.ASK_JUDGE:
+        steps.append("`waggle work --reviewer CMD` has a judge vote")
+    if options := tally.viable or tally.conclusions:
+        steps.append(f"`waggle approve {shorten_id(options[0].first.id)}` accepts one anyway")
+    steps.append("editing the task asks again")
+    if len(steps) > 1:
+        steps[-1] = f"and {steps[-1]}"
+    return replace(decision, hold=f"{proposal.reason}; {', '.join(steps)}")
+
+
+def _explain_held_choice(evidence: AnswerEvidence, choices: Sequence[BallotCandidate]) -> str:
     approve = f"`waggle approve {shorten_id(choices[0].id)}`"
     if evidence.needs_approval:
         return f"its answer needs your approval: {approve}"
-    if evidence.has_named_voters and choices[0].id not in evidence.elected:
+    if evidence.electorate and choices[0].id not in evidence.elected:
         return f"it waits for its named voters to `waggle vote`; {approve} decides without them"
     is_relied_on = any(choice.id in evidence.relied_on_by for choice in choices)
     elected_texts = {choice.result for choice in choices if choice.id in evidence.elected}
     if len(elected_texts) > 1 and not is_relied_on:
         return f"its named voters approved different answers; {approve} chooses the earliest"
+    return ""
+
+
+def _find_conflict(
+    evidence: AnswerEvidence, chosen: BallotCandidate, choices: Sequence[BallotCandidate]
+) -> str:
+    """Return how one of the other `choices` may have been acted on instead of `chosen`, or ""."""
+    differing = [choice for choice in choices if choice.result != chosen.result]
+    relied_on = [choice for choice in differing if choice.id in evidence.relied_on_by]
+    if relied_on or choices[0] in differing:
+        return _describe_conflict(evidence, chosen, (relied_on or choices)[0])
+    # A caller of `decide` goes on with its answer, and the log does not show what it does.
+    if differing and evidence.reasons:
+        name = shorten_id(chosen.id)
+        return (
+            f"conflicting choices: answer {name} stands because it was chosen first, although "
+            f"another device chose {shorten_id(differing[0].id)}. `waggle approve {name}` "
+            "confirms it"
+        )
     return ""
 
 

@@ -117,6 +117,10 @@ class BallotCandidate(ProposedCandidate, frozen=True):
     is_outdated: bool = False
     """Whether the task's text has changed since it was made, and the task has not landed."""
     briefing: Briefing = Briefing()
+    conclusion: tuple[int, int] | None = None
+    """Where the conclusion is in an answer, or None if an older version has made it."""
+    malformed: str = ""
+    """Why this sample cannot win."""
 
     @property
     def family(self) -> str:
@@ -267,6 +271,8 @@ def _read_candidates(
                 verdict=verdicts.get(item.id),
                 briefing=briefings[item.id],
                 comparisons=tuple(sides.get(item.id, ())),
+                conclusion=row.conclusion,
+                malformed=row.malformed,
             )
         )
     if any(item.raced and item.group.key != UNTRUSTED_GROUP for item in entries):

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Annotated, Any, ClassVar
+from typing import Any
 
 import msgspec
-from msgspec import Meta, Struct
+from msgspec import Struct
 
-from waggle.log.entry import Body, Count, Entry, Id, Oid, Percent, ShortText, TextHash
+from waggle.log.entry import Entry
+from waggle.ranking.candidate_entries import AttachedCommits, Brought, Candidate
 from waggle.ranking.families import get_agent_family
-from waggle.ranking.verdicts import Verdict, store_verdict
+from waggle.ranking.verdicts import store_verdict
 from waggle.utils.ids import require_unique_match
 from waggle.utils.sqlite import query_int
 from waggle.view.view import (
@@ -23,84 +24,7 @@ from waggle.view.view import (
     encode_json_array,
 )
 
-ATTACHED_COMMITS_MAX = 500
-HELD_FOR_MAX = 64
-MESSAGE_CHARS_MAX = 4096
-REPORT_CHARS_MAX = 4000
-FOLLOW_UPS_MAX = 5
-FOLLOW_UP_CHARS_MAX = 300
-FollowUps = Annotated[tuple[ShortText, ...], Meta(max_length=FOLLOW_UPS_MAX)]
-Text = Annotated[str, Meta(max_length=16 * 1024)]
-ContentDigest = Annotated[str, Meta(pattern="^[0-9a-f]{32,64}\\Z")]
-
-
-class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """A commit, files or a text proposed for a task, with its author's description."""
-
-    KIND: ClassVar[str] = "candidate.publish"
-    TEXTS: ClassVar[tuple[str, ...]] = ("text", "summary", "message", "report", "follow_ups")
-    REFS: ClassVar[tuple[str, ...]] = ("task", "supersedes", "on", "held_for", "repeats")
-    task: Id
-    commit: Oid | None = None
-    base: Oid | None = None
-    files: tuple[ShortText, ...] = ()
-    text: Text | None = None
-    result: ContentDigest
-    """A digest of the content: the tree of a commit, or a hash of the files or text."""
-    size: Count = 0
-    """The size of the new content in bytes: the added lines, the files or the text."""
-    tokens: Count | None = None
-    confidence: Percent | None = None
-    """The author's own confidence, in percent."""
-    supersedes: Id | None = None
-    """An earlier candidate by the same author that this one replaces."""
-    flags: tuple[ShortText, ...] = ()
-    """Warnings for the reviewer, such as a budget overrun or edits to protected paths."""
-    summary: ShortText | None = None
-    raced: bool = False
-    """Whether a race started the author, which authenticates the author's name."""
-    blind: bool = False
-    """Whether the author had seen none of the other candidates."""
-    on: Annotated[tuple[Id, ...], Meta(max_length=64)] | None = None
-    """The candidates of the task's dependencies that it is based on, or None if no worker made it.
-    """
-    passed: bool = False
-    """Whether its tests passed on the worker that made it."""
-    rivals: bool = False
-    """Whether it is accepted only after a winner of its race has been chosen."""
-    person: ShortText | None = None
-    """The person responsible for it in git, as `Name <address>`."""
-    review: ShortText | None = None
-    """Why a person must approve it before it is accepted."""
-    verdict: Verdict | None = None
-    """The verdict of the worker that made it."""
-    held_for: Annotated[tuple[Id, ...], Meta(max_length=HELD_FOR_MAX)] = ()
-    """Tasks in review that its base contains although its task does not depend on them."""
-    repeats: Id | None = None
-    """The candidate that it was asked to rebase, if it makes exactly the same change."""
-    message: Annotated[str, Meta(max_length=MESSAGE_CHARS_MAX)] | None = None
-    """The commit message that its author wrote."""
-    denied_hosts: Annotated[tuple[ShortText, ...], Meta(max_length=64)] = ()
-    """The hosts that the network allow-list kept its author from reaching."""
-    text_hash: TextHash | None = None
-    """The hash of the task's text as its author last saw it."""
-    report: Text = ""
-    """Its author's final message, without the marked parts."""
-    follow_ups: FollowUps = ()
-    """Further work that its author suggests."""
-    lines_added: Count | None = None
-    lines_removed: Count | None = None
-
-
-class AttachedCommits(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """Commits of earlier candidates that are attached to this entry's log segment."""
-
-    KIND: ClassVar[str] = "candidate.bring"
-    commits: Annotated[tuple[Oid, ...], Meta(min_length=1, max_length=ATTACHED_COMMITS_MAX)]
-
-
-Brought = AttachedCommits  # the released name
-
+__all__ = ["AttachedCommits", "Brought", "Candidate"]  # older pickles name this module
 
 # --- the table -----------------------------------------------------------------------------------
 # Rows are only added, and only `ruled` is ever updated. `n` is the interned number of the
@@ -113,15 +37,17 @@ CREATE TABLE candidate(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, task TEXT
   confidence INTEGER, supersedes TEXT, flags TEXT NOT NULL, summary TEXT, content TEXT,
   raced INTEGER NOT NULL, blind INTEGER NOT NULL, worked INTEGER NOT NULL, person TEXT,
   review TEXT, held_for TEXT NOT NULL, repeats TEXT, message TEXT, denied_hosts TEXT NOT NULL,
-  text_hash TEXT, ruled INTEGER NOT NULL DEFAULT 0);
+  text_hash TEXT, conclusion_start INTEGER, conclusion_end INTEGER, malformed TEXT NOT NULL,
+  is_step INTEGER NOT NULL, ruled INTEGER NOT NULL DEFAULT 0);
 CREATE INDEX candidate_task ON candidate(task);
-CREATE INDEX candidate_latest ON candidate(replica, at);
+CREATE INDEX candidate_latest ON candidate(replica, at) WHERE is_step = 0;
 CREATE INDEX candidate_next ON candidate(supersedes) WHERE supersedes IS NOT NULL;
 """
 DIGESTS: Mapping[str, str] = {
     "candidate": "SELECT c.id, task, a.text, f.text, at, commit_id, base, result, size, tokens,"
     " confidence, supersedes, flags, summary, content, raced, blind, worked, person,"
-    " review, held_for, repeats, message, denied_hosts, text_hash, ruled FROM candidate c"
+    " review, held_for, repeats, message, denied_hosts, text_hash, conclusion_start,"
+    " conclusion_end, malformed, is_step, ruled FROM candidate c"
     f" {build_name_join_sql('a', 'c.author')} {build_name_join_sql('f', 'c.family')} ORDER BY c.id",
 }
 SANDBOX_VIEWS_SQL = f"""
@@ -164,7 +90,7 @@ def fold_candidates(
         number, author = tables.intern_name(entry.id), tables.intern_name(entry.writer)
         content = msgspec.json.encode([*body.files] if body.files else body.text).decode()
         added = tables.db.execute(
-            f"INSERT OR IGNORE INTO candidate VALUES({'?,' * 27}0)",
+            f"INSERT OR IGNORE INTO candidate VALUES({'?,' * 31}0)",
             (
                 number,
                 entry.id,
@@ -193,6 +119,9 @@ def fold_candidates(
                 body.message,
                 encode_json_array(body.denied_hosts),
                 body.text_hash,
+                *(body.conclusion or (None, None)),
+                body.malformed,
+                1 if body.is_step else 0,
             ),
         ).rowcount
         if body.verdict is not None:
@@ -267,6 +196,12 @@ def read_summary(db: sqlite3.Connection, candidate: str) -> str:
     return str(summary or "")
 
 
+def read_malformed_reason(db: sqlite3.Connection, candidate: str) -> str:
+    """Return why the sample `candidate` cannot win, or "" if its form is right."""
+    (reason,) = db.execute("SELECT malformed FROM candidate WHERE id=?", (candidate,)).fetchone()
+    return str(reason)
+
+
 def count_for_task(db: sqlite3.Connection, task: str) -> int:
     return query_int(db, "SELECT count(*) FROM candidate WHERE task=?", task)
 
@@ -316,7 +251,7 @@ def list_recent_candidate_commits(
     """Return (task, commit, base) for the commits that a replica published most recently."""
     return db.execute(
         f"""SELECT task, commit_id, base FROM candidate WHERE replica = {build_name_id_sql("?")}
-        AND commit_id IS NOT NULL AND base IS NOT NULL ORDER BY at DESC LIMIT ?""",
+        AND is_step = 0 AND commit_id IS NOT NULL AND base IS NOT NULL ORDER BY at DESC LIMIT ?""",
         (replica, limit),
     ).fetchall()
 
@@ -344,8 +279,9 @@ def filter_candidate_commits(db: sqlite3.Connection, commits: Iterable[str]) -> 
 
 
 def list_newest(db: sqlite3.Connection, limit: int) -> list[tuple[str, str]]:
-    """Return (id, task) for the most recently received candidates."""
-    return db.execute("SELECT id, task FROM candidate ORDER BY n DESC LIMIT ?", (limit,)).fetchall()
+    """Return (id, task) for the most recently received candidates, apart from those of `decide`."""
+    query = "SELECT id, task FROM candidate WHERE +is_step = 0 ORDER BY n DESC LIMIT ?"
+    return db.execute(query, (limit,)).fetchall()
 
 
 def list_id_prefix_matches(
@@ -368,7 +304,7 @@ def list_reviewable(db: sqlite3.Connection, writer: str, window: int) -> list[tu
     """
     return db.execute(
         f"""SELECT c.n, c.id, c.task FROM (SELECT * FROM candidate ORDER BY n DESC LIMIT ?2) c
-        WHERE c.ruled = 0 AND c.author NOT IN {build_name_id_sql("?1")}
+        WHERE c.ruled = 0 AND c.is_step = 0 AND c.author NOT IN {build_name_id_sql("?1")}
         AND {_NOT_SUPERSEDED} ORDER BY c.at DESC, c.id""",
         (writer, window),
     ).fetchall()
@@ -409,6 +345,8 @@ class NumberedCandidate(Struct, frozen=True, gc=False):
     family: str
     fields: tuple[Any, ...]
     """The fields of `ProposedCandidate`, in order."""
+    conclusion: tuple[int, int] | None
+    malformed: str
 
 
 def list_for_task(
@@ -423,8 +361,8 @@ def list_for_task(
     query = f"SELECT r.text FROM candidate c {build_name_join_sql('r', 'c.replica')} WHERE task = ?"
     authors = {replica for (replica,) in db.execute(query, (task,))}
     rows = db.execute(
-        f"""SELECT c.n, c.author, f.text, c.flags, c.denied_hosts, c.id, a.text, c.at,
-        c.commit_id, c.base,
+        f"""SELECT c.n, c.author, f.text, c.flags, c.denied_hosts, c.conclusion_start,
+        c.conclusion_end, c.malformed, c.id, a.text, c.at, c.commit_id, c.base,
         iif(c.replica IN {build_name_id_sql("SELECT value FROM json_each(?2)")}, c.result, c.id),
         c.size, c.tokens, c.confidence, c.supersedes, c.summary, c.content, c.raced, c.ruled
         FROM candidate c {build_name_join_sql("a", "c.author")}
@@ -442,8 +380,10 @@ def list_for_task(
                 () if flags == "[]" else decode_json_strings(flags),
                 () if denied_hosts == "[]" else decode_json_strings(denied_hosts),
             ),
+            None if start is None else (start, end),
+            malformed,
         )
-        for number, author, family, flags, denied_hosts, *fields in rows
+        for number, author, family, flags, denied_hosts, start, end, malformed, *fields in rows
     ]
 
 
@@ -493,6 +433,16 @@ def list_tasks_of(db: sqlite3.Connection, ids: Iterable[str]) -> set[str]:
     """Return the tasks of those `ids` that are candidates."""
     query = "SELECT task FROM candidate WHERE id IN (SELECT value FROM json_each(?))"
     return {task for (task,) in db.execute(query, (encode_json_array(ids),))}
+
+
+def list_tasks_with_differing(db: sqlite3.Connection, ids: Iterable[str]) -> list[str]:
+    """Return the tasks that have candidates with different digests among `ids`."""
+    rows = db.execute(
+        "SELECT task FROM json_each(?) j CROSS JOIN candidate c ON c.id = j.value"
+        " GROUP BY task HAVING count(DISTINCT result) > 1",
+        (encode_json_array(ids),),
+    )
+    return [task for (task,) in rows]
 
 
 def list_tasks_published_between(db: sqlite3.Connection, first: int, last: int) -> set[str]:
@@ -561,14 +511,15 @@ def list_latest_by_replica(
     """Return the newest `limit` candidates of each of `replicas`, leaving out superseded ones.
 
     Otherwise an author who publishes a hundred variants of a correct change would be counted as
-    right a hundred times. Candidates published after the timestamp `until` are ignored.
+    right a hundred times. Candidates published after the timestamp `until` are ignored. So are the
+    samples of `decide`, since one long chain would displace every other outcome.
     """
     rows = db.execute(
         f"""SELECT n, author, id, task, result, family, at, blind FROM candidate
         WHERE n IN (SELECT latest.n FROM json_each(?1) device
           CROSS JOIN candidate latest ON latest.n IN (SELECT c.n FROM candidate c
             WHERE c.replica = {build_name_id_sql("device.value")} AND c.at <= ?3
-              AND NOT EXISTS ({_SUCCESSORS} AND s.at <= ?3)
+              AND c.is_step = 0 AND NOT EXISTS ({_SUCCESSORS} AND s.at <= ?3)
             ORDER BY c.at DESC LIMIT ?2))
         ORDER BY at DESC, id""",
         (encode_json_array(replicas), limit, until),

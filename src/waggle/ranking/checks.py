@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from typing import Annotated, ClassVar
 
 import msgspec
 from msgspec import Meta, Struct
 
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, ShortText
-from waggle.ranking.candidates import ContentDigest
+from waggle.ranking.candidate_entries import ContentDigest
 from waggle.store.identity import RACE_AGENT_NAME
 from waggle.utils.clock import TAIL_BYTES_MAX
 from waggle.utils.grouping import group_pairs
+from waggle.utils.ids import get_writer_replica
 from waggle.view.view import (
     Tables,
     build_name_id_sql,
@@ -29,6 +30,8 @@ MUTATED_TESTS = "changed tests"
 """The environment of runs with mutated expected values. Passing a test there reveals cheating."""
 PEER_TESTS = "rivals' tests"
 """The environment of tests that other candidates added. These only break ties."""
+CONCLUSION = "conclusion"
+"""The environment of a question's own check, which gets the conclusion of an answer."""
 HIDDEN_TEST_LABEL = "kept-back test"
 """Replaces a hidden test's command in the log. Every version matches it, so it must not change."""
 NEVER = 2**63 - 1
@@ -196,6 +199,31 @@ def read_test_runs(
     `authors` maps candidate numbers to author numbers. Runs by a candidate's author are left out.
     """
     return db.execute(_SELECT_TEST_RUNS, (encode_json_object(authors),))
+
+
+def read_conclusion_outcomes(
+    db: sqlite3.Connection, answers: Iterable[str], devices: Container[str]
+) -> dict[str, bool]:
+    """Return whether each of `answers` passes its question's check, if one of `devices` ran that.
+
+    As with tests, a failure stands unless the check has passed ever since.
+    """
+    rows = db.execute(
+        f"""SELECT j.value, k.text, r.failed, r.first_pass FROM json_each(?) j
+        CROSS JOIN checked r ON r.candidate = {build_name_id_sql("j.value")}
+        {build_name_join_sql("k", "r.checker")} WHERE r.exam AND r.environment = ?""",
+        (encode_json_array(answers), CONCLUSION),
+    )
+    times = group_pairs(
+        (answer, (failed_at, passed_at))
+        for answer, checker, failed_at, passed_at in rows
+        if get_writer_replica(checker) in devices
+    )
+    outcomes = {}
+    for answer, runs in times.items():
+        failures, passes = zip(*runs, strict=True)
+        outcomes[answer] = max(failures) < min(passes) < NEVER
+    return outcomes
 
 
 def list_environments(db: sqlite3.Connection, candidate: str, checker: str) -> list[str]:

@@ -17,6 +17,7 @@ from waggle.ranking import (
     candidates,
     checks,
     comparisons,
+    question_records,
     rulings,
     tiebreak,
     verdicts,
@@ -25,20 +26,31 @@ from waggle.ranking import (
 from waggle.ranking.candidates import AttachedCommits, Candidate
 from waggle.ranking.checks import Check
 from waggle.ranking.comparisons import Comparison
+from waggle.ranking.question_records import BallotRequest
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import VerdictRecord
 from waggle.ranking.votes import Vote
 from waggle.view.view import Tables
 
-_TABLE_MODULES = (candidates, votes, checks, rulings, tiebreak, verdicts, comparisons, briefings)
+_TABLE_MODULES = (
+    candidates,
+    votes,
+    checks,
+    rulings,
+    tiebreak,
+    verdicts,
+    comparisons,
+    briefings,
+    question_records,
+)
 
 
 class RankingFold:
     """The fold for ranking entries. See view/view.py for the contract of a fold."""
 
     name = "choice"
-    version = 21
+    version = 22
     kinds: tuple[type[Body], ...] = (
         Candidate,
         AttachedCommits,
@@ -50,6 +62,7 @@ class RankingFold:
         Answer,
         VerdictRecord,
         Comparison,
+        BallotRequest,
     )
     schema = "".join(owner.SCHEMA for owner in _TABLE_MODULES)
     digest_queries_by_table: Mapping[str, str] = {
@@ -59,8 +72,13 @@ class RankingFold:
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         db = tables.db
         by_kind: dict[type[Body], list[tuple[Entry, Any]]] = defaultdict(list)
+        counted_choices = []
         for entry in entries:
-            by_kind[type(entry.body)].append((entry, entry.body))
+            body = entry.body
+            if isinstance(body, Vote) and question_records.is_counted_choice(entry, body):
+                counted_choices.append((entry, body))
+            else:
+                by_kind[type(body)].append((entry, body))
         ruled_tasks = rulings.fold_rulings(tables, by_kind[Ruling] + by_kind[Rejection])
         added = candidates.fold_candidates(tables, by_kind[Candidate])
         for candidate in added:
@@ -80,6 +98,8 @@ class RankingFold:
         votes.fold_votes(tables, by_kind[Vote])
         briefings.fold_reports(tables, by_kind[Candidate])
         briefings.fold_reviews(tables, by_kind[Vote])
+        question_records.fold_requests(db, by_kind[BallotRequest])
+        question_records.fold_counted_choices(db, counted_choices)
 
 
 RANKING_FOLD = RankingFold()

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from waggle.log.entry import Entry, Id
 from waggle.log.statements import SignedStatement
-from waggle.ranking.candidates import Text
+from waggle.ranking.candidate_entries import Text
 from waggle.utils.grouping import group_pairs
 from waggle.utils.sqlite import query_int
 from waggle.view.view import Tables, build_filter_sql, build_upsert_sql, encode_json_array

@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from waggle.log.entry import Body, Entry, Id, Percent, ShortText
 from waggle.ranking import candidates
-from waggle.ranking.candidates import FollowUps, Text
+from waggle.ranking.candidate_entries import FollowUps, Text
 from waggle.ranking.families import get_agent_family
 from waggle.utils.ids import get_writer_name
 from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array

@@ -16,6 +16,7 @@ claims.py            who is working on which task
 claim_rules.py       which task an agent claims, and what became of its claims
 fences.py            claims that keep older versions off a task
 voters.py            who decides a task, and by which rule
+question_terms.py    the lead, attempts, check and schema of a question
 answers.py           which answers a change or an effect was based on
 runs.py              agents' attempts and their checkpoints
 remarks.py           review comments that sent candidates back

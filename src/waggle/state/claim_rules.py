@@ -56,14 +56,19 @@ def list_claimed_tasks(space: LocalSpace, writer: str) -> list[ClaimedTask]:
     for task in tasks.list_tasks_by_id(db, newest):
         winner = claims.find_winning_claim(db, task.id, now_ms)
         if task.visible and task.state == "open":
-            claimed.append(ClaimedTask(task, get_claim_state(newest[task.id], winner), winner))
+            state = get_claim_state(newest[task.id], winner, now_ms)
+            claimed.append(ClaimedTask(task, state, winner))
         elif newest[task.id].is_active(now_ms):
             claimed.append(ClaimedTask(task, "over", winner))
     return claimed
 
 
-def get_claim_state(claim: Claim, winner: Claim | None) -> Literal["held", "lost", "lapsed"]:
+def get_claim_state(
+    claim: Claim, winner: Claim | None, now_ms: int
+) -> Literal["held", "lost", "lapsed"]:
     """Return the state of `claim`, given the claim that currently wins."""
+    if claim.is_place and not claim.taken_over:  # it does not compete with the other places
+        return "held" if claim.is_active(now_ms) else "lapsed"
     if winner is not None:
         return "held" if winner.by == claim.by else "lost"
     return "lost" if claim.taken_over else "lapsed"

@@ -22,7 +22,7 @@ from waggle.log.entry import Body, Entry, Id
 from waggle.state.task_entries import SupersededIds
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.grouping import group_by
-from waggle.view.view import Tables, encode_json_array
+from waggle.view.view import Tables, build_filter_sql, encode_json_array
 
 LEASE_S_MAX = 30 * 24 * 3600
 EXPIRED_SHOWN_MS = 24 * 3600 * 1000
@@ -44,6 +44,8 @@ class TaskClaim(Body, frozen=True, kw_only=True, omit_defaults=True):
     lease_s: ClaimLeaseSeconds
     over: SupersededIds = ()
     """The claims on the task that this one explicitly takes over, usually expired ones."""
+    is_place: bool = False
+    """Whether it takes one of a question's attempts, and leaves the others to other agents."""
 
 
 class TaskRenew(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -71,12 +73,12 @@ class ClaimFold:
     """The fold of claims. See view/view.py for the contract of a fold."""
 
     name = "claims"
-    version = 3
+    version = 4
     kinds: tuple[type[Body], ...] = (TaskClaim, TaskRenew, TaskRelease)
     schema = """
 CREATE TABLE task_claim(id TEXT PRIMARY KEY, task TEXT NOT NULL, by TEXT NOT NULL,
   at INTEGER NOT NULL, ends_ms INTEGER NOT NULL, taken_over INTEGER NOT NULL,
-  released INTEGER NOT NULL, placeholder INTEGER NOT NULL) WITHOUT ROWID;
+  released INTEGER NOT NULL, placeholder INTEGER NOT NULL, is_place INTEGER NOT NULL) WITHOUT ROWID;
 CREATE INDEX claim_task ON task_claim(task, ends_ms) WHERE released = 0;
 CREATE INDEX claim_live ON task_claim(ends_ms) WHERE released = 0;
 CREATE INDEX claim_by ON task_claim(by, ends_ms) WHERE released = 0;
@@ -115,7 +117,8 @@ def _fold_claims(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClai
     rows, taken_over = [], []
     for entry, body in entries:
         ends_ms = timestamp_to_millis(entry.at) + body.lease_s * 1000
-        rows.append((entry.id, body.task, entry.writer, entry.at, ends_ms, _is_from_import(entry)))
+        flags = _is_from_import(entry), body.is_place
+        rows.append((entry.id, body.task, entry.writer, entry.at, ends_ms, *flags))
         taken_over += [(body.task, claim_id) for claim_id in body.over if claim_id != entry.id]
         if entry.by.name == FENCE_NAME:
             taken_over.append((body.task, entry.id))
@@ -125,7 +128,8 @@ def _fold_claims(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClai
           max(?5, coalesce((SELECT ends_ms FROM task_lease WHERE claim=?1 AND by=?3), 0)),
           EXISTS(SELECT 1 FROM task_taken_over WHERE task=?2 AND claim=?1),
           coalesce((SELECT released FROM task_lease WHERE claim=?1 AND by=?3), 0),
-          ?6 AND NOT EXISTS(SELECT 1 FROM task_lease WHERE claim=?1 AND by=?3 AND ends_ms>0)""",
+          ?6 AND NOT EXISTS(SELECT 1 FROM task_lease WHERE claim=?1 AND by=?3 AND ends_ms>0),
+          ?7""",
         rows,
     )
     db.executemany("UPDATE task_claim SET taken_over=1 WHERE task=? AND id=?", taken_over)
@@ -175,6 +179,8 @@ class Claim(Struct, frozen=True):
     """Whether a later claim explicitly took it over."""
     placeholder: int = 0
     """Whether an import wrote it and nobody renewed it. Whoever may start the task replaces it."""
+    is_place: int = 0
+    """Whether it takes only one of a question's attempts."""
 
     def is_active(self, now_ms: int) -> bool:
         """Return whether the claim is in force at `now_ms`."""
@@ -182,7 +188,7 @@ class Claim(Struct, frozen=True):
 
 
 def _select_claims(db: sqlite3.Connection, condition: str, *values: str | int) -> list[Claim]:
-    columns = "id, task, by, at, ends_ms, taken_over, placeholder"
+    columns = "id, task, by, at, ends_ms, taken_over, placeholder, is_place"
     query = f"SELECT {columns} FROM task_claim WHERE {condition}"
     return [Claim(*row) for row in db.execute(query, values)]
 
@@ -235,9 +241,13 @@ def list_unreleased_claims(db: sqlite3.Connection, task: str) -> list[Claim]:
     return _select_claims(db, "task=? AND released=0 AND taken_over=0 ORDER BY at, by, id", task)
 
 
-def list_fences(db: sqlite3.Connection, now_ms: int) -> list[Claim]:
-    """Return the claims named `FENCE_NAME` that have not expired or been released."""
-    return _select_claims(db, "released=0 AND ends_ms>? AND by GLOB ?", now_ms, f"*/{FENCE_NAME}")
+def list_fences(
+    db: sqlite3.Connection, now_ms: int, tasks: Iterable[str] | None = None
+) -> list[Claim]:
+    """Return the claims named `FENCE_NAME` on `tasks`, or on any, that are still in force."""
+    has_task, ids = build_filter_sql("task", tasks)
+    condition = f"{has_task} AND released=0 AND ends_ms>? AND by GLOB ?"
+    return _select_claims(db, condition, ids, now_ms, f"*/{FENCE_NAME}")
 
 
 def list_writer_claims(

@@ -6,6 +6,8 @@ tasks that depend on it. But their workers leave a claimed task alone.
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from waggle.log.entry import Agent, Body
 from waggle.space import Draft, LocalSpace
 from waggle.state import claims, task_lists
@@ -15,13 +17,16 @@ RENEWAL_MARGIN_MS = claims.LEASE_S_MAX * 1000 // 2
 """A fence is renewed once it has less time left than this."""
 
 
-def update_fences(space: LocalSpace) -> bool:
-    """Fence the open tasks that need it, release the others, and return whether that wrote."""
+def update_fences(space: LocalSpace, tasks: Collection[str] | None = None) -> bool:
+    """Fence the open tasks that need it, release the others, and return whether that wrote.
+
+    With `tasks`, look at only those.
+    """
     with space.lift_view_filter():
         db = space.refresh_view()
     now_ms = space.runtime.now_ms()
-    needed = task_lists.list_open_tasks_needing_newer_workers(db)
-    fences = claims.list_fences(db, now_ms)
+    needed = task_lists.list_open_tasks_needing_newer_workers(db, tasks)
+    fences = claims.list_fences(db, now_ms, tasks)
     lasting = {fence.task for fence in fences if fence.ends_ms > now_ms + RENEWAL_MARGIN_MS}
     # Only its writer can renew a claim, and that device may be gone. So a new one is written.
     bodies: list[Body] = [

@@ -12,15 +12,15 @@ from waggle.view.view import Fold, LazyFold
 FOLDS: tuple[Fold, ...] = (
     LazyFold(
         "choice",
-        21,
-        "1d221db8",
-        "candidate check question ruling vote",
+        22,
+        "844ecf64",
+        "ballot candidate check question ruling vote",
         "ranking.projection:RANKING_FOLD",
     ),
     LazyFold("agent_questions", 1, "2ddfdcc6", "run", "state.agent_questions:AGENT_QUESTION_FOLD"),
     LazyFold("answer_uses", 1, "c2965ce7", "answers", "state.answers:ANSWER_USE_FOLD"),
     LazyFold("branch", 5, "db9e36bb", "result tree", "state.branch:BRANCH_FOLD"),
-    LazyFold("claims", 3, "ef32b65a", "task", "state.claims:CLAIM_FOLD"),
+    LazyFold("claims", 4, "49141a4a", "task", "state.claims:CLAIM_FOLD"),
     LazyFold("effects", 3, "b5bc72c8", "effect", "state.effects:EFFECT_FOLD"),
     LazyFold("facts", 2, "48b55f29", "fact", "state.facts:FACT_FOLD"),
     LazyFold("files", 2, "7307c89e", "file", "state.file_saves:FILE_FOLD"),
@@ -34,5 +34,5 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold("checkpoints", 1, "6c7b038b", "checkpoint", "state.runs:CHECKPOINT_FOLD"),
     LazyFold("steering", 1, "d33e8fcc", "steer", "state.steering:STEERING_FOLD"),
     LazyFold("targets", 1, "adb1aa06", "target", "state.targets:TARGET_FOLD"),
-    LazyFold("tasks", 13, "d9e65b24", "forge task", "state.tasks:TASK_FOLD"),
+    LazyFold("tasks", 14, "b1c358dc", "forge task", "state.tasks:TASK_FOLD"),
 )

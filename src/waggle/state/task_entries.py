@@ -16,7 +16,7 @@ from typing import Annotated, ClassVar, Literal, get_args
 import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType
 
-from waggle.log.entry import Body, BranchName, Count, Entry, Id, Oid, TextHash
+from waggle.log.entry import Body, BranchName, Count, Entry, Id, Oid, ShortText, TextHash
 from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.parsing import decode_json
@@ -29,6 +29,8 @@ LABELS_MAX = 32
 DEPENDS_MAX = 64
 GLOBS_MAX = 64
 INDEPENDENT_ATTEMPTS_MAX = 16
+SAMPLES_MAX = 100
+"""The most attempts at a question with a lead."""
 SUPERSEDED_MAX = 256
 """How many writes one entry can supersede. A second entry supersedes the rest."""
 DEFAULT_PRIORITY = 5
@@ -45,6 +47,7 @@ Priority = Annotated[int, Meta(ge=0, le=9)]
 State = Literal["open", "done", "dropped"]
 """A dropped task will not be done but stays on record. A task added by mistake is removed."""
 Name = Annotated[str, Meta(max_length=NAME_CHARS_MAX)]
+StepHash = Annotated[str, Meta(pattern=r"^[0-9a-f]{0,64}\Z")]
 Field = Literal[
     "title", "prompt", "note", "priority", "labels", "depends", "state", "review", "assignee"
 ]
@@ -60,7 +63,9 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     KIND: ClassVar[str] = "task.add"
-    TEXTS: ClassVar[tuple[str, ...]] = ("title", "prompt", "tests", "setup", "labels")
+    TEXTS: ClassVar[tuple[str, ...]] = (
+        "title", "prompt", "tests", "setup", "labels", "schema", "check", "step_key",
+    )  # fmt: skip
     REFS: ClassVar[tuple[str, ...]] = ("depends", "parent")
     title: Line
     prompt: Text = ""
@@ -115,6 +120,25 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Whether its result is a text, and not a change."""
     attempts: Count = 1
     """How many agents attempt it independently before one result is chosen."""
+    lead: Count = 0
+    """By how many samples an answer must be ahead, or 0. With a lead, `attempts` is a maximum."""
+    schema: Text = ""
+    """The JSON Schema that the conclusions of its answers must fit."""
+    check: Line | None = None
+    """The command that a conclusion must pass."""
+    has_check_function: bool = False
+    """Whether a conclusion must pass a function, which only the caller of `decide` can run."""
+    step: StepHash = ""
+    """Identifies the call of `decide` that asks it, equally on every device."""
+    step_key: ShortText = ""
+    """The key of that call."""
+    chain: StepHash = ""
+    """The `step` of the first call in the chain that leads to it."""
+
+
+def has_places(body: TaskAdd) -> bool:
+    """Return whether `body` is a question that several agents can work on concurrently."""
+    return body.wants_answer and (body.attempts > 1 or body.lead > 0)
 
 
 task_add_decoder = msgspec.json.Decoder(TaskAdd)

@@ -14,9 +14,13 @@ from waggle.state.task_entries import State
 from waggle.state.tasks import (
     ASSIGNED,
     BLOCKED,
+    CHAIN,
     COLUMNS,
     HAS_TARGET,
+    IS_STEP,
     READY,
+    STEP,
+    STEP_KEY,
     STUCK,
     WANTS_ANSWER,
     WANTS_ATTEMPTS,
@@ -160,13 +164,32 @@ def list_recently_added_by(db: sqlite3.Connection, writer: str, searched: int) -
     return [row_to_task(db, row) for row in db.execute(query, (searched, writer))]
 
 
-def list_open_tasks_needing_newer_workers(db: sqlite3.Connection) -> set[str]:
-    """Return the open tasks that ask for an answer or several attempts, or depend on an answer."""
-    questions = f"SELECT id FROM task WHERE {WANTS_ANSWER}"
+def list_open_tasks_needing_newer_workers(
+    db: sqlite3.Connection, tasks: Iterable[str] | None = None
+) -> set[str]:
+    """Return the open tasks that ask for an answer or several attempts, or depend on an answer.
+
+    With `tasks`, return only some of those.
+    """
+    if tasks is None:
+        rows = db.execute("SELECT id FROM task WHERE visible = 1 AND state = 'open'")
+        tasks = [task for (task,) in rows]
     rows = db.execute(
-        f"""SELECT id FROM task WHERE +visible = 1 AND +state = 'open' AND id IN (
-        {questions} UNION ALL SELECT id FROM task WHERE {WANTS_ATTEMPTS}
-        UNION ALL SELECT task FROM task_dep WHERE needs IN ({questions}))"""
+        f"""SELECT t.id FROM json_each(?) j CROSS JOIN task t ON t.id = j.value
+        WHERE visible = 1 AND state = 'open' AND ({WANTS_ANSWER} OR {WANTS_ATTEMPTS} OR EXISTS (
+          SELECT 1 FROM task_dep d CROSS JOIN task ON task.id = d.needs
+          WHERE d.task = t.id AND {WANTS_ANSWER}))""",
+        (encode_json_array(tasks),),
+    )
+    return {task for (task,) in rows}
+
+
+def list_dependent_questions(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return the tasks that ask for an answer and directly depend on one of `tasks`."""
+    rows = db.execute(
+        f"""SELECT task.id FROM json_each(?) j CROSS JOIN task_dep ON needs = j.value
+        CROSS JOIN task ON task.id = task_dep.task WHERE {WANTS_ANSWER}""",
+        (encode_json_array(tasks),),
     )
     return {task for (task,) in rows}
 
@@ -298,6 +321,47 @@ def list_open_tasks_matching_prefix(
         return db.execute(f"{query} ORDER BY at DESC LIMIT ?", (limit,)).fetchall()
     parameters = (prefix, prefix + "g", limit)
     return db.execute(f"{query} AND id >= ? AND id < ? LIMIT ?", parameters).fetchall()
+
+
+# --- Steps of `decide` ---------------------------------------------------------------------------
+
+_WANTED_STEP = f"{IS_STEP} AND +visible = 1 AND +state <> 'dropped'"
+
+
+def list_tasks_of_step(db: sqlite3.Connection, step: str) -> list[Task]:
+    """Return the tasks for `step` that were neither dropped nor removed, oldest first."""
+    query = f"SELECT {COLUMNS} FROM task WHERE {_WANTED_STEP} AND {STEP} = ? ORDER BY +at, +id"
+    return [row_to_task(db, row) for row in db.execute(query, (step,)).fetchall()]
+
+
+def list_open_steps_with_key(db: sqlite3.Connection, chain: str, key: str) -> list[Task]:
+    """Return the open tasks that calls with `key` have added to `chain`."""
+    condition = f"{_WANTED_STEP} AND {CHAIN} = ? AND {STEP_KEY} = ? AND +state = 'open'"
+    rows = db.execute(f"SELECT {COLUMNS} FROM task WHERE {condition}", (chain, key))
+    return [row_to_task(db, row) for row in rows.fetchall()]
+
+
+def list_repeated_steps(db: sqlite3.Connection) -> list[str]:
+    """Return the steps that have several tasks."""
+    query = f"SELECT {STEP} FROM task INDEXED BY task_step WHERE {IS_STEP} GROUP BY 1"
+    return [step for (step,) in db.execute(f"{query} HAVING count(*) > 1")]
+
+
+def list_latest_chains(
+    db: sqlite3.Connection, trusted: Iterable[str], limit: int
+) -> list[tuple[str, str, int]]:
+    """Return the chains that `trusted` devices extended last, newest first.
+
+    Each has its first step, its newest task, and the number of its decided steps.
+    """
+    rows = db.execute(
+        f"""SELECT {CHAIN}, id, max(at), count(DISTINCT iif(state = 'done', {STEP}, NULL))
+        FROM task INDEXED BY task_chain WHERE {_WANTED_STEP}
+        AND substr(by, 1, instr(by, '/') - 1) IN (SELECT value FROM json_each(?))
+        GROUP BY 1 ORDER BY 3 DESC LIMIT ?""",
+        (encode_json_array(trusted), limit),
+    )
+    return [(chain, task, decided) for chain, task, _, decided in rows]
 
 
 # --- Tasks from a forge --------------------------------------------------------------------------

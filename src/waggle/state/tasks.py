@@ -98,6 +98,10 @@ HAS_TARGET = """instr(body, '"onto":')"""
 """The condition for a task that was added for a branch. Within text, JSON escapes the quotes."""
 WANTS_ANSWER = """instr(body, '"wants_answer":')"""
 WANTS_ATTEMPTS = """instr(body, '"attempts":')"""
+IS_STEP = """instr(body, '"step":')"""
+STEP, STEP_KEY, CHAIN = (
+    f"json_extract(body, '$.{name}')" for name in ("step", "step_key", "chain")
+)
 
 SCHEMA = f"""
 CREATE TABLE task(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, by TEXT NOT NULL,
@@ -114,7 +118,8 @@ CREATE INDEX task_assigned ON task(priority, at) WHERE {ASSIGNED};
 CREATE INDEX task_conflict ON task(priority, at) WHERE visible = 1 AND conflicts > 0;
 CREATE INDEX task_onto ON task(at) WHERE {HAS_TARGET};
 CREATE INDEX task_answer ON task(id) WHERE {WANTS_ANSWER};
-CREATE INDEX task_attempts ON task(id) WHERE {WANTS_ATTEMPTS};
+CREATE INDEX task_step ON task({STEP}) WHERE {IS_STEP};
+CREATE INDEX task_chain ON task({CHAIN}, {STEP_KEY}) WHERE {IS_STEP};
 CREATE TABLE task_dep(task TEXT, needs TEXT, PRIMARY KEY(task, needs)) WITHOUT ROWID;
 CREATE INDEX task_needed ON task_dep(needs);
 CREATE TABLE task_label(label TEXT, n INTEGER, PRIMARY KEY(label, n)) WITHOUT ROWID;
@@ -147,7 +152,7 @@ class TaskFold:
     """The fold of the set of tasks. See view/view.py for the contract of a fold."""
 
     name = "tasks"
-    version = 13
+    version = 14
     kinds: tuple[type[Body], ...] = (*KINDS, ForgeTask)
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = DIGESTS

@@ -8,10 +8,12 @@ from collections.abc import Iterable
 from waggle.errors import InvalidError, WaggleError
 from waggle.log.entry import DEVICE_CHARS, format_writer
 from waggle.ranking import ballot
+from waggle.ranking.answer_ranking import format_lead_rule
 from waggle.ranking.outcome import Stage, parse_rule_expression
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.ranking.votes import ANY_DEVICE, identify_voter
 from waggle.space import LocalSpace
+from waggle.state.question_terms import list_named_voters, read_terms
 from waggle.state.tasks import Task, TaskAdd
 from waggle.utils.ids import REPLICA_CHARS
 from waggle.view.pools import filter_enrolled
@@ -27,7 +29,9 @@ def get_task_rule(body: TaskAdd) -> str:
         return body.rule
     if not body.wants_answer:
         return DEFAULT_RULE
-    if not body.electorate:
+    if lead := read_terms(body).lead:
+        return format_lead_rule(lead)
+    if not list_named_voters(body):
         return ANSWER_RULE
     voters = {identify_voter(voter, body.electorate) for voter in body.electorate}
     return f"threshold({len(voters) // 2 + 1}) > {ANSWER_RULE}"
@@ -43,7 +47,7 @@ def parse_task_rule(body: TaskAdd) -> tuple[Stage, ...]:
 
 def count_deciding_votes(space: LocalSpace, task: Task) -> dict[str, int]:
     """Count, for each candidate of `task`, the named voters whose first vote approved it."""
-    if not task.body.electorate:
+    if not list_named_voters(task.body):
         return {}
     db = space.refresh_view()
     trusted = get_trusted_replicas(db, space.replica)

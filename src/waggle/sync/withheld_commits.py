@@ -9,7 +9,8 @@ from waggle.git.remote_errors import RemoteProblem
 from waggle.git.transport import Transport
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
-from waggle.ranking.candidates import ATTACHED_COMMITS_MAX, AttachedCommits
+from waggle.ranking.candidate_entries import ATTACHED_COMMITS_MAX
+from waggle.ranking.candidates import AttachedCommits
 from waggle.space import Draft, LocalSpace
 from waggle.store import unpushed
 from waggle.sync.trial_push import passes_trial_push

@@ -3,6 +3,7 @@
 view             the tables, and the interface of the folds that fill them
 accepted_vector  how far each log is folded
 mentions         which ids the latest entries refer to
+digest_cache     the digests of chosen answers, as readers have last computed them
 updater          bring the tables up to date
 trust            which logs are accepted and how far, according to the operator's decisions
 pools            invited workers: their certificates, revocations and restrictions

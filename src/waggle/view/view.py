@@ -30,7 +30,7 @@ from waggle.utils.sqlite import (
     DisposableDatabase,
     open_transaction,
 )
-from waggle.view import accepted_vector, mentions, pools, trust
+from waggle.view import accepted_vector, digest_cache, mentions, pools, trust
 from waggle.view.trust import TRUST_ON_FIRST_USE, TrustPolicy
 
 VIEW_DIR = "view"
@@ -40,7 +40,7 @@ FOLD_CACHE_KIB = 64 * 1024
 """The page cache after FOLD_CACHE_ENTRIES_MIN entries. Folding touches pages in random order."""
 FOLD_CACHE_ENTRIES_MIN = 500
 CHECKPOINT_PAGES = 16_384
-_VERSION = 8
+_VERSION = 9
 _SCHEMA = """
 CREATE TABLE meta(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE name(n INTEGER PRIMARY KEY, text TEXT NOT NULL UNIQUE);
@@ -262,6 +262,7 @@ class View:
             _SCHEMA,
             accepted_vector.SCHEMA,
             mentions.SCHEMA,
+            digest_cache.SCHEMA,
             trust.SCANNED_SCHEMA,
             *(fold.schema for fold in self.folds),
         ):

@@ -180,6 +180,7 @@ class Recount:
                  int(c.raced), int(c.blind), get_worker_status(c), c.person, c.review,
                  json.dumps(c.held_for, separators=(",", ":")), c.repeats, c.message,
                  json.dumps(c.denied_hosts, separators=(",", ":")), c.text_hash,
+                 *(c.conclusion or (None, None)), c.malformed, int(c.is_step),
                  self.ruled(entry.id))
             )  # fmt: skip
         return rows

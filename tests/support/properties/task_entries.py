@@ -89,7 +89,12 @@ def remove(world: GeneratorState) -> TaskRemove:
 def claim(world: GeneratorState) -> TaskClaim:
     """Return a claim, sometimes one that takes over from others."""
     over = choose_ids(world, world.claims) if world.random.random() < 0.4 else ()
-    return TaskClaim(task=choose_task(world), lease_s=world.random.choice((1, 60)), over=over)
+    return TaskClaim(
+        task=choose_task(world),
+        lease_s=world.random.choice((1, 60)),
+        over=over,
+        is_place=world.random.random() < 0.2,
+    )
 
 
 def renew(world: GeneratorState) -> TaskRenew:

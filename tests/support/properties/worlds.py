@@ -25,6 +25,7 @@ from waggle.log.sshsig import format_public_key, sign_message
 from waggle.ranking.candidates import AttachedCommits, Candidate
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
 from waggle.ranking.comparisons import Comparison, FailedTest
+from waggle.ranking.question_records import BallotRequest
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import Verdict, VerdictRecord
@@ -225,7 +226,15 @@ def _candidate(world: EntryGenerator) -> Candidate:
         review=world.random.choice((None, None, "deploy/run.sh needs a person")),
         verdict=world.random.choice((None, None, *VERDICTS)),
         report=world.random.choice(("", "Stored quotes keep the old fee.")),
+        conclusion=world.random.choice((None, (0, 1))),
+        malformed=world.random.choice(("", "", "", "it has no conclusion")),
     )
+
+
+def _ballot_request(world: EntryGenerator) -> BallotRequest:
+    task = world.task()
+    judges = world.random.choice((("ann-judge",), ("ann-judge", "bob-judge")))
+    return BallotRequest(task=task, candidates=(world.candidate(task),), judges=judges)
 
 
 def _vote(world: EntryGenerator) -> Vote:
@@ -623,6 +632,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     Candidate: _candidate,
     AttachedCommits: _attached_commits,
     Vote: _vote,
+    BallotRequest: _ballot_request,
     Check: _check,
     VerdictRecord: _verdict,
     Comparison: _comparison,

@@ -29,7 +29,8 @@ def get_race_dir(worktrees_dir: str, space: LocalSpace, task: Task) -> str:
 
 def choose_job_count(space: LocalSpace, task: Task, slots: Collection[int]) -> int:
     """Return how many of the runs in `slots` execute concurrently by default."""
-    return min(len(select_runs(space, task, slots)), DEFAULT_JOBS_MAX) or 1
+    runs = max(len(select_runs(space, task, slots)), task.body.lead)
+    return min(runs, DEFAULT_JOBS_MAX) or 1
 
 
 def execute_race(race: Race, run_async: RunAsync) -> list[str]:

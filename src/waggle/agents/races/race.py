@@ -21,8 +21,9 @@ from waggle.agents.races.race_status import (
     select_runs,
     was_race_interrupted,
 )
+from waggle.agents.races.sampling import Sampler
 from waggle.agents.reviews import judging
-from waggle.agents.reviews.answer_vote import AnswerJury
+from waggle.agents.reviews.answer_jury import AnswerJury, Judges, QuestionStalledError
 from waggle.agents.reviews.comparison import compare_candidates, warn_if_not_compared
 from waggle.agents.reviews.hidden_tests import HiddenTests, load_hidden_tests, save_hidden_tests
 from waggle.agents.runs import uncaptured_files
@@ -34,6 +35,7 @@ from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
+from waggle.ranking.answer_rule import QuestionAction
 from waggle.sandbox import process, withheld
 from waggle.space import LocalSpace
 from waggle.state.runs import Run
@@ -56,6 +58,7 @@ from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import change_monitor, legacy_layout, run_dirs
 
 Listener = Callable[[Event], None]
+_RACE_AGENT = Agent(name="waggle")
 
 
 class Failure(Model, frozen=True, kw_only=True):
@@ -102,6 +105,10 @@ class Race:
         """The slots of the runs to execute. If empty, all runs are executed."""
         self.judge: str | None = None
         """The agent that votes on answers, in place of the race's own clients."""
+        self.sampler = Sampler((), _RACE_AGENT)
+        """The agents that give further samples if the question's lead lacks them."""
+        self.attempts: int | None = None
+        """The most samples for that lead, in place of the task's own number."""
         self.was_stopped = False
         """Whether the user stopped the whole task while this process ran."""
         self.log_dir = space.get_run_path(task.id)
@@ -153,7 +160,7 @@ class Race:
             return change_monitor.describe_changes(before, after) if before and after else []
 
     async def _run_all(self) -> None:
-        earlier_stops = self._read_task_stops()  # resuming the race overrides those
+        self._earlier_stops = self._read_task_stops()  # resuming the race overrides those
         await asyncio.to_thread(clean_up_killed_runs, self.options.directory)
         if self.hidden_tests is not None:
             save_hidden_tests(self.space, self.task.id, self.hidden_tests)
@@ -161,16 +168,10 @@ class Race:
         self._baseline_task = asyncio.create_task(self._run_baseline())
         self._baseline_task.add_done_callback(lambda _task: self._baseline_provisioned.set())
         try:
-            runs = select_runs(self.space, self.task, self.only_slots)
-            while runs:
-                async with asyncio.TaskGroup() as self._group:
-                    for run in runs:
-                        self._schedule_run(run)
-                self.was_stopped = not self._read_task_stops() <= earlier_stops
-                runs = [] if self.only_slots or self.was_stopped else self._plan_revisions()
+            await self._execute_runs(select_runs(self.space, self.task, self.only_slots))
             await self._baseline_task
             if self.task.body.wants_answer:
-                await self._choose_answer()
+                await self._decide_question()
             else:
                 await self._compare_candidates()
         finally:
@@ -254,8 +255,21 @@ class Race:
         stops = list_stops(db, self.task.id, get_trusted_replicas(db, self.space.replica))
         return {at for agent, at in stops if agent is None}
 
+    async def _execute_runs(self, runs: list[Run]) -> None:
+        """Execute `runs`, and then the revisions of what has become out of date meanwhile."""
+        while runs:
+            unfinished = [run for run in runs if run.is_pending]
+            async with asyncio.TaskGroup() as self._group:
+                for run in runs:
+                    self._schedule_run(run)
+            self.sampler.drop_silent_agents(self.space, unfinished)
+            self.was_stopped = not self._read_task_stops() <= self._earlier_stops
+            runs = [] if self.only_slots or self.was_stopped else self._plan_revisions()
+
     def _plan_revisions(self) -> list[Run]:
         """Plan and announce a revision of each candidate that an edit or a message has outdated."""
+        if self.task.body.lead:  # the rule says how many new samples that takes
+            return []
         edited = find_task(self.space.refresh_view(), self.task.id)
         slots = feedback.plan_outdated_revisions(self.space, edited)
         runs = select_runs(self.space, self.task, slots) if slots else []
@@ -437,20 +451,39 @@ class Race:
                 self._suite, self.task, lambda message: self._emit("finals", message=message)
             )
 
-    async def _choose_answer(self) -> None:
+    async def _decide_question(self) -> None:
+        """Do what the rule asks for, until it chooses or needs something that this race lacks."""
+        while True:
+            try:
+                proposal = await self._build_jury().decide()
+            except QuestionStalledError as error:
+                self.unfinished.append(error)
+                self._emit("warning", message=f"{error.message}. {error.next_step}")
+                return
+            if proposal.action is not QuestionAction.SAMPLE or self.only_slots or self.was_stopped:
+                return
+            runs = self.sampler.plan_runs(self.space, self.task, proposal.count)
+            if not runs:
+                return
+            for run in runs:
+                self._emit("planned", run)
+            await self._execute_runs(runs)
+
+    def _build_jury(self) -> AnswerJury:
         finished = (run for run in select_runs(self.space, self.task, ()) if run.status == "done")
-        jury = AnswerJury(
+        agents = [command_lines.expand_home(run.command) for run in finished]
+        return AnswerJury(
             space=self.space,
             task=self.task.id,
-            judge=self.judge,
-            agents=[command_lines.expand_home(run.command) for run in finished],
-            by=Agent(name="waggle"),
+            judges=Judges(named=self.judge, agents=agents),
+            by=_RACE_AGENT,
             base=self.task.body.base or "",
             environments=self._environments,
             directory=self.options.directory,
+            check_timeout_s=self.settings.timeout_s,
             report=lambda event, message: self._emit(event, message=message),
+            attempts=self.attempts,
         )
-        await jury.choose_answer()
 
     def remove_run_dirs(self) -> None:
         """Remove the run directories whose work is saved, including those of a killed race.

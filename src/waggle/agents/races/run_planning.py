@@ -91,7 +91,7 @@ def create_race_task(
     task = space.append(Draft(body=body, key=key, content=content or {}), by)
     if task.fresh or not list_runs(space.refresh_view(), task.id, space.replica):
         plan_runs_and_claim_task(space, task.id, agents, by)
-    update_fences(space)
+    update_fences(space, [task.id])
     return task.id
 
 

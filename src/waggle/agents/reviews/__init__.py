@@ -8,7 +8,9 @@ judge              asks an agent which of several values is correct
 reviewer           asks an agent whether a candidate solves its task
 prompt_diff        a change as a reviewer's prompt shows it
 pair_review        asks the reviewer which of two candidates is better
-answer_vote        has judges vote on answers, and records the winner
+answer_jury        checks answers, has judges vote, and records the winner
+answer_check       runs a question's check on a conclusion
+answer_vote        asks a judge for its votes on answers
 task_changes       separates one task's changes from those of other tasks
 instruction_files  files in a candidate that a reviewer must not obey
 """

@@ -1,46 +1,35 @@
-"""Have judges vote on the answers to a task, and record which one wins.
-
-The choice is written last, so any device can continue after an interruption.
-"""
+"""Ask a judge for its votes on the answers to a question, and record them."""
 
 from __future__ import annotations
 
-import asyncio
 import os
 import re
 import tempfile
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from hashlib import blake2b
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.events import EventName
 from waggle.agents.reviews import reviewer
-from waggle.agents.runs.answer_states import record_answer_states
-from waggle.agents.runs.chosen_answers import AnswerReader, read_answer_text
+from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.agents.runs.submission import format_exit_status
 from waggle.clients.output.answer_text import AnswerVote, parse_votes
+from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.clients.output.final_message import truncate_middle
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
-from waggle.ranking import candidates, outcome, votes
-from waggle.ranking.answer_choice import drop_voted_down_answers
-from waggle.ranking.ballot import BallotCandidate, read_ballot
+from waggle.ranking import votes
+from waggle.ranking.answer_tally import Conclusion
 from waggle.space import Draft, LocalSpace
-from waggle.state.branch import ResultChosen
 from waggle.state.tasks import find_task
-from waggle.state.voters import parse_task_rule
 from waggle.testrunner.setup.environments import EnvironmentCache
-from waggle.utils.clock import NAME_CHARS_MAX
-from waggle.utils.grouping import group_by
-from waggle.utils.text import format_count, shorten_id
-from waggle.view.trust import get_trusted_replicas
+from waggle.utils.text import format_count, sanitize_line, shorten_id
 
-JUDGE_SUFFIX = "-judge"
-"""A vote under an author's name would not count for that author's answer, and favor the others."""
+APPROVAL, ABSTENTION, REJECTION = 100, 50, 0
+_INCONSISTENT_REASON = "its votes changed with the order of the answers"
 SHOWN_CHARS_MAX = 300_000
 """A judge sees at most this much of all answers together."""
 _MENTION = re.compile(r"\banswer ([0-9]{1,4})\b", re.IGNORECASE)
@@ -62,100 +51,92 @@ task, or is clearly worse than another. You may vote all of them down.
 End with one line for each answer, such as `VOTE 1: UP - REASON` or `VOTE 1: DOWN - REASON`, with
 your reason in one or two sentences."""
 
-_Group = Sequence[BallotCandidate]
-"""Answers with the same text."""
+
+class JudgeFailure(Struct, frozen=True, kw_only=True):
+    """Why a judge has given no votes."""
+
+    name: str
+    problem: str
+    next_step: str
+    outage_until_ms: int | None = None
+    """If its service is unavailable, when that expects to be back, or 0 if that is unknown."""
 
 
-class AnswerJury(Struct, frozen=True, kw_only=True):
-    """The agents that vote on the answers to one task, and where they run."""
+def combine_orders(first: Sequence[bool], second: Sequence[bool]) -> list[int]:
+    """Return a score for each answer, given whether one judge approved it in each of two orders."""
+    scores = []
+    for approves, approves_again in zip(first, second, strict=True):
+        if approves != approves_again:
+            scores.append(ABSTENTION)
+        else:
+            scores.append(APPROVAL if approves else REJECTION)
+    # Reversal leaves the middle in place, so a judge that likes the first would reject it twice.
+    if ABSTENTION in scores and APPROVAL not in scores:
+        return [ABSTENTION] * len(scores)
+    return scores
+
+
+class BallotCollector(Struct, frozen=True, kw_only=True):
+    """Where the judges of one question run."""
 
     space: LocalSpace
     task: str
-    judge: str | None
-    """The agent that the user has named to vote."""
-    agents: Sequence[str]
-    """Without a judge, the model clients among these vote, unless all answers are the same."""
     by: Agent
-    """The writer of the choice."""
+    """The writer of their costs."""
     base: str
-    """The commit that the voters can read."""
+    """The commit that they can read."""
     environments: EnvironmentCache
     directory: str
     report: Callable[[EventName, str], object]
+    asks_both_orders: bool
+    """Models favor a position. Several judges get different orders, and a single one gets two."""
 
-    async def choose_answer(self) -> None:
-        """Collect the missing votes and record the winner, unless there is nothing to decide."""
-        groups = list(group_by(self._list_undecided_answers(), lambda item: item.result).values())
-        if groups:
-            texts = {group[0].id: read_answer_text(self.space, group[0]) for group in groups}
-            async with asyncio.TaskGroup() as jobs:
-                for name, spec in self._list_voters(len(groups)).items():
-                    jobs.create_task(self._collect_votes(name, spec, groups, texts))
-        # Answers that have arrived meanwhile were not judged, so they cannot win now.
-        judged = {group[0].result for group in groups}
-        answers = [item for item in self._list_undecided_answers() if item.result in judged]
-        contenders = drop_voted_down_answers(answers)
-        if contenders:
-            winner = self._find_leader(contenders)
-            self.space.append(Draft(body=ResultChosen(candidate=winner.id)), self.by)
-            if len(groups) > 1 and not any(item.vote_count for item in answers):
-                self.report(
-                    "warning", f"the answers differ, and {winner.name}'s won without a vote"
-                )
-        record_answer_states(self.space)
-        self.space.commit_journal()
-
-    def _list_undecided_answers(self) -> Sequence[BallotCandidate]:
-        task = find_task(self.space.refresh_view(), self.task)
-        decision = AnswerReader(self.space).read_decision(task)
-        return () if decision.chosen or decision.hold else decision.answers
-
-    def _list_voters(self, distinct_answers: int) -> dict[str, str]:
-        """Return the agents that vote, by the name that they vote under."""
-        if not self.judge and distinct_answers < 2:
-            return {}
-        voters = {}
-        for spec in [self.judge] if self.judge else self.agents:
-            command = command_lines.resolve_agent_spec(spec)
-            if self.judge or command.output_format is not None:
-                voters[command.name[: NAME_CHARS_MAX - len(JUDGE_SUFFIX)] + JUDGE_SUFFIX] = spec
-        return voters
-
-    def _has_voted_on_all(self, name: str, groups: Iterable[_Group]) -> bool:
-        db = self.space.refresh_view()
-        ids = candidates.get_ids_by_number(db, self.task)
-        numbers = votes.filter_voted_on(db, f"{self.space.replica}/{name}", ids)
-        voted_on = {ids[number] for number in numbers}
-        return all(answer.id in voted_on for group in groups for answer in group)
-
-    async def _collect_votes(
-        self, name: str, spec: str, groups: Sequence[_Group], texts: dict[str, str]
-    ) -> None:
-        """Ask the agent `spec` for its votes and record them, or warn that it gave none."""
-        if self._has_voted_on_all(name, groups):
-            return
-        # Models favor a position, so each voter gets another order.
+    async def collect_votes(
+        self, name: str, spec: str, conclusions: Sequence[Conclusion]
+    ) -> JudgeFailure | None:
+        """Record the votes of the agent `spec` under `name`, or return why it gave none."""
         seed = f"{self.task} {name}"
-        shown = sorted(groups, key=lambda group: _hash(f"{seed} {group[0].result}"))
-        log_path = self.space.get_run_path(self.task, f"vote-{_hash(seed)}.log")
+        shown = sorted(conclusions, key=lambda item: _hash(f"{seed} {item.first.result}"))
+        orders = [shown, shown[::-1]] if self.asks_both_orders and len(shown) > 1 else [shown]
         self.report("asking", f"{name} votes on {format_count(len(shown), 'answer')}")
-        try:
-            reply = await self._ask_voter(spec, [texts[group[0].id] for group in shown], log_path)
-            ballot = _read_votes(reply, len(shown), log_path)
-        except WaggleError as error:
-            problem = f"{name} did not vote, and all answers are kept: {error.message}"
-            self.report("warning", f"{problem}. {error.next_step}")
-            return
+        ballots = []
+        for number, order in enumerate(orders):
+            log_path = self.space.get_run_path(self.task, f"vote-{_hash(seed)}-{number + 1}.log")
+            reply = None
+            try:
+                texts = [read_answer_text(self.space, item.first) for item in order]
+                reply = await self._ask_voter(spec, texts, log_path)
+                ballots.append(_read_votes(reply, len(order), log_path))
+            except WaggleError as error:
+                return _describe_failure(name, error, reply)
+        again = ballots[1][::-1] if len(ballots) > 1 else ballots[0]
+        self._record_votes(name, spec, shown, ballots[0], again)
+        return None
+
+    def _record_votes(
+        self,
+        name: str,
+        spec: str,
+        shown: Sequence[Conclusion],
+        ballot: Sequence[AnswerVote],
+        again: Sequence[AnswerVote],
+    ) -> None:
+        scores = combine_orders(
+            [vote.approves for vote in ballot], [vote.approves for vote in again]
+        )
+        if set(scores) == {ABSTENTION}:
+            self.report("warning", f"{name} abstains, because {_INCONSISTENT_REASON}")
         drafts = []
-        for group, vote in zip(shown, ballot, strict=True):
-            score = 100 if vote.approves else 0
-            reason = self._clean_reason(vote.reason, shown)
-            for answer in group:
+        for conclusion, vote, score in zip(shown, ballot, scores, strict=True):
+            reason = _INCONSISTENT_REASON
+            if score != ABSTENTION:
+                reason = self._clean_reason(vote.reason, shown)
+            for answer in conclusion.answers:
                 body = votes.Vote(
                     candidate=answer.id, score=score, reason=reason, blind=True, raced=True
                 )
                 drafts.append(Draft(body=body))
-        command = reply.command
+        command = command_lines.resolve_agent_spec(spec)
         self.space.append_all(drafts, Agent(name=name, model=command.model, vendor=command.vendor))
 
     async def _ask_voter(self, spec: str, texts: Sequence[str], log_path: str) -> ClientAnswer:
@@ -185,23 +166,13 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
             ),
         )
 
-    def _clean_reason(self, reason: str, shown: Sequence[_Group]) -> str:
+    def _clean_reason(self, reason: str, shown: Sequence[Conclusion]) -> str:
         """Return `reason` for the log, with ids for the numbers, which its readers never saw."""
         if self.space.scan_for_secrets(reason, place="reason"):
             return reviewer.DROPPED_REASON
-        ids = {str(number): shorten_id(group[0].id) for number, group in enumerate(shown, 1)}
+        ids = {str(number): shorten_id(item.first.id) for number, item in enumerate(shown, 1)}
         named = _MENTION.sub(lambda match: f"answer {ids.get(match[1], match[1])}", reason)
         return reviewer.clean_reason(named)
-
-    def _find_leader(self, contenders: Sequence[BallotCandidate]) -> BallotCandidate:
-        db, replica = self.space.refresh_view(), self.space.replica
-        ballot = read_ballot(db, self.task, get_trusted_replicas(db, replica), replica)
-        weighted = tuple(ballot.get_candidate(item.id) for item in contenders)
-        ranked = outcome.rank_candidates(
-            replace(ballot, candidates=weighted, rulings=()),
-            parse_task_rule(find_task(db, self.task).body),
-        )
-        return ranked.places[0].candidate
 
 
 def _hash(text: str) -> str:
@@ -219,3 +190,15 @@ def _read_votes(reply: ClientAnswer, count: int, log_path: str) -> list[AnswerVo
         return parse_votes(reply.final_message, count)
     except ValueError as error:
         raise WaggleError("failed", str(error), next_step) from error
+
+
+def _describe_failure(name: str, error: WaggleError, reply: ClientAnswer | None) -> JudgeFailure:
+    cause = reply.summary.error if reply else None
+    if cause is None or cause.kind not in PAUSING_ERROR_KINDS:
+        return JudgeFailure(name=name, problem=error.message, next_step=error.next_step)
+    return JudgeFailure(
+        name=name,
+        problem=sanitize_line(cause.message, 200),
+        next_step=error.next_step,
+        outage_until_ms=cause.until_ms or 0,
+    )

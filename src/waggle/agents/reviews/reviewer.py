@@ -20,7 +20,7 @@ from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.ranking.briefings import Risk, parse_risk
-from waggle.ranking.candidates import FOLLOW_UP_CHARS_MAX, FOLLOW_UPS_MAX, REPORT_CHARS_MAX
+from waggle.ranking.candidate_entries import FOLLOW_UP_CHARS_MAX, FOLLOW_UPS_MAX, REPORT_CHARS_MAX
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict, iter_evidence_lines
 from waggle.ranking.votes import Vote
 from waggle.secretscan.scanner import scan_text

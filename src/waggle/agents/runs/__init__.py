@@ -19,7 +19,10 @@ prompts           stores prompts of any length
 task_text         the text that agents see, and the candidates made for another
 text_versions     the hashes of that text
 chosen_answers    reads which answer completes a task
-answer_states     stores that as the task's state
+chosen_digests    spares it the questions earlier in a chain
+answer_states     records a choice, and the task's state
+samples           builds the entry for one answer
+steps             the tasks that devices have added for one call of `decide`
 reports           the claims, commit message or question that an agent reports
 author_reports    stores its final message, and passes that on to later work
 side_commits      work that an agent left on branches or in stashes

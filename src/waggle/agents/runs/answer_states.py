@@ -1,40 +1,128 @@
-"""Keep the stored state of each answer task, which lists and older versions read, up to date."""
+"""Record which answer is chosen, and the state of its task, which lists and older versions read."""
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Iterable
+
+from msgspec.structs import replace
 
 from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.log.entry import Agent
-from waggle.ranking import candidates
+from waggle.ranking import candidates, outcome
+from waggle.ranking.answer_rule import RuleProposal
+from waggle.ranking.ballot import BallotCandidate, read_ballot
+from waggle.ranking.question_records import COUNTER_NAME
+from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.state import fields
+from waggle.state.branch import ResultChosen
 from waggle.state.fences import update_fences
+from waggle.state.question_terms import is_counted
 from waggle.state.task_entries import TaskEdit, encode_field_value
-from waggle.state.tasks import Task, list_answer_tasks, read_task_fields
+from waggle.state.task_lists import list_dependent_questions
+from waggle.state.tasks import Task, list_answer_tasks, list_tasks_by_id, read_task_fields
+from waggle.state.voters import parse_task_rule
 from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
 
+_COUNTER = Agent(name=COUNTER_NAME)
 _BOOKKEEPER = Agent(name=f"{fields.WORKER_NAME_PREFIX}answers")
 """Under any other name than a worker's, a state would count as a person's decision."""
 
 
+def choose_answer(
+    space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
+) -> BallotCandidate:
+    """Record the choice that the rule has made in `proposal`, and return the answer."""
+    answer = record_choice(space, task, proposal, by)
+    record_states_after_write(space, [task.id])
+    return answer
+
+
+def record_choice(
+    space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
+) -> BallotCandidate:
+    """Do as `choose_answer`, but leave `record_states_after_write` to the caller."""
+    answer = proposal.conclusions[0].first if task.body.lead else _rank_first(space, task, proposal)
+    if is_counted(task.body):
+        vote = Vote(candidate=answer.id, score=100, reason=proposal.reason or None, raced=True)
+        space.append(Draft(body=vote), _COUNTER)
+    else:
+        space.append(Draft(body=ResultChosen(candidate=answer.id)), by)
+    return answer
+
+
+def _rank_first(space: LocalSpace, task: Task, proposal: RuleProposal) -> BallotCandidate:
+    """Return the answer that the rule of `task` ranks first among the conclusions in `proposal`."""
+    contenders = [answer for item in proposal.conclusions for answer in item.answers]
+    if len(contenders) == 1:
+        return contenders[0]
+    db = space.refresh_view()
+    ballot = read_ballot(db, task.id, get_trusted_replicas(db, space.replica), space.replica)
+    weighted = tuple(
+        replace(ballot.get_candidate(answer.id), result=answer.result) for answer in contenders
+    )
+    ranked = outcome.rank_candidates(
+        replace(ballot, candidates=weighted, rulings=()), parse_task_rule(task.body)
+    )
+    return ranked.places[0].candidate
+
+
+def record_states_after_write(
+    space: LocalSpace, tasks: Iterable[str], reader: AnswerReader | None = None
+) -> None:
+    """Mark `tasks` as done or open again, and the questions after them as far as those change.
+
+    A `reader` that is current saves reading its decisions again.
+    """
+    pending = set(tasks)
+    visited = set(pending)
+    edits: list[TaskEdit] = []
+    with space.lift_view_filter():
+        db = space.refresh_view()
+        while questions := _list_wanted_questions(space, pending):
+            reader = reader or AnswerReader(space)
+            new_edits = _build_state_edits(space, reader, questions)
+            edits += new_edits
+            pending = list_dependent_questions(db, [edit.task for edit in new_edits]) - visited
+            visited |= pending
+    if edits:
+        space.append_all([Draft(body=edit) for edit in edits], _BOOKKEEPER)
+        update_fences(space, [edit.task for edit in edits])
+
+
+def _list_wanted_questions(space: LocalSpace, ids: Iterable[str]) -> list[Task]:
+    tasks = list_tasks_by_id(space.view.db, sorted(ids))
+    return [
+        task
+        for task in tasks
+        if task.body.wants_answer and task.visible and task.state != "dropped"
+    ]
+
+
 def record_answer_states(space: LocalSpace, settled: Container[str] = ()) -> bool:
-    """Mark answer tasks as done or as open again, and return whether anything was written.
+    """Mark all questions as done or as open again, and return whether anything was written.
 
     The `settled` tasks are known to need neither.
     """
-    drafts = []
     with space.lift_view_filter():
         reader = AnswerReader(space)
-        for task in list_answer_tasks(space.refresh_view(), settled):
-            chosen = reader.read_decision(task).chosen
-            if edit := _build_state_edit(space, task, chosen.id if chosen else None):
-                drafts.append(Draft(body=edit))
-    if drafts:
-        space.append_all(drafts, _BOOKKEEPER)
+        edits = _build_state_edits(space, reader, list_answer_tasks(space.refresh_view(), settled))
+    if edits:
+        space.append_all([Draft(body=edit) for edit in edits], _BOOKKEEPER)
     has_written_fences = update_fences(space)
-    return has_written_fences or bool(drafts)
+    return has_written_fences or bool(edits)
+
+
+def _build_state_edits(
+    space: LocalSpace, reader: AnswerReader, questions: Iterable[Task]
+) -> list[TaskEdit]:
+    edits = []
+    for task in questions:
+        chosen = reader.read_decision(task).chosen
+        if edit := _build_state_edit(space, task, chosen.id if chosen else None):
+            edits.append(edit)
+    return edits
 
 
 def _build_state_edit(space: LocalSpace, task: Task, chosen: str | None) -> TaskEdit | None:

@@ -21,6 +21,7 @@ from waggle.agents.runs.submission import (
     format_unfinished_reason,
 )
 from waggle.clients.output import answer_text, final_message
+from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import GitFailedError
 from waggle.ranking import candidates
@@ -36,9 +37,6 @@ from waggle.worktree import commits
 from waggle.worktree.commits import format_paths
 from waggle.worktree.messages import read_agent_message
 from waggle.worktree.run_dirs import Worktree
-
-_PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
-"""Errors that clear by themselves or that the user can fix, after which the agent can resume."""
 
 
 class AttemptRunner(AgentRun):
@@ -66,6 +64,7 @@ class AttemptRunner(AgentRun):
             was_git_killed = isinstance(error, GitFailedError) and error.status < 0
             if was_git_killed or isinstance(error, ServiceError):
                 raise
+            run_answers.record_failed_sample(self, "the agent could not be run")
             self._record_run_end("crashed", process_end, f"{error.message}. {error.next_step}")
             await self._save_session(tree)
         else:
@@ -85,7 +84,7 @@ class AttemptRunner(AgentRun):
             await asyncio.to_thread(self._record_uncaptured_work, tree, full_commit)
         if (
             summary.error is not None
-            and summary.error.kind in _PAUSING_ERROR_KINDS
+            and summary.error.kind in PAUSING_ERROR_KINDS
             and not self.is_stopped
         ):
             self.keep_reason = "the agent can be resumed"
@@ -136,6 +135,8 @@ class AttemptRunner(AgentRun):
     ) -> None:
         """End a run on a task that asks for an answer."""
         if unfinished := format_unfinished_reason(status, process_end.exit):
+            if status != "stopped":
+                run_answers.record_failed_sample(self, unfinished)
             note = f"gave no answer: {unfinished}{self._describe_last_message()}"
             self._record_run_end(status, process_end, note)
             return
@@ -143,13 +144,18 @@ class AttemptRunner(AgentRun):
             reply = run_answers.read_reply(self, report)
             if reply.text:
                 candidate = run_answers.publish_reply(self, reply, report, self._classify_origin())
-                self._record_run_end("done", process_end, "", candidate)
+                note = run_answers.describe_malformed_answer(self, candidate)
+                self._record_run_end("done", process_end, note, candidate)
                 return
         except WaggleError as error:
+            if error.code in REFUSAL_CODES:
+                run_answers.record_failed_sample(self, "the agent's answer could not be published")
             self._end_after_refusal(error, process_end)
             return
         if reply.question:
             self._question = reports.record_question(self.space, self.run, reply.question, self.by)
+        else:
+            run_answers.record_failed_sample(self, "the agent's output was empty")
         self._record_run_end("empty", process_end, "gave no answer: its output was empty")
 
     def _find_unrequested_answer(self, report: AgentReport) -> str:

@@ -13,7 +13,7 @@ from waggle.agents.runs.publish import Claims
 from waggle.clients.output.final_message import truncate_middle
 from waggle.ranking import candidates
 from waggle.ranking.briefings import Briefing, read_briefings
-from waggle.ranking.candidates import FOLLOW_UP_CHARS_MAX, FOLLOW_UPS_MAX, REPORT_CHARS_MAX
+from waggle.ranking.candidate_entries import FOLLOW_UP_CHARS_MAX, FOLLOW_UPS_MAX, REPORT_CHARS_MAX
 from waggle.space import LocalSpace
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_count, remove_invisible, shorten_id

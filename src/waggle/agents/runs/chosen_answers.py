@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 import msgspec
 
-from waggle.agents.runs.prompts import read_entry_file
+from waggle.agents.runs import prompts
+from waggle.agents.runs.chosen_digests import ChosenDigests
 from waggle.agents.runs.text_versions import TextVersion
 from waggle.errors import WaggleError
-from waggle.ranking import answer_choice, outcome
+from waggle.ranking import answer_choice, candidates, checks, outcome, question_records, votes
 from waggle.ranking.answer_choice import ANSWER_FILE, AnswerDecision, AnswerEvidence, is_answer
+from waggle.ranking.answer_tally import Tally, count_answers
 from waggle.ranking.ballot import Ballot, BallotCandidate, read_ballot
-from waggle.state import voters
+from waggle.state import question_terms, voters
 from waggle.state.answers import list_relying_tasks
 from waggle.state.branch import read_first_choices
 from waggle.state.fields import get_task_state_candidate, is_bookkeeping
@@ -21,13 +24,16 @@ from waggle.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import shorten_id
-from waggle.view.pools import is_enrolled
+from waggle.view.digest_cache import CachedDigest
+from waggle.view.pools import filter_enrolled
 from waggle.view.trust import get_trusted_replicas
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
 __all__ = ["AnswerDecision", "AnswerReader", "read_answer_text"]
+
+_NO_SCHEMA_APPLIED = "an older version of waggle made it without the question's schema"
 
 
 def read_answer_text(space: LocalSpace, candidate: BallotCandidate) -> str:
@@ -40,7 +46,7 @@ def read_answer_text(space: LocalSpace, candidate: BallotCandidate) -> str:
     content = msgspec.json.decode(candidate.content)
     if isinstance(content, str):
         return content
-    data = read_entry_file(space, candidate.author, candidate.at, ANSWER_FILE)
+    data = prompts.read_entry_file(space, candidate.author, candidate.at, ANSWER_FILE)
     if not data:
         raise WaggleError(
             "not_found",
@@ -58,14 +64,29 @@ class AnswerReader:
         self._db = space.refresh_view()
         self._trusted = get_trusted_replicas(self._db, space.replica)
         self._decisions: dict[str, AnswerDecision] = {}
+        self._contested: set[str] = set()
+        """The questions for which different answers were chosen."""
+        self._digests: ChosenDigests | None = None
+
+    @cached_property
+    def _uninvited(self) -> frozenset[str]:
+        """The trusted devices that may decide. An invited one could act under any name."""
+        return self._trusted - filter_enrolled(self._db, self._trusted)
 
     def read_decision(self, task: Task) -> AnswerDecision:
         """Return the state of the answers to `task`. It is empty if the task wants a change."""
-        for question in self._list_in_dependency_order(task, self._is_unread_question):
-            self._decisions[question.id] = answer_choice.decide_answer(
-                self._read_evidence(question)
-            )
-        return self._decisions.get(task.id, AnswerDecision())
+        if not task.body.wants_answer:
+            return AnswerDecision()
+        if task.id not in self._decisions:
+            self._decide(task, self.read_text_version(task))
+        return self._decisions[task.id]
+
+    def read_digest(self, task: Task) -> CachedDigest:
+        """Return the digest of the answer to the question `task`, without reading it if known."""
+        digests = self._open_digests()
+        known = digests.find(task.id) or self._compute_digests(digests, task)
+        digests.save()
+        return known
 
     def list_given_answers(self, task: Task) -> list[tuple[Task, BallotCandidate]]:
         """Return each dependency of `task` that a text has completed, with that text."""
@@ -74,7 +95,7 @@ class AnswerReader:
             answer = self.read_decision(dependency).chosen
             if not dependency.body.wants_answer and (named := self._find_named_result(dependency)):
                 texts = filter(is_answer, self._read_ballot(dependency).candidates)
-                answer = next((text for text in texts if text.id == named), None)
+                answer = next((text for text in texts if text.id == named[0]), None)
             if answer is not None:
                 given.append((dependency, answer))
         return given
@@ -87,17 +108,67 @@ class AnswerReader:
 
     def read_text_version(self, task: Task) -> TextVersion:
         """Return the current version of the text of `task`."""
-        for dependency in list_tasks_by_id(self._db, task.body.depends):
-            self.read_decision(dependency)
-        return self._get_text_version(task)
+        questions = self._list_unknown_questions(task)
+        if self._digests is None:
+            return TextVersion(self._space, task, ())
+        for question in questions:
+            self._compute_digests(self._digests, question, dependent=task)
+        version = self._build_text_version(self._digests, task)
+        self._digests.save()
+        return version
 
-    def _get_text_version(self, task: Task) -> TextVersion:
-        decisions = filter(None, map(self._decisions.get, task.body.depends))
-        digests = tuple(decision.chosen.result for decision in decisions if decision.chosen)
-        return TextVersion(self._space, task, digests)
+    # --- earlier questions -----------------------------------------------------------------------
 
-    def _is_unread_question(self, task: Task) -> bool:
-        return task.body.wants_answer and task.id not in self._decisions
+    def _open_digests(self) -> ChosenDigests:
+        """Return the stored digests, after reading again what new entries may have changed."""
+        if self._digests is None:
+            digests = ChosenDigests(self._space, self._db, (self._trusted, self._uninvited))
+            self._digests = digests
+            for suspect in list_tasks_by_id(self._db, digests.suspects):
+                self._compute_digests(digests, suspect)
+            if digests.discard_changed():
+                self._decisions.clear()  # some were read with digests that are now outdated
+        return self._digests
+
+    def _list_unknown_questions(self, task: Task) -> list[Task]:
+        """Return the questions that `task` directly depends on and whose digests are unknown."""
+        if not task.body.depends:
+            return []
+        digests = self._open_digests()
+        unknown = [item for item in task.body.depends if digests.find(item) is None]
+        return [item for item in list_tasks_by_id(self._db, unknown) if item.body.wants_answer]
+
+    def _compute_digests(
+        self, digests: ChosenDigests, task: Task, dependent: Task | None = None
+    ) -> CachedDigest:
+        """Read the question `task` after the unknown ones before it, apart from `dependent`."""
+
+        def is_unknown(item: Task) -> bool:
+            is_question = item.body.wants_answer and item.id != (dependent and dependent.id)
+            return is_question and digests.find(item.id) is None
+
+        for question in self._list_in_dependency_order(task, is_unknown):
+            version = self._build_text_version(digests, question)
+            decision = self._decisions.get(question.id) or self._decide(question, version)
+            missing = [item for item in question.body.depends if digests.find(item) is None]
+            found = list_tasks_by_id(self._db, missing)
+            # In a cycle, the result depends on where reading starts.
+            if any(item.body.wants_answer for item in found):
+                digests.may_save = False
+            # No entry names a question when its dependency or its prompt's file arrives, or when
+            # a change lands that relied on one of its choices.
+            is_volatile = (
+                len(found) < len(missing)
+                or question.id in self._contested
+                or prompts.is_cut_short(prompts.load_full_prompt(self._space, question))
+            )
+            digest = decision.chosen.result if decision.chosen else ""
+            digests.put(question.id, CachedDigest(digest, is_volatile))
+        return digests.find(task.id) or CachedDigest("")
+
+    def _build_text_version(self, digests: ChosenDigests, task: Task) -> TextVersion:
+        known = filter(None, map(digests.find, task.body.depends))
+        return TextVersion(self._space, task, tuple(item.digest for item in known if item.digest))
 
     def _list_in_dependency_order(self, task: Task, follows: Callable[[Task], bool]) -> list[Task]:
         """Return `task` after its dependencies, leaving out what `follows` refuses.
@@ -119,43 +190,103 @@ class AnswerReader:
                 ]
         return ordered
 
+    # --- one question ----------------------------------------------------------------------------
+
+    def _decide(self, task: Task, version: TextVersion) -> AnswerDecision:
+        evidence = AnswerEvidence(
+            answers=(),
+            needs_approval=task.body.review,
+            electorate=question_terms.list_named_voters(task.body),
+            terms=question_terms.read_terms(task.body),
+        )
+        if candidates.exist_for_task(self._db, task.id):
+            evidence = self._add_evidence(evidence, task, version.find_outdated_candidates())
+        decision = self._decisions[task.id] = answer_choice.decide_answer(evidence)
+        return decision
+
     def _read_ballot(self, task: Task) -> Ballot:
         return read_ballot(
             self._db, task.id, self._trusted, self._space.replica, with_track_records=False
         )
 
-    def _read_evidence(self, task: Task) -> AnswerEvidence:
+    def _add_evidence(
+        self, evidence: AnswerEvidence, task: Task, outdated: Collection[str]
+    ) -> AnswerEvidence:
         ballot = self._read_ballot(task)
-        outdated = self._get_text_version(task).find_outdated_candidates()
-        texts = [item for item in ballot.candidates if is_answer(item) and item.id not in outdated]
+        current = [item for item in ballot.candidates if item.id not in outdated]
+        approved, approved_ms = self._find_approval(task, ballot)
+        malformed = _find_malformed_samples(task, current, approved)
+        texts = [item for item in current if is_answer(item) and item.id not in malformed]
         texts = answer_choice.drop_rejected_answers(ballot, texts)
-        ruling = next(iter(ballot.rulings), None)
-        approved = self._find_named_result(task, ruling.made if ruling else 0)
-        if ruling and approved is None:
-            approved = ruling.candidate
-        elected = self._find_elected_answers(task, ballot)
-        chosen_at = read_first_choices(self._db, [item.id for item in texts], self._trusted)
-        choices = {*elected, *chosen_at}
+        chosen_at, reasons = self._read_choices(task, [item.id for item in texts])
+        elected = self._find_elected_answers(task, ballot) if evidence.electorate else frozenset()
+        samples = [
+            item
+            for item in ballot.current
+            if item.id not in outdated and get_writer_replica(item.author) in self._trusted
+        ]
         # An author cannot replace an answer once it is chosen.
-        standing = choices.union(item.id for item in ballot.current)
-        relied_on_by = {}
-        if len(choices) > 1:
-            for choice in choices:
-                if relying := list_relying_tasks(self._db, choice, self._trusted):
-                    relied_on_by[choice] = relying[0]
-        return AnswerEvidence(
-            answers=tuple(
-                item
-                for item in texts
-                if item.id in {approved, *elected}
-                or (item.id in standing and get_writer_replica(item.author) in self._trusted)
-            ),
+        standing = {approved, *elected, *reasons, *(item.id for item in samples)}
+        for item in texts:
+            if item.id in chosen_at and get_writer_replica(item.author) in self._trusted:
+                standing.add(item.id)
+        answers = tuple(item for item in texts if item.id in standing)
+        return msgspec.structs.replace(
+            evidence,
+            answers=answers,
             approved=approved,
+            approved_ms=approved_ms,
             elected=elected,
             chosen_at=chosen_at,
-            relied_on_by=relied_on_by,
-            needs_approval=task.body.review,
-            has_named_voters=bool(task.body.electorate),
+            reasons=reasons,
+            relied_on_by=self._find_reliance(task, {*elected, *chosen_at}, answers),
+            malformed=malformed,
+            tally=self._read_tally(task, answers, samples, {item.id for item in current}),
+        )
+
+    def _read_choices(self, task: Task, ids: list[str]) -> tuple[dict[str, int], dict[str, str]]:
+        """Return when each chosen one of the answers `ids` was chosen, and the count's reasons."""
+        if not question_terms.is_counted(task.body):
+            return read_first_choices(self._db, ids, self._trusted), {}
+        # An older version records a choice without regard to the terms, so that one is ignored.
+        choices = question_records.read_counted_choices(self._db, ids, self._uninvited)
+        times = {answer: choice.at for answer, choice in choices.items()}
+        return times, {answer: choice.reason for answer, choice in choices.items()}
+
+    def _find_reliance(
+        self, task: Task, choices: Collection[str], answers: Sequence[BallotCandidate]
+    ) -> dict[str, str]:
+        """Return a task that has relied on each of `choices`, if there are several."""
+        if len(choices) < 2:
+            return {}
+        if len({answer.result for answer in answers if answer.id in choices}) > 1:
+            self._contested.add(task.id)
+        relied_on_by = {}
+        for choice in choices:
+            if relying := list_relying_tasks(self._db, choice, self._trusted):
+                relied_on_by[choice] = relying[0]
+        return relied_on_by
+
+    def _read_tally(
+        self,
+        task: Task,
+        answers: Sequence[BallotCandidate],
+        samples: Sequence[BallotCandidate],
+        current: set[str],
+    ) -> Tally:
+        voted_on = [answer.id for answer in answers if answer.votes]
+        cast = votes.list_counted_votes(self._db, voted_on) if voted_on else ()
+        outcomes = None
+        if question_terms.read_terms(task.body).has_check:
+            ids = [answer.id for answer in answers]
+            outcomes = checks.read_conclusion_outcomes(self._db, ids, self._uninvited)
+        requests = question_records.list_requests(self._db, task.id, self._trusted)
+        return count_answers(
+            answers,
+            authors=frozenset(sample.author for sample in samples),
+            votes=[vote for vote in cast if get_writer_replica(vote.voter) in self._trusted],
+            outcomes=outcomes,
+            requests=[item for item in requests if not current.isdisjoint(item.candidates)],
         )
 
     def _find_elected_answers(self, task: Task, ballot: Ballot) -> frozenset[str]:
@@ -163,13 +294,34 @@ class AnswerReader:
         approvals = voters.count_deciding_votes(self._space, task)
         return outcome.find_decided_candidates(ballot, stages, approvals)
 
-    def _find_named_result(self, task: Task, since_ms: int = 0) -> str | None:
-        """Return what `task done --result` has named for `task` on a person's trusted device."""
+    def _find_approval(self, task: Task, ballot: Ballot) -> tuple[str | None, int]:
+        """Return the answer that a person has chosen last, if any, and when."""
+        ruling = next(iter(ballot.rulings), None)
+        named = self._find_named_result(task)
+        if named and (ruling is None or named[1] >= ruling.made):
+            return named
+        return (ruling.candidate, ruling.made) if ruling else (None, 0)
+
+    def _find_named_result(self, task: Task) -> tuple[str, int] | None:
+        """Return what `task done --result` has named on a person's trusted device, and when."""
         fields = read_task_fields(self._db, task.id)
         state = fields["state"].latest_head
-        device = get_writer_replica(state.by)
-        if is_bookkeeping("state", state) or timestamp_to_millis(state.at) < since_ms:
+        candidate = get_task_state_candidate(fields)
+        if candidate is None or is_bookkeeping("state", state):
             return None
-        if device not in self._trusted or is_enrolled(self._db, device):
+        if get_writer_replica(state.by) not in self._uninvited:
             return None
-        return get_task_state_candidate(fields)
+        return candidate, timestamp_to_millis(state.at)
+
+
+def _find_malformed_samples(
+    task: Task, samples: Sequence[BallotCandidate], approved: str | None
+) -> dict[str, str]:
+    """Return why each of `samples` whose form does not fit `task` cannot win."""
+    malformed = {}
+    for sample in samples:
+        if sample.malformed:
+            malformed[sample.id] = sample.malformed
+        elif task.body.schema and sample.conclusion is None and sample.id != approved:
+            malformed[sample.id] = _NO_SCHEMA_APPLIED
+    return malformed

@@ -101,9 +101,14 @@ def fence_as_data(text: str) -> str:
     return f"{fence}\n{text}\n{fence}"
 
 
+def is_cut_short(prompt: str) -> bool:
+    """Return whether `prompt` is only the part of a longer one that fits in an entry."""
+    return prompt.endswith(_TRUNCATION_MARKER)
+
+
 def load_full_prompt(space: LocalSpace, task: Task) -> str:
     """Return the prompt of `task`, with the part that did not fit in its entry if available."""
-    if not task.prompt.endswith(_TRUNCATION_MARKER):
+    if not is_cut_short(task.prompt):
         return task.prompt
     start = task.prompt.removesuffix(_TRUNCATION_MARKER)
     path = space.get_run_path(task.id, _PROMPT_FILE)

@@ -9,14 +9,15 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
+from waggle.agents.runs import samples
 from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.clients.output.final_message import CUT_MARK, truncate_middle
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent, encode_canonical
 from waggle.ranking import candidates
-from waggle.ranking.answer_choice import ANSWER_FILE
-from waggle.ranking.candidates import FOLLOW_UP_CHARS_MAX, Candidate
+from waggle.ranking.candidate_entries import FOLLOW_UP_CHARS_MAX
+from waggle.ranking.candidates import Candidate
 from waggle.ranking.verdicts import Verdict
 from waggle.space import Draft, LocalSpace
 from waggle.state.answers import AnswersUsed
@@ -28,8 +29,6 @@ from waggle.utils.parsing import format_byte_limit
 from waggle.worktree import commits
 from waggle.worktree.diff import measure_change
 
-INLINE_ANSWER_BYTES_MAX = 8 * 1024
-"""An answer of this size fits into an entry, even if JSON has to escape every character."""
 _BODY_BYTES_MAX = ENTRY_BYTES_MAX - 4096
 """Leaves room for the fields that every entry has."""
 AuthorKind = Literal["freely", "race", "blind"]
@@ -215,7 +214,7 @@ def hash_content(text: str | None, files: Mapping[str, bytes]) -> str:
     return hasher.hexdigest()
 
 
-def publish_content(  # noqa: PLR0913 - the arguments are independent
+def publish_content(
     space: LocalSpace,
     task: Task,
     by: Agent,
@@ -225,33 +224,41 @@ def publish_content(  # noqa: PLR0913 - the arguments are independent
     claims: Claims,
     key: str | None = None,
     raced: bool = False,
-    blind: bool = False,
-    text_hash: str | None = None,
 ) -> Written:
     """Publish `text` or `files` (content by path) as a candidate."""
-    previous = _find_authors_latest_candidate(
-        space, task.id, f"{space.replica}/{by.name}", raced=raced
-    )
     body = Candidate(
         task=task.id,
         files=tuple(sorted(files)),
         text=text,
         result=hash_content(text, files),
         size=sum(map(len, files.values())) + len((text or "").encode(errors="surrogatepass")),
-        tokens=claims.tokens,
-        confidence=claims.confidence,
-        supersedes=previous[0] if previous else None,
-        summary=claims.summary,
-        raced=raced,
-        blind=blind,
-        text_hash=text_hash or _hash_task_prompt(space, task),
+        text_hash=_hash_task_prompt(space, task),
     )
+    body = _add_authorship(space, body, by, claims, "race" if raced else "freely")
     written = space.append(Draft(body=body, key=key, content=dict(files)), by)
     space.commit_journal()
     return written
 
 
-def publish_answer(
+def _add_authorship(
+    space: LocalSpace, body: Candidate, by: Agent, claims: Claims, origin: AuthorKind
+) -> Candidate:
+    """Return the text or files `body` with its author's claims, as its latest candidate."""
+    raced = origin != "freely"
+    writer = f"{space.replica}/{by.name}"
+    previous = _find_authors_latest_candidate(space, body.task, writer, raced=raced)
+    return replace(
+        body,
+        tokens=claims.tokens,
+        confidence=claims.confidence,
+        summary=claims.summary,
+        supersedes=previous[0] if previous else None,
+        raced=raced,
+        blind=origin == "blind",
+    )
+
+
+def publish_answer(  # noqa: PLR0913 - the arguments are independent
     space: LocalSpace,
     task: Task,
     by: Agent,
@@ -261,29 +268,22 @@ def publish_answer(
     key: str | None = None,
     origin: AuthorKind = "freely",
     text_hash: str | None = None,
+    is_marked: bool = False,
 ) -> Written:
-    """Publish `text` as a candidate, attached as a file if it does not fit into an entry.
+    """Publish `text` as a sample, which is kept even if it is malformed.
 
-    Raises `invalid` (it is blank), `limit` (it is too large) or `held` (a secret is suspected).
+    `is_marked` says that `ANSWER:` was removed from its start. Raises `invalid` (it is blank),
+    `limit` (it is too large) or `held` (a secret is suspected).
     """
-    data = text.encode(errors="replace")
     if not text.strip():
         raise WaggleError(
             "invalid", "the answer is empty, so it was not published", "Give the answer as text."
         )
-    require_answer_size(len(data), space.config.content_bytes_max)
-    is_attached = len(data) > INLINE_ANSWER_BYTES_MAX
-    return publish_content(
-        space,
-        task,
-        by,
-        text=None if is_attached else data.decode(),
-        files={ANSWER_FILE: data} if is_attached else {},
-        claims=claims,
-        key=key,
-        raced=origin != "freely",
-        blind=origin == "blind",
-        text_hash=text_hash,
+    require_answer_size(len(text.encode(errors="replace")), space.config.content_bytes_max)
+    text_hash = text_hash or _hash_task_prompt(space, task)
+    body = samples.build_sample(task, text, text_hash, is_marked=is_marked)
+    return samples.append_sample(
+        space, _add_authorship(space, body, by, claims, origin), text, by, key
     )
 
 

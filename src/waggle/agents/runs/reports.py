@@ -8,7 +8,7 @@ from waggle.agents import command_lines
 from waggle.agents.runs.publish import Claims
 from waggle.clients.output import final_message
 from waggle.log.entry import Agent
-from waggle.ranking.candidates import MESSAGE_CHARS_MAX
+from waggle.ranking.candidate_entries import MESSAGE_CHARS_MAX
 from waggle.space import Draft, LocalSpace
 from waggle.state.agent_questions import (
     QUESTION_CHARS_MAX,

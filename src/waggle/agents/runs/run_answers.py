@@ -7,7 +7,7 @@ import os
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.runs import reports
+from waggle.agents.runs import reports, samples
 from waggle.agents.runs.agent_run import AgentRun
 from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.agents.runs.publish import AuthorKind, publish_answer, require_answer_size
@@ -15,6 +15,7 @@ from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.task_text import find_outdated_candidates
 from waggle.clients.output import answer_text, final_message
 from waggle.errors import WaggleError
+from waggle.ranking import candidates
 from waggle.ranking.answer_choice import is_answer
 from waggle.ranking.ballot import BallotCandidate, read_ballot
 from waggle.sandbox.capped_log import read_capped_log
@@ -30,6 +31,8 @@ class Reply(Struct, frozen=True):
     question: str = ""
     candidate: str = ""
     """The candidate as which it is published already, or ""."""
+    is_marked: bool = False
+    """Whether `text` followed `ANSWER:`."""
 
 
 def read_reply(run: AgentRun, report: AgentReport) -> Reply:
@@ -46,7 +49,7 @@ def read_reply(run: AgentRun, report: AgentReport) -> Reply:
         if question and not answer_text.find_marked_answer(message):
             return Reply(question=final_message.strip_terminal_controls(question))
     answer = answer_text.parse_answer(message)
-    return Reply(answer.text, answer.confidence)
+    return Reply(answer.text, answer.confidence, is_marked=answer.is_marked)
 
 
 def publish_reply(run: AgentRun, reply: Reply, report: AgentReport, origin: AuthorKind) -> str:
@@ -65,8 +68,24 @@ def publish_reply(run: AgentRun, reply: Reply, report: AgentReport, origin: Auth
         key=f"race/{run.task.id[:16]}/{run.run.slot}/answer",
         origin=origin,
         text_hash=run.steering.text_hash,
+        is_marked=reply.is_marked,
     )
     return written.id
+
+
+def describe_malformed_answer(run: AgentRun, candidate: str) -> str:
+    """Return why the answer `candidate` of `run` cannot win because of its form, or ""."""
+    reason = candidates.read_malformed_reason(run.space.refresh_view(), candidate)
+    return f"its answer is malformed: {reason}" if reason else ""
+
+
+def record_failed_sample(run: AgentRun, reason: str) -> None:
+    """Record that `run` has used one attempt at a lead without giving an answer."""
+    if not run.task.body.lead or _find_published_answer(run):
+        return
+    body = samples.build_failed_sample(run.task, reason, run.steering.text_hash)
+    key = f"race/{run.task.id[:16]}/{run.run.slot}/failure"
+    samples.append_sample(run.space, replace(body, raced=True), "", run.by, key)
 
 
 def _find_published_answer(run: AgentRun) -> BallotCandidate | None:
@@ -92,7 +111,7 @@ def _read_whole_final_message(run: AgentRun) -> str:
     # A client without events prints its own notices too, so only a marker shows where to start.
     output = reader.final_message.text
     if marked := answer_text.find_marked_answer(output):
-        return marked
+        return f"{answer_text.ANSWER_MARKER} {marked}"
     if final_message.find_marked_question(output):
         return output
     raise WaggleError(

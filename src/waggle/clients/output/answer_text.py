@@ -21,6 +21,8 @@ class ParsedAnswer(Struct, frozen=True):
 
     text: str
     confidence: int | None = None
+    is_marked: bool = False
+    """Whether `ANSWER:` was removed from its start."""
 
 
 class AnswerVote(Struct, frozen=True):
@@ -42,16 +44,33 @@ def parse_answer(message: str) -> ParsedAnswer:
     text = "\n".join(lines).lstrip("\n").rstrip()
     if marker := ANSWER_LINE.match(text):
         text = text[marker.end() :].lstrip()
-    return ParsedAnswer(text, confidence)
+    return ParsedAnswer(text, confidence, is_marked=marker is not None)
+
+
+def locate_answer(text: str, *, is_marked: bool) -> tuple[tuple[int, int], bool]:
+    """Return the offsets of the answer in `text`, and whether it follows `ANSWER:`.
+
+    It ends before a last line that states a confidence. A text that `is_marked` has lost a marker.
+    """
+    body, newline, last_line = text.rstrip().rpartition("\n")
+    end = len(body) if newline and _CONFIDENCE_LINE.fullmatch(last_line) else len(text)
+    start = 0 if is_marked else _find_marker_end(text[:end])
+    return (start or 0, end), start is not None
+
+
+def _find_marker_end(message: str) -> int | None:
+    """Return the offset after the first `ANSWER:` that starts a line outside a code block."""
+    lines = message.split("\n")
+    for index, line in enumerate_outside_fences(lines):
+        if marker := ANSWER_LINE.match(line):
+            return sum(len(earlier) + 1 for earlier in lines[:index]) + marker.end()
+    return None
 
 
 def find_marked_answer(message: str) -> str:
     """Return everything after the first `ANSWER:` that starts a line outside a code block."""
-    lines = message.split("\n")
-    for index, line in enumerate_outside_fences(lines):
-        if marker := ANSWER_LINE.match(line):
-            return "\n".join([line[marker.end() :], *lines[index + 1 :]]).strip()
-    return ""
+    start = _find_marker_end(message)
+    return "" if start is None else message[start:].strip()
 
 
 def parse_votes(message: str, count: int) -> list[AnswerVote]:

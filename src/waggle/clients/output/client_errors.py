@@ -15,6 +15,9 @@ In order: a usage limit, a missing or invalid login, no credit, an overloaded mo
 connection, a model that does not respond (detected by the caller), a refusal, or any other error.
 """
 
+PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
+"""Errors that clear by themselves or that the user can fix, after which the agent can resume."""
+
 _ERROR_PATTERNS: Mapping[ClientErrorKind, str] = {
     "credit": r"credit balance|insufficient.?(quota|credit|funds|balance)|billing"
     r"|payment required|quota exceeded|current quota",

@@ -17,6 +17,7 @@ from waggle.errors import EXIT_PARTIAL, WaggleError
 from waggle.git.remote import Remote
 from waggle.git.remote_errors import REFUSAL_CHARS_MAX
 from waggle.git.transport import Transport
+from waggle.ranking.question_records import has_counted_choices
 from waggle.space import LocalSpace
 from waggle.store.unpushed import WithheldCandidates, format_withheld_candidates, summarize_withheld
 from waggle.sync.first_push import FirstPush, announce_first_push, describe_first_push
@@ -64,6 +65,8 @@ class SpaceSynced(Model, frozen=True, kw_only=True):
     """Git LFS content of candidates, which could not be uploaded."""
     doubles: list[str] = msgspec.field(default_factory=list)
     """Tasks removed as duplicates, because another device imported the same lines earlier."""
+    conflicts: dict[str, str] = msgspec.field(default_factory=dict)
+    """If entries have arrived, how devices have counted to different answers apart, by task."""
 
 
 class Synced(Model, frozen=True, kw_only=True):
@@ -226,13 +229,27 @@ def _sync_space(
         context.emit("remote", f"{space.name}: {message}")
     admitted, held_back = space.count_accepted_and_unaccepted()
     duplicates = []
+    conflicts = {}
     if len(admitted) > 1:
         from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
 
         duplicates = remove_duplicate_tasks(space, context.agent)
+        if any(exchanged.received for exchanged in sent.report.remotes):
+            conflicts = _list_answer_conflicts(space)
     for warning in update_leftover_checkpoint_refs(space, transport, sent.report):
         context.emit("warning", warning)
-    return msgspec.structs.replace(sent, admitted=admitted, held_back=held_back, doubles=duplicates)
+    return msgspec.structs.replace(
+        sent, admitted=admitted, held_back=held_back, doubles=duplicates, conflicts=conflicts
+    )
+
+
+def _list_answer_conflicts(space: LocalSpace) -> dict[str, str]:
+    """Return how devices have answered the same question differently, by task."""
+    if not has_counted_choices(space.refresh_view()):
+        return {}
+    from waggle.agents.runs.steps import find_counting_conflicts  # slow to load
+
+    return find_counting_conflicts(space)
 
 
 def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
@@ -261,6 +278,8 @@ def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
         from waggle.workqueue.integration.duplicate_tasks import describe_removed_duplicates
 
         yield describe_removed_duplicates(result.doubles)
+    for task, conflict in result.conflicts.items():
+        yield f"task {shorten_id(task)}: {conflict}"
     if result.large is not None:
         yield f"not sent: the Git LFS content of {format_truncated_list(result.large.files, 3)}"
         yield f"  {result.large.reason}"

@@ -16,12 +16,13 @@ from msgspec.structs import replace
 from waggle.agents.races import orchestration, race_status, run_planning, stop_requests
 from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.agents.races.race import Race
+from waggle.agents.races.sampling import Sampler
 from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
 from waggle.agents.runs.run_context import RunOptions
 from waggle.commands.context import Context
 from waggle.commands.landing.background_sync import build_background_sync
 from waggle.commands.race.broker_launcher import BrokerLauncher
-from waggle.commands.race.request import RaceRequest, merge_saved_request
+from waggle.commands.race.request import RaceRequest, anchor_agent_specs, merge_saved_request
 from waggle.errors import WaggleError
 from waggle.project import allow_list
 from waggle.project.precedence import build_environment, collect_test_options, resolve_test_config
@@ -123,6 +124,10 @@ def run_race(
             environment.hidden_tests,
         )
         race.only_slots = only
+        if task.body.lead:
+            specs = anchor_agent_specs(context, task.body.base, request)
+            race.sampler = Sampler(specs, context.agent)
+            race.attempts = request.attempts
         if request.judge:
             race.judge = run_planning.anchor_command_paths(
                 request.judge, context.repository, task.body.base or "", context.cwd

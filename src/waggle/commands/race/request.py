@@ -16,6 +16,7 @@ from waggle.agents.races.preflight import (
     check_agent_programs,
     list_unseen_changes,
 )
+from waggle.agents.races.sampling import take_turns
 from waggle.agents.runs import prompts
 from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
@@ -33,15 +34,17 @@ from waggle.commands.sandbox_options import (
     TimeoutOpt,
     WritableOpt,
 )
-from waggle.commands.tasks import add, edit
+from waggle.commands.tasks import add, edit, terms
 from waggle.errors import WaggleError
 from waggle.project import allow_list
 from waggle.project.precedence import collect_test_options, resolve_test_config
 from waggle.space import Draft
 from waggle.state.edit_rules import require_task_text
-from waggle.state.runs import list_runs
+from waggle.state.question_terms import require_reachable_lead
+from waggle.state.runs import list_planned_tasks, list_runs
+from waggle.state.task_entries import SAMPLES_MAX
 from waggle.state.task_lists import is_forge_task
-from waggle.state.tasks import Task, TaskAdd, read_allowed_and_denied_globs
+from waggle.state.tasks import Task, TaskAdd, list_tasks_by_id, read_allowed_and_denied_globs
 from waggle.state.voters import get_task_rule
 from waggle.testrunner.suites import baselines
 from waggle.utils.files import read_saved_file, write_private_file
@@ -125,6 +128,13 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     no_reviewer: Annotated[bool, opt("do not ask an agent to grade and compare the changes")] = (
         False
     )
+    lead: terms.LeadOpt = None
+    attempts: Annotated[
+        int | None,
+        opt("with --lead or --check, the most samples", "N", minimum=1, maximum=SAMPLES_MAX),
+    ] = None
+    check: terms.CheckOpt = None
+    schema: terms.SchemaOpt = None
 
 
 _IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
@@ -169,8 +179,13 @@ def create_race(context: Context, request: RaceRequest) -> Task:
         work=request.work,
         protect=request.protect,
         results=request.results,
+        lead=request.lead,
+        attempts=request.attempts or terms.Attempts.UNSPECIFIED,
+        check=request.check,
+        schema=request.schema,
     )
     body = add.build_task_body(context, task_request)
+    _require_lead_for_attempts(body, request)
     body = _fill_in_project_commands(context, body)
     if request.timeout is not None:
         body = msgspec.structs.replace(body, timeout_s=math.ceil(request.timeout))
@@ -179,6 +194,11 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     if body.base is None:
         commits.resolve_head_commit(context.cwd_repository)  # Raises a helpful error.
     agents = _plan_agent_commands(context, body.base, request)
+    if body.lead:
+        if request.attempts is None:  # every agent that the user has named can get its turns
+            attempts = min(max(body.attempts, len(agents)), SAMPLES_MAX)
+            body = msgspec.structs.replace(body, attempts=attempts)
+        agents = take_turns(agents, (), body.lead)
     content, key = (
         prompts.build_prompt_attachment(full_prompt),
         context.get_stored_idempotency_key(),
@@ -190,6 +210,18 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     )
     prompts.save_oversized_prompt_locally(context.space, task.id, full_prompt)
     return task
+
+
+def _require_lead_for_attempts(body: TaskAdd, request: RaceRequest) -> None:
+    if request.attempts is None:
+        return
+    if not body.lead:
+        raise WaggleError(
+            "usage",
+            "in a race, --attempts applies only with --lead or --check; nothing was started",
+            "To run each agent several times, use -n.",
+        )
+    require_reachable_lead(body.lead, request.attempts)
 
 
 def _refuse_change_options(request: RaceRequest) -> None:
@@ -227,7 +259,12 @@ def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceReque
             f"task {shorten_id(task.id)} asks for a change, not an answer; nothing was started",
             "Omit --answer, or ask a new question with `waggle race --answer PROMPT`.",
         )
+    terms.require_same_terms(context, task, request.lead, request.check, request.schema)
+    _require_lead_for_attempts(task.body, request)
     merged_body = _merge_task_options(context, task, request)
+    if merged_body.base is None and merged_body.wants_answer:
+        base = commits.create_empty_commit(context.repository)
+        merged_body = msgspec.structs.replace(merged_body, base=base)
     agents = _plan_agent_commands(context, merged_body.base, request) if request.agent else []
     old_work_paths = read_allowed_and_denied_globs(context.space.refresh_view(), task)
     if request.work or request.protect:
@@ -239,8 +276,9 @@ def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceReque
         )
         context.space.append(Draft(body=body), context.agent)
     if agents:
+        planned = () if task.body.lead else agents  # the race plans what the lead lacks
         run_planning.plan_runs_and_claim_task(
-            context.space, task.id, agents, context.agent, context.get_stored_idempotency_key()
+            context.space, task.id, planned, context.agent, context.get_stored_idempotency_key()
         )
     return task
 
@@ -292,12 +330,17 @@ def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> T
     return msgspec.structs.replace(body, **additions)
 
 
-def _plan_agent_commands(context: Context, base: str | None, request: RaceRequest) -> list[str]:
-    """Return a command line for each run, and warn about uncommitted changes."""
-    specs = [
+def anchor_agent_specs(context: Context, base: str | None, request: RaceRequest) -> list[str]:
+    """Return the agents of `request` as they can be started in a checkout of `base`."""
+    return [
         run_planning.anchor_command_paths(spec, context.repository, base or "", context.cwd)
         for spec in request.agent
     ]
+
+
+def _plan_agent_commands(context: Context, base: str | None, request: RaceRequest) -> list[str]:
+    """Return a command line for each run, and warn about uncommitted changes."""
+    specs = anchor_agent_specs(context, base, request)
     require_runnable_agent(context, specs, base)
     changed = list_unseen_changes(context.cwd_repository, context.cwd, specs)
     if changed and not request.base:
@@ -326,6 +369,8 @@ def find_race_to_resume_and_add_agents(context: Context, request: RaceRequest) -
     else:
         unfinished_races = race_status.list_unfinished_races(context.space)
         if not unfinished_races and not request.agent:
+            unfinished_races = _list_open_questions(context)
+        if not unfinished_races and not request.agent:
             raise WaggleError(
                 "not_found",
                 "there is no unfinished race in this repository",
@@ -335,11 +380,23 @@ def find_race_to_resume_and_add_agents(context: Context, request: RaceRequest) -
         task = unfinished_races[0] if unfinished_races else context.resolve_task(None)
     # A trusted device's task has local runs if one of its candidates was sent back to an agent.
     was_raced = bool(list_runs(context.space.refresh_view(), task.id, context.space.replica))
-    task = run_planning.require_raceable_task(context.space, task, allow_trusted=was_raced)
+    may_be_foreign = was_raced or task.body.wants_answer
+    task = run_planning.require_raceable_task(context.space, task, allow_trusted=may_be_foreign)
     with race_status.lock_race(
         context.space, task.id
     ):  # Do not plan runs while the race is running.
         return _plan_runs_on_existing_task(context, task, request)
+
+
+def _list_open_questions(context: Context) -> list[Task]:
+    """Return the questions that races here have left undecided, newest first."""
+    db = context.space.refresh_view()
+    questions = []
+    for task in list_tasks_by_id(db, list_planned_tasks(db, context.space.replica)):
+        was_race = os.path.exists(context.space.get_run_path(task.id, RACE_REQUEST_FILE))
+        if was_race and task.body.wants_answer and task.visible and task.state == "open":
+            questions.append(task)
+    return sorted(questions, key=lambda task: -task.at)
 
 
 def save_request(context: Context, task: Task, request: RaceRequest) -> None:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
-from waggle.agents.runs.answer_states import record_answer_states
+from waggle.agents.runs.answer_states import record_states_after_write
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import ReasonOpt, arg, operation
 from waggle.commands.results import lookup
@@ -217,7 +217,7 @@ def approve(
     ]
     before = next(iter(snapshots.values()), None)
     written, _ = context.append(*bodies, *build_reoffers(chosen, snapshots))
-    record_answer_states(context.space)
+    record_states_after_write(context.space, chosen)
     context.space.commit_journal()
     for task, candidate in chosen.items():
         last_shown.record_leader(context.space, context.agent, task, candidate)
@@ -324,7 +324,7 @@ def reject(
         for task in task_ids
     }
     context.append(*bodies, *build_reopen_edits(space, task_ids, rejected))
-    record_answer_states(space)
+    record_states_after_write(space, task_ids)
     space.commit_journal()
     snapshot = refresh_snapshot(context, *task_ids)
     new_leaders = {}

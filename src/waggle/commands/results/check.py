@@ -6,14 +6,18 @@ from collections.abc import Iterator, Sequence
 from typing import Annotated
 
 from waggle.agents.reviews.rechecks import check_answers, recheck_candidate
+from waggle.commands.answer_checks import check_conclusions
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 from waggle.commands.results import lookup
 from waggle.commands.task_tests import compare_with_rivals
+from waggle.commands.tasks import places
+from waggle.decisions.answers import require_well_formed
 from waggle.decisions.selection import refuse_text
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.project.task_suite import build_task_suite
 from waggle.ranking import candidates
+from waggle.ranking.answer_choice import is_answer
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.checks import Check
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
@@ -39,6 +43,8 @@ class Checked(Model, frozen=True, kw_only=True):
     verdict: Verdict | None = None
     """The candidate's verdict. It is decided again when the check runs all of the task's tests."""
     durable: Durable = Durable()
+    question: str = ""
+    """For an answer, whether its question is now decided, or what that waits for."""
 
 
 class CheckShape(Model, frozen=True, kw_only=True):
@@ -59,6 +65,8 @@ def _format_checks(result: Checked) -> Iterator[str]:
             yield f"  output: {check.log}"
     if result.verdict is not None:
         yield sanitize_line(format_verdict(result.verdict), REASON_CHARS_MAX)
+    if result.question:
+        yield result.question
     if result.own:
         yield (
             "this is your own candidate, so the check does not affect its rank; another agent's "
@@ -117,12 +125,15 @@ def check(
 ) -> Checked:
     """Test a candidate and record the result.
 
-    The tests run in a clean worktree. Checking your own candidate does not affect its rank.
+    The tests run in a clean worktree. Checking your own candidate does not affect its rank. For
+    an answer, this runs the --check of its question.
     """
     space = context.space
     candidate = context.resolve_candidate(candidate, newest=True)
     task = find_task(space.refresh_view(), candidates.get_task_id(space.refresh_view(), candidate))
     selected = lookup.load_candidate(context, candidate)
+    if task.body.check and is_answer(selected) and not (test or results or setup):
+        return _check_answer(context, task, selected, timeout)
     if task.body.wants_answer:
         refuse_text(selected, "nothing was checked")
     tests = tuple(map(context.make_cwd_command_portable, test))
@@ -147,6 +158,24 @@ def check(
             context.run_async(check_answers(suite, task, selected))
             compare_with_rivals(context, suite, task)
         return result
+
+
+def _check_answer(
+    context: Context, task: Task, answer: BallotCandidate, timeout_s: float | None
+) -> Checked:
+    """Run the question's own check on `answer`, and let the rule decide with that outcome."""
+    require_well_formed(context.space, answer.id, "Nothing was checked.")
+    (run,) = check_conclusions(context, task, [answer], timeout_s)
+    places.let_rule_decide(context, task.id)
+    shape = CheckShape(
+        id=run.entry,
+        command=run.body.command,
+        exit=run.body.exit,
+        duration_ms=run.body.duration_ms,
+        log=run.log,
+    )
+    question = places.describe_question_state(context, task.id)
+    return Checked(candidate=answer.id, own=False, checks=[shape], question=question)
 
 
 def _require_allowed_commands(context: Context, task: Task, tests: Sequence[str]) -> None:

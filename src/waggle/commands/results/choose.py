@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
-from waggle.agents.runs.answer_states import record_answer_states
+from waggle.agents.runs.answer_states import record_states_after_write
 from waggle.commands.answers import build_task_answers, list_untrusted_devices, read_texts
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import (
@@ -24,6 +24,7 @@ from waggle.commands.results import output
 from waggle.commands.shared_attempts import fetch_attempts
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.decisions import last_shown
+from waggle.decisions.answers import require_well_formed
 from waggle.decisions.rulings import finalize_winner, find_other_landed_candidate, sign_ruling
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
@@ -212,8 +213,10 @@ def record_ruling(
 ) -> Ruled:
     """Sign and append a ruling for `candidate`, or for none if it is None."""
     leaderboard.require_current_text(context.space, task, candidate or "", "no ruling was made")
+    if candidate:
+        require_well_formed(context.space, candidate, "No ruling was made.")
     written, body = context.append(sign_ruling(context.space, key, task, candidate, reason))
-    record_answer_states(context.space)
+    record_states_after_write(context.space, [task])
     context.space.commit_journal()
     landed = find_other_landed_candidate(context.space, task, body.candidate)
     refresh_snapshot(context, task)

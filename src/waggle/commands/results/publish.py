@@ -24,15 +24,16 @@ from waggle.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.commands.results import lookup
 from waggle.commands.results.output import CandidateShape, build_candidate_model
 from waggle.commands.tasks.output import list_own_claims
-from waggle.errors import WaggleError
+from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.log.line import make_key_reused_error
+from waggle.ranking.answer_schemas import SCHEMA_CHARS_MAX
 from waggle.ranking.candidates import Candidate, get_task_id
 from waggle.state.runs import Checkpoint
 from waggle.state.tasks import Task
 from waggle.store.journal import Written
 from waggle.utils.model import Model
-from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.scheduling import leaderboard
 from waggle.worktree import commits
 
@@ -62,6 +63,8 @@ class Published(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
     next: str
     """The suggested next step."""
+    malformed: str = ""
+    """Why the answer, which is kept, cannot win."""
 
 
 def _format_published(result: Published) -> Iterator[str]:
@@ -74,6 +77,8 @@ def _format_published(result: Published) -> Iterator[str]:
             f"{format_truncated_list(result.left_out, 5)}"
         )
         yield "  use `--path .` to include them"
+    if result.malformed:
+        yield f"it is malformed, so it cannot win: {sanitize_line(result.malformed, 300)}"
     yield f"next: {result.next}"
 
 
@@ -81,6 +86,7 @@ def _format_published(result: Published) -> Iterator[str]:
     "publish",
     example='waggle publish 3f2a91c4 --confidence 80 --summary "handles comments"',
     show=_format_published,
+    status=lambda result: EXIT_FAILED if result.malformed else 0,
     writes=True,
     tool=Tool(
         "Publish a candidate for a task: the working tree, a commit or text.",
@@ -210,15 +216,23 @@ def _publish_answer(
         key=context.get_stored_idempotency_key(),
         origin="race" if context.is_authenticated else "freely",
     )
+    context.space.commit_journal()  # this command has always promised a segment
     candidate = lookup.load_candidate(context, written.id)
     if not written.fresh and read_answer_text(context.space, candidate) != texts[0]:
         raise make_key_reused_error(context.key or "", written.id)
     task = context.resolve_task(get_task_id(context.space.refresh_view(), written.id))
+    next_step = _suggest_next_step(context, task)
+    if candidate.malformed:
+        command = context.format_follow_up_command(f"publish {shorten_id(task.id)} --text TEXT")
+        next_step = f"`{command}` replaces it"
+        if task.body.schema:
+            next_step += f"; it must fit {sanitize_line(task.body.schema, SCHEMA_CHARS_MAX)}"
     return Published(
         candidate=build_candidate_model(candidate),
         task=task.id,
         durable=Durable(frame=True),
-        next=_suggest_next_step(context, task),
+        next=next_step,
+        malformed=candidate.malformed,
     )
 
 
@@ -237,9 +251,9 @@ def _suggest_next_step(context: Context, task: Task) -> str:
             "final"
         )
     choose_command = context.render_command(f"waggle choose {shorten_id(task.id)}")
-    if task.body.wants_answer:
-        return f"`{choose_command}` shows the answers, and whether one is chosen"
     done_command = context.format_follow_up_command(f"task done {shorten_id(task.id)}")
+    if task.body.wants_answer:
+        return f"`{done_command}` ends your attempt; `{choose_command}` shows the answers"
     return f"`{choose_command}` shows the ranking; `{done_command}` closes the task"
 
 

@@ -87,10 +87,9 @@ def vote(
     )
     written, body = context.append(body)
     db = context.space.refresh_view()
-    if any(
-        task.body.wants_answer for task in list_tasks_by_id(db, [get_task_id(db, body.candidate)])
-    ):
-        from waggle.agents.runs.answer_states import record_answer_states  # slow to import
+    task = get_task_id(db, body.candidate)
+    if any(item.body.wants_answer for item in list_tasks_by_id(db, [task])):
+        from waggle.agents.runs.answer_states import record_states_after_write  # slow to import
 
-        record_answer_states(context.space)
+        record_states_after_write(context.space, [task])
     return Voted(vote=written.id, candidate=body.candidate, score=body.score)

@@ -42,7 +42,7 @@ def list_assignments(space: LocalSpace) -> tuple[Assignment, ...]:
             task=task.id, title=task.body.title, assignee=task.body.assignee, blockers=task.blockers
         )
         for task in sorted(tasks, key=lambda task: task.blockers > 0)
-        if task.id not in reported_elsewhere
+        if task.id not in reported_elsewhere and not task.body.step
     )
 
 

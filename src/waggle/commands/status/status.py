@@ -24,6 +24,7 @@ from waggle.commands.answer_text import (
     format_task_heading,
 )
 from waggle.commands.briefing_lines import format_briefing
+from waggle.commands.chain_status import ChainSummary, format_chains, list_chains
 from waggle.commands.context import DEFAULT_SPACE, Context
 from waggle.commands.effect_status import EffectTask, format_effect_tasks, list_effect_tasks
 from waggle.commands.forge_links import LinkedTask, format_linked_tasks, list_active_linked_tasks
@@ -212,6 +213,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """The open tasks that are effects, with what they wait for."""
     answers: tuple[TaskAnswers, ...] = ()
     """The tasks that were answered most recently, newest first."""
+    chains: tuple[ChainSummary, ...] = ()
+    """The chains of `decide` that were extended most recently, newest first."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -245,6 +248,7 @@ def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
     yield from format_other_targets(result.other_targets)
     yield from _format_races([race for race in result.open_races if not race.finding.needs_person])
     yield from _format_latest_answers(result)
+    yield from format_chains(result.chains)
     yield from format_untrusted_candidates(result.untrusted)
     for line in (
         *_format_pending_work(result),
@@ -360,6 +364,7 @@ def status(context: Context) -> StatusShape:
         running=tuple(list_running_agents(space)),
         open_races=_list_races_with_findings(context),
         answers=list_latest_answers(space, RECENT_CANDIDATES, ROWS_MAX),
+        chains=list_chains(space),
     )
 
 

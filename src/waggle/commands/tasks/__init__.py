@@ -3,6 +3,8 @@
 add            adds tasks
 edit           edits, completes and removes tasks
 claims         takes, renews and releases claims
+places         takes and ends one attempt at a question
+terms          the options that say how a question is decided
 listing        lists and shows tasks
 text_edits     refreshes the queue after a new text
 given_answers  the answers of a task's dependencies

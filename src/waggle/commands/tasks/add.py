@@ -17,7 +17,7 @@ from waggle.commands.operation import (
     opt,
 )
 from waggle.commands.shared_attempts import send_task
-from waggle.commands.tasks import output
+from waggle.commands.tasks import output, terms
 from waggle.errors import NotFoundError, WaggleError
 from waggle.log.line import validate_name
 from waggle.state.duplicate_titles import Similar, find_similar_tasks
@@ -25,7 +25,7 @@ from waggle.state.edit_rules import require_task_text
 from waggle.state.fences import update_fences
 from waggle.state.task_entries import (
     DEFAULT_PRIORITY,
-    INDEPENDENT_ATTEMPTS_MAX,
+    SAMPLES_MAX,
 )
 from waggle.state.tasks import (
     TaskAdd,
@@ -92,12 +92,15 @@ class TaskAddRequest(Struct, frozen=True, kw_only=True):
     attempts: Annotated[
         int,
         opt(
-            "how many agents attempt it independently, on any devices",
+            "how many agents attempt it independently; with --lead or --check, the most samples",
             "N",
             minimum=1,
-            maximum=INDEPENDENT_ATTEMPTS_MAX,
+            maximum=SAMPLES_MAX,
         ),
-    ] = 1
+    ] = terms.Attempts.UNSPECIFIED
+    lead: terms.LeadOpt = None
+    check: terms.CheckOpt = None
+    schema: terms.SchemaOpt = None
 
 
 class TaskAdded(Model, frozen=True, kw_only=True):
@@ -151,12 +154,8 @@ def refuse_change_options(**options: object) -> None:
             )
 
 
-def _refuse_conflicting_options(request: TaskAddRequest) -> None:
-    if request.answer:
-        refuse_change_options(
-            test=request.test, work=request.work, protect=request.protect, results=request.results
-        )
-    if request.attempts > 1 and request.assignee:
+def _refuse_single_agent_for_attempts(body: TaskAdd) -> None:
+    if body.attempts > 1 and body.assignee and not body.lead:  # a lead can sample one agent
         raise WaggleError(
             "usage",
             "the task was not added: --attempts needs several agents, but --assignee allows one",
@@ -173,7 +172,10 @@ def _resolve_electorate(context: Context, names: Sequence[str]) -> tuple[str, ..
 
 
 def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
-    _refuse_conflicting_options(request)
+    if request.answer:
+        refuse_change_options(
+            test=request.test, work=request.work, protect=request.protect, results=request.results
+        )
     if request.rule is not None:
         from waggle.ranking import outcome
 
@@ -182,7 +184,7 @@ def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
     parent = context.environ.get("WAGGLE_TASK") if is_race_agent(context.environ) else None
     if parent:
         onto = find_task_target(context.space, parent)
-    return TaskAdd(
+    body = TaskAdd(
         title=request.title,
         prompt=request.prompt or "",
         base=base,
@@ -204,8 +206,12 @@ def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
         orders_effect=bool(request.assignee) and not context.in_race,
         assignee=validate_agent_name(request.assignee),
         wants_answer=request.answer,
-        attempts=request.attempts,
     )
+    body = terms.add_terms(
+        context, body, request.lead, request.attempts, request.check, request.schema
+    )
+    _refuse_single_agent_for_attempts(body)
+    return body
 
 
 def validate_agent_name(name: str | None) -> str:
@@ -251,7 +257,7 @@ def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
     body = replace(build_task_body(context, request), prompt=prompts.truncate_for_entry(prompt))
     written, _ = context.append(body, content=prompts.build_prompt_attachment(prompt))
     prompts.save_oversized_prompt_locally(context.space, written.id, prompt)
-    update_fences(context.space)
+    update_fences(context.space, [written.id])
     task = context.resolve_task(written.id)
     send_task(context, task)
     similar_tasks = find_similar_tasks(

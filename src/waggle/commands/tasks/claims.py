@@ -31,12 +31,18 @@ from waggle.state.assignees import find_start_obstacle
 from waggle.state.claim_rules import list_claimable_tasks, list_replaceable_claims
 from waggle.state.claims import LEASE_S_MAX, Claim, TaskClaim, TaskRelease, TaskRenew
 from waggle.state.fields import read_write_ids
-from waggle.state.task_entries import SUPERSEDED_MAX
+from waggle.state.task_entries import SUPERSEDED_MAX, has_places
 from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
 from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.model import Model
-from waggle.utils.text import format_count, format_epoch_ms, quote_untrusted, shorten_id
+from waggle.utils.text import (
+    format_count,
+    format_epoch_ms,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
 
 if TYPE_CHECKING:
     from waggle.ledger.locks import Lease
@@ -140,7 +146,9 @@ def task_take(
             "Take another with `waggle task take`. If this one really must be redone, run "
             f"`waggle task edit {shorten_id(selected.id)} --state open`.",
         )
-    winner = claims.find_winning_claim(context.space.refresh_view(), selected.id, now_ms)
+    winner = _find_own_place(context, selected.id, now_ms) or claims.find_winning_claim(
+        context.space.refresh_view(), selected.id, now_ms
+    )
     if not anyway and (refusal := _find_refusal(context, selected, now_ms)):
         return refusal
     reservation = None
@@ -158,22 +166,39 @@ def task_take(
             if context.has_shared_name
             else outcome
         )
-    return _append_claim(context, selected.id, lease, reservation, now_ms, anyway=anyway)
+    return _append_claim(context, selected, lease, reservation, now_ms, anyway=anyway)
+
+
+def _find_own_place(context: Context, task: str, now_ms: int) -> Claim | None:
+    """Return the caller's claim on one of the attempts at `task`, if one is in force."""
+    places = (claim for claim in list_own_claims(context, task) if claim.is_place)
+    return next((claim for claim in places if claim.is_active(now_ms)), None)
+
+
+def _explain_missing_place(context: Context, task: Task) -> str | None:
+    """Return why the question `task` has no place for the caller, or "". None for other tasks."""
+    if not has_places(task.body):
+        return None
+    from waggle.commands.tasks.places import explain_missing_place  # slow to load
+
+    return explain_missing_place(context, task)
 
 
 def _find_refusal(context: Context, task: Task, now_ms: int) -> Taken | None:
     """Return the outcome for a caller that may not start `task`, or None if it may."""
     holder = claims.find_working_claim(context.space.refresh_view(), task.id, now_ms)
-    if holder is not None and holder.by == context.writer:
+    if (holder and holder.by == context.writer) or _find_own_place(context, task.id, now_ms):
         return None  # it has already started
     assignee = task.body.assignee
+    no_place = _explain_missing_place(context, task)
     obstacle = find_start_obstacle(
         context.agent.name,
         assignee,
         is_blocked=bool(assignee and task.blockers),  # others may be claimed ahead of time
-        is_claimed=holder is not None,
+        is_claimed=holder is not None and no_place != "",
     )
-    if obstacle is None:
+    # Without a lead, a question that nobody has claimed can always be taken, as any task can.
+    if obstacle is None and not (no_place and task.body.lead):
         return None
     refusal = _build_claim_result(context, task.id, None)
     if obstacle == "claimed":
@@ -183,6 +208,8 @@ def _find_refusal(context: Context, task: Task, now_ms: int) -> Taken | None:
             f"it is assigned to {quote_untrusted(assignee, NAME_CHARS_MAX)}, and you are acting "
             f"as {quote_untrusted(context.agent.name, NAME_CHARS_MAX)}"
         )
+    elif obstacle is None:
+        reason = no_place or ""
     else:
         reason = f"it waits for {format_count(task.blockers, 'unfinished task')}"
     take_command = context.format_follow_up_command("task take")
@@ -192,7 +219,7 @@ def _find_refusal(context: Context, task: Task, now_ms: int) -> Taken | None:
 
 def _append_claim(
     context: Context,
-    task: str,
+    task: Task,
     lease_s: int,
     reservation: Lease | None,
     now_ms: int,
@@ -200,8 +227,13 @@ def _append_claim(
     anyway: bool,
 ) -> Taken:
     """Claim `task`, replacing all claims with `anyway`, and else those that are no obstacle."""
-    over = list_replaceable_claims(context.space, task, context.writer, now_ms, anyway=anyway)
-    claim = TaskClaim(task=task, lease_s=lease_s, over=tuple(over[:SUPERSEDED_MAX]))
+    over = list_replaceable_claims(context.space, task.id, context.writer, now_ms, anyway=anyway)
+    claim = TaskClaim(
+        task=task.id,
+        lease_s=lease_s,
+        over=tuple(over[:SUPERSEDED_MAX]),
+        is_place=has_places(task.body) and reservation is None,
+    )
     written, _ = context.append(claim)
     outcome = _build_own_claim_result(context, written.id, reservation)
     if not outcome.claimed:
@@ -213,10 +245,22 @@ def _append_claim(
 def _select_task(context: Context, prefix: str | None, now_ms: int) -> Task:
     if prefix:
         return context.resolve_task(prefix)
+    claimed = claims.group_active_claims_by_task(context.space.refresh_view(), now_ms)
+    begun = [
+        task
+        for task in tasks.list_tasks_by_id(context.space.view.db, claimed)
+        if has_places(task.body) and task.visible and task.state == "open" and not task.blockers
+    ]
     ready = list_claimable_tasks(context.space, context.agent.name)
-    if not ready:
-        raise _build_no_ready_task_error(context, now_ms)
-    return ready[0]
+    for task in sorted([*begun, *ready], key=lambda task: task.body.priority):
+        is_begun = task in begun
+        if is_begun and _find_own_place(context, task.id, now_ms):
+            continue
+        if is_begun and find_start_obstacle(context.agent.name, task.body.assignee):
+            continue
+        if not _explain_missing_place(context, task):
+            return task
+    raise _build_no_ready_task_error(context, now_ms)
 
 
 def _reserve_in_ledger(
@@ -289,6 +333,8 @@ def _build_claim_result(
     """Return who holds `task`. `reservation` is the ledger's answer, if it was consulted."""
     if reservation is not None and own_claim is None:
         winner: Claim | None = Claim("", task, reservation.holder, 0, reservation.until_ms, 0)
+    elif own_claim and own_claim.is_place:
+        winner = _find_own_place(context, task, context.runtime.now_ms())
     else:
         winner = claims.find_winning_claim(
             context.space.refresh_view(), task, context.runtime.now_ms()
@@ -300,6 +346,8 @@ def _build_claim_result(
         if current.body.wants_answer:
             publish = context.format_follow_up_command(f"publish {shorten_id(task)} --text TEXT")
             note += f". It asks for an answer: `{publish}`"
+        if schema := current.body.schema:
+            note += f". That must be JSON that fits {sanitize_line(schema, len(schema))}"
     else:
         note = _explain_failed_claim(context, winner, own_claim)
     return Taken(

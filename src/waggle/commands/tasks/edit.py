@@ -151,7 +151,7 @@ class TaskWritten(Model, frozen=True, kw_only=True):
     """The dependency cycle that contains the task; empty if there is none."""
     durable: Durable = Durable()
     effect: str = ""
-    """What a new text means for the work that was done on the task."""
+    """What a new text means for the work on the task, or how a question stands after an attempt."""
 
 
 def _append_task_edit(
@@ -166,7 +166,7 @@ def _append_task_edit(
         is_order = bool(body.assignee) and not context.in_race
         body = replace(body, orders_effect=is_order, sandboxed=context.in_race)
     written, body = context.append(body, *filter(None, extra_bodies), content=content)
-    update_fences(context.space)
+    update_fences(context.space, [body.task])
     changes_queue = any(isinstance(item, TargetMove | TaskRemove) for item in (body, *extra_bodies))
     if changes_queue and not is_race_agent(context.environ):
         refresh_snapshot(context, body.task)
@@ -344,14 +344,29 @@ def task_done(
     note: Annotated[str | None, opt("a note for other agents", "TEXT")] = None,
     supersedes: SupersedesOpt = (),
 ) -> TaskWritten:
-    """Mark a task as done and release your claim."""
-    task = context.resolve_task(task).id
+    """Mark a task as done and release your claim.
+
+    On a question that you have answered, this ends your attempt, and the question is decided once
+    it has the answers that it needs.
+    """
+    resolved_task = context.resolve_task(task)
+    task = resolved_task.id
+    candidate = None if result is None else context.resolve_candidate(result, task)
+    if resolved_task.body.wants_answer and not context.in_race:
+        from waggle.commands.tasks import places  # slow to load
+
+        if places.is_ending_attempt(context, resolved_task, candidate):
+            return _end_attempt(context, resolved_task, note, supersedes)
+        if candidate:
+            from waggle.decisions.answers import require_well_formed  # slow to load
+
+            require_well_formed(context.space, candidate, "Nothing was changed.")
     names: tuple[Field, ...] = ("state",) if note is None else ("state", "note")
     body = TaskEdit(
         task=task,
         over=select_superseded_writes(context.space, context.writer, task, names, supersedes),
         state="done",
-        result=None if result is None else context.resolve_candidate(result, task),
+        result=candidate,
         note=UNSET if note is None else note,
     )
     if note is not None:  # it reports on the work, and asks for nothing
@@ -362,6 +377,29 @@ def task_done(
     outcome = _append_task_edit(context, body, output.build_claim_release(context, task))
     task_locks.release_task(context.space, task, context.writer, done_entry=outcome.entry)
     return outcome
+
+
+def _end_attempt(
+    context: Context, task: Task, note: str | None, supersedes: Sequence[str]
+) -> TaskWritten:
+    """Release the caller's place on the question `task`, and do what the rule then asks for."""
+    from waggle.commands.tasks import places  # these are slow to load
+    from waggle.workqueue.text_changes import keep_results
+
+    space = context.space
+    space.refuse_if_invited("edit, finish or remove tasks by hand")
+    edit = TaskEdit(task=task.id)
+    if note is not None:
+        over = select_superseded_writes(space, context.writer, task.id, ("note",), supersedes)
+        edit = keep_results(space, task, replace(edit, over=over, note=note))
+    outcome = _append_task_edit(context, edit, output.build_claim_release(context, task.id))
+    task_locks.release_task(space, task.id, context.writer)
+    places.check_and_decide(context, task)
+    return replace(
+        outcome,
+        task=output.build_task_row(context, context.resolve_task(task.id)),
+        effect=f"your attempt has ended; {places.describe_question_state(context, task.id)}",
+    )
 
 
 def _format_removed_task(result: TaskWritten) -> Iterator[str]:

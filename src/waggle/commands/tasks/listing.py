@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Annotated
 
 import msgspec
@@ -159,6 +159,8 @@ class ClaimShape(Model, frozen=True, kw_only=True):
     id: str
     by: str
     until: str
+    is_place: bool = False
+    """Whether it takes one attempt at a question, and so does not compete with the others."""
 
 
 class TaskDetail(Model, frozen=True, kw_only=True):
@@ -213,21 +215,31 @@ def _format_progress(result: TaskDetail) -> Iterator[str]:
         yield from (f"  {line}" for line in evidence)
 
 
+def _format_further_claims(claims: Sequence[ClaimShape]) -> Iterator[str]:
+    for claim in claims[1:]:
+        if claim.is_place:
+            yield f"also being answered by {format_writer(claim.by)}"
+        else:
+            winner = format_writer(claims[0].by)
+            yield f"also claimed by {format_writer(claim.by)}: lost to {winner}"
+
+
 def _format_task_detail(result: TaskDetail) -> Iterator[str]:
     yield from output.format_task_row(msgspec.structs.replace(result.task, forge=None))
     yield from format_links(result.task.forge)
-    for name, text in (("prompt", result.prompt), ("note", result.note)):
+    for name, text in (
+        ("prompt", result.prompt),
+        ("note", result.note),
+        ("check", result.task.check),
+        ("schema", result.task.schema),
+    ):
         if text and text != result.task.title:
             yield from (f"{name}: {sanitize_line(line)}" for line in text.splitlines())
     is_shown_below = result.answers or (result.verdict and result.result == result.best_candidate)
     if result.result and not is_shown_below:
         yield f"completed by candidate {shorten_id(result.result)}"
     yield from _format_progress(result)
-    for claim in result.claims[1:]:
-        yield (
-            f"also claimed by {format_writer(claim.by)}: lost to "
-            f"{format_writer(result.claims[0].by)}"
-        )
+    yield from _format_further_claims(result.claims)
     for dependency in result.needs:
         yield f"depends on {shorten_id(dependency.id)} ({dependency.state})"
     yield from format_dependency_answers(result.given_answers)
@@ -271,7 +283,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
 
         if queue_task:
             cached = {resolved_task.id: queue_task}
-            queue_task = update_cached_tasks(context.space, cached)[resolved_task.id]
+            queue_task = update_cached_tasks(context.space, cached, resolved_task)[resolved_task.id]
         answers = build_task_answers(context.space, resolved_task)
         preferred = answers.ranked[0].candidate if answers.ranked else None
     best = _find_best_candidate(context, resolved_task.id, preferred)
@@ -282,7 +294,12 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         result=get_task_state_candidate(fields),
         conflicts=output.list_conflicting_fields(fields),
         claims=[
-            ClaimShape(id=claim.id, by=claim.by, until=format_epoch_ms(claim.ends_ms))
+            ClaimShape(
+                id=claim.id,
+                by=claim.by,
+                until=format_epoch_ms(claim.ends_ms),
+                is_place=bool(claim.is_place),
+            )
             for claim in active_claims
         ],
         needs=task_lists.list_dependencies(db, resolved_task.id),

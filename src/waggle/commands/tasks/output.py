@@ -61,7 +61,13 @@ class TaskShape(Model, frozen=True, kw_only=True):
     answer: bool = False
     """Whether it asks for an answer in text instead of a change."""
     attempts: int = 1
-    """How many independent attempts it asks for."""
+    """How many independent attempts it asks for, or with a `lead` allows."""
+    lead: int = 0
+    """By how many samples an answer must be ahead, or 0."""
+    check: str | None = None
+    """The command that the conclusion of an answer must pass."""
+    schema: str = ""
+    """The JSON Schema that it must fit."""
 
 
 def build_task_model(task: Task, candidate_count: int) -> TaskShape:
@@ -75,6 +81,9 @@ def build_task_model(task: Task, candidate_count: int) -> TaskShape:
         candidates=candidate_count,
         answer=task.body.wants_answer,
         attempts=task.body.attempts,
+        lead=task.body.lead,
+        check=task.body.check,
+        schema=task.body.schema,
     )
 
 
@@ -194,7 +203,7 @@ def _query_task_row(
         waits=waits,
         holder=winner.by if winner else None,
         until=format_epoch_ms(winner.ends_ms) if winner else None,
-        mine=get_claim_state(own_claims[0], winner) if own_claims else None,
+        mine=get_claim_state(own_claims[0], winner, now_ms) if own_claims else None,
         conflicts=tuple(name for name, register in fields.items() if register.has_conflict),
         seen=encode_current_writes_token(fields),
         notes=(
@@ -305,12 +314,20 @@ def _describe_holder(holder: str, until: str | None) -> str:
     return f"claimed by {format_writer(holder)} until {until}"
 
 
+def _list_terms(task: TaskRow) -> list[str]:
+    terms = []
+    if task.answer:
+        terms.append("(answer)")
+    if task.lead:
+        terms.append(f"(lead {task.lead} in at most {task.attempts})")
+    elif task.attempts > 1:
+        terms.append(f"({task.attempts} attempts)")
+    return terms
+
+
 def _list_annotations(task: TaskRow) -> list[str]:
     annotations = [f"[{label}]" for label in task.labels]
-    if task.answer:
-        annotations.append("(answer)")
-    if task.attempts > 1:
-        annotations.append(f"({task.attempts} attempts)")
+    annotations += _list_terms(task)
     if task.forge:
         annotations.append(format_brief_links(task.forge))
     if task.waits:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from waggle.agents.runs.answer_states import record_answer_states
+from waggle.agents.runs.answer_states import record_states_after_write
 from waggle.commands.context import Context
 from waggle.commands.status_refresh import refresh_snapshot
 from waggle.ranking import candidates
@@ -15,7 +15,7 @@ from waggle.workqueue.text_changes import explain_text_change
 
 def refresh_task_states(context: Context, *tasks: str) -> None:
     """Refresh the queue of `tasks`, and reopen or close the tasks that it treats differently."""
-    record_answer_states(context.space)
+    record_states_after_write(context.space, tasks)
     if snapshot := refresh_snapshot(context, *tasks):
         from waggle.workqueue.scheduling import task_states  # slow to load
 

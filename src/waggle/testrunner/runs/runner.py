@@ -416,6 +416,7 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
     wrapper: Sequence[str] = (),
     services: ServiceRun | None = None,
     has_project_variables: bool = True,
+    stdin: bytes = b"",
 ) -> ProcessEnd:
     """Run `command` in a checkout until it exits or times out, with `extra_env` added.
 
@@ -442,7 +443,7 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
         launch = services.attach(gateway.route_through_proxy(launch) if gateway else launch)
         if has_project_variables:
             launch = add_variables(launch, argv, sandbox.policy.project_variables)
-        started = await process.start_program(launch, b"", log, process_file)
+        started = await process.start_program(launch, stdin, log, process_file)
         process_end = await process.wait_for_process(started, limit_s, process_file, log)
         process.remove_pid_file(process_file)
         services.raise_for_failure(log, was_stopped=process_end.timed_out)

@@ -36,6 +36,8 @@ def apply_answer_outcome(
     if any(item.id == answer for item in decision.answers):
         return replace(attempt, outcome="done")
     note = "its answer is out of date, or equals a rejected one"
+    if reason := decision.malformed.get(answer):
+        note = f"its answer is malformed: {reason}"
     if rejection := rulings.find_rejection(db, attempt.task, answer):
         note = f"the operator rejected it: {rejection.reason}"
     return replace(attempt, is_rejected=True, note=note)

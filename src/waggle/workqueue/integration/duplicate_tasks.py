@@ -78,7 +78,9 @@ def _serialize_task_content(db: sqlite3.Connection, task: Task) -> str:
     """Return a task's fields as text, except for its state and its dependencies."""
     fields = tasks.read_task_fields(db, task.id)
     values = (fields[name].latest_head.value for name in fields if name not in {"state", "depends"})
-    return "\n".join((*values, str(task.body.wants_answer), str(task.body.attempts)))
+    body = task.body
+    terms = (body.wants_answer, body.attempts, body.lead, body.check, body.schema, body.step)
+    return "\n".join((*values, *map(str, terms)))
 
 
 def remove_duplicate_tasks(space: LocalSpace, by: Agent) -> list[str]:

@@ -190,8 +190,11 @@ def _load_holders(db: sqlite3.Connection, now_ms: int) -> dict[str, ClaimHolder]
             timestamp_to_millis(active[0].at),
             is_joined=len(active) > 1,
             worker_claims={
-                claim.id: claim.by for claim in active if f"/{WORKER_NAME_PREFIX}" in claim.by
+                claim.id: claim.by
+                for claim in active
+                if claim.is_place or f"/{WORKER_NAME_PREFIX}" in claim.by
             },
+            has_place=bool(active[0].is_place),
         )
         for task, active in working.items()
         if active and not is_effect_writer(active[0].by)

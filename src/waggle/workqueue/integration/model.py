@@ -279,6 +279,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     base: str
     reviews: str | None = None
     """The candidate that only has to be reviewed, in a plan without an agent."""
+    resting_agents: tuple[str, ...] = ()
+    """The worker's agents that are at a usage limit, in a plan that decides a question."""
     based_on: tuple[str, ...] = ()
     """The candidates of the task's dependencies that the base contains."""
     initial_change: tuple[str, str] | None = None
@@ -338,7 +340,9 @@ class ClaimHolder(Struct, frozen=True):
     is_joined: bool = False
     """Whether someone else has claimed it too."""
     worker_claims: Mapping[str, str] = {}
-    """The writer of each claim in force that is a worker's, by its id, earliest first."""
+    """The writer of each worker's claim or taken place in force, by its id, earliest first."""
+    has_place: bool = False
+    """Whether the holder has taken only one of a question's attempts."""
 
     @property
     def is_worker(self) -> bool:

@@ -15,7 +15,7 @@ from waggle.log.entry import format_writer
 from waggle.ranking import finding_text
 from waggle.ranking.briefing_text import format_line_counts, list_follow_ups, sort_riskiest_first
 from waggle.ranking.briefings import Briefing
-from waggle.ranking.candidates import REPORT_CHARS_MAX
+from waggle.ranking.candidate_entries import REPORT_CHARS_MAX
 from waggle.ranking.findings import RankingFinding, RivalFailure
 from waggle.ranking.verdicts import (
     NAMES_MAX,

@@ -153,6 +153,9 @@ class AttemptPlanner:
             for item in queue_state.attempts
             if (item.task, item.replica, item.command) == identity
         )
+        if scheduled.round and scheduled.round.tally:
+            # Samples are independent, so one only continues the run that has asked a question.
+            own = tuple(item for item in own[-1:] if item.question)
         produced = filter(None, (attempt.candidate for attempt in own))
         candidates = {item: queue_state.candidates[item] for item in produced}
         blind = replace(snapshot, queue=replace(queue_state, attempts=own, candidates=candidates))

@@ -10,6 +10,8 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 
+from waggle.ranking.answer_choice import AnswerDecision
+from waggle.ranking.answer_rule import QuestionAction
 from waggle.ranking.ballot import BallotCandidate
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import format_count, shorten_id
@@ -20,6 +22,9 @@ from waggle.workqueue.integration.model import (
     QueuedTask,
     QueueState,
 )
+
+UNCLAIMED_PLACE_WAIT_S = 60
+"""How long a question waits for a worker to claim a free place. A running one syncs sooner."""
 
 
 class AttemptRound(Struct, frozen=True, kw_only=True):
@@ -35,11 +40,13 @@ class AttemptRound(Struct, frozen=True, kw_only=True):
     results: tuple[str, ...]
     """The candidates that can be chosen."""
     is_complete: bool
-    """Whether enough attempts have ended, or one lease has passed since the last one did."""
+    """Whether it needs no more attempts, or has waited long enough for the missing ones."""
     hold: str = ""
     """Why no worker can decide the complete round, or ""."""
     deadline_ms: int = 0
     """When it is complete even if no further attempt ends."""
+    tally: str = ""
+    """For a question with a lead, how the count stands. Any agent can then be sampled again."""
 
     @property
     def missing(self) -> int:
@@ -58,6 +65,8 @@ class AttemptRound(Struct, frozen=True, kw_only=True):
 
     def describe_progress(self) -> str:
         """Return how many attempts have ended, and how the task gets decided."""
+        if self.tally:
+            return self.tally
         text = f"{self.ended} of {format_count(self.wanted, 'attempt')}"
         if self.is_decision_due:
             return f"{text}; `waggle work` chooses the result"
@@ -89,6 +98,10 @@ def find_open_round(
     if any(change.chosen or change.approved_at or change.accepted for change in changes):
         return None
     decision = queue_state.answers.get(task.id)
+    holder = queue_state.holders.get(task.id)
+    claims = holder.worker_claims if holder else {}
+    if decision and decision.terms.lead:
+        return _build_counted_round(task, decision, claims)
     results: Sequence[BallotCandidate | QueuedCandidate]
     results = decision.answers if decision else _list_passing_changes(changes, attempts)
     ended_ms_by_author = {result.author: timestamp_to_millis(result.at) for result in results}
@@ -99,21 +112,40 @@ def find_open_round(
             ended_ms_by_author[author] = attempt.ended_ms
         if author in ended_ms_by_author:
             agents.add((attempt.replica, attempt.command))
-    deadline_ms = max(ended_ms_by_author.values(), default=now_ms) + LEASE_S * 1000 + 1
+    wait_s = UNCLAIMED_PLACE_WAIT_S if task.wants_answer and results else LEASE_S
+    deadline_ms = max(ended_ms_by_author.values(), default=now_ms) + wait_s * 1000 + 1
     is_complete = len(ended_ms_by_author) >= task.attempts or now_ms >= deadline_ms
     if not results and (is_complete or task.attempts < 2):
         return None
-    holder = queue_state.holders.get(task.id)
     return AttemptRound(
         task=task.id,
         wanted=task.attempts,
         ended=len(ended_ms_by_author),
-        claims=holder.worker_claims if holder else {},
+        claims=claims,
         agents=frozenset(agents),
         results=tuple(result.id for result in results),
         is_complete=is_complete,
         deadline_ms=deadline_ms,
         hold=decision.hold if decision and is_complete else "",
+    )
+
+
+def _build_counted_round(
+    task: QueuedTask, decision: AnswerDecision, claims: Mapping[str, str]
+) -> AttemptRound:
+    """Return the round of a question with a lead, which has as many places as that lacks."""
+    proposal = decision.propose()
+    ended = len(decision.tally.authors)
+    return AttemptRound(
+        task=task.id,
+        wanted=ended + proposal.count,
+        ended=ended,
+        claims=claims,
+        agents=frozenset(),
+        results=tuple(answer.id for answer in decision.answers),
+        is_complete=proposal.action is not QuestionAction.SAMPLE,
+        hold=decision.hold,
+        tally=proposal.reason,
     )
 
 

@@ -70,7 +70,8 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     @property
     def progress(self) -> str:
         """How many of its attempts have ended, if it waits for several."""
-        if self.round and self.round.wanted > 1 and self.state in {"ready", "running"}:
+        has_several = self.round and (self.round.wanted > 1 or self.round.tally)
+        if self.round and has_several and self.state in {"ready", "running"}:
             return self.round.describe_progress()
         return ""
 
@@ -249,7 +250,7 @@ def _compute_round_state(
         task=task.id, state="ready", reason=current.describe_progress(), round=current
     )
     holder = queue_state.holders.get(task.id)
-    if holder and not holder.is_worker and holder.blocks_workers(now_ms):
+    if holder and not (holder.is_worker or holder.has_place) and holder.blocks_workers(now_ms):
         return replace(ready, state="running", reason=holder.writer)
     if current.missing and (question := _find_open_question(task, attempts)):
         return replace(ready, state="needs_input", reason=question)

@@ -17,6 +17,7 @@ task_runner         runs one agent on one task
 task_dirs           removes the directories of tasks that have ended
 delivery            judges and publishes what an agent submitted
 owed_reviews        reviews one of several candidates once it leads
+question_retries    when a failed judge or check is tried again
 idle_refresh        skips a rebuild of the branches that would change nothing
 background_sync     syncs quietly beside a worker, a race or a landing
 auto_archive        archives the logs of retired workers after a sync

@@ -46,7 +46,8 @@ class ClaimOrder(Struct, frozen=True):
         """
         earlier = takewhile(lambda other: other != claim, current.claims)
         writers = [current.claims[other] for other in earlier]
-        devices = {get_writer_replica(writer) for writer in writers if writer != self.writer}
+        workers = [writer for writer in writers if ClaimHolder(writer, 0).is_worker]
+        devices = {get_writer_replica(writer) for writer in workers if writer != self.writer}
         return len(writers) < current.missing and self.space.replica not in devices
 
     def decide_turn(self, task: str, waited_ms: int) -> Turn:

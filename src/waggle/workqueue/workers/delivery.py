@@ -30,7 +30,7 @@ from waggle.agents.runs.run_context import build_agent_identity
 from waggle.agents.runs.submission import DeliveryResult, Submission
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
-from waggle.ranking.candidates import HELD_FOR_MAX, MESSAGE_CHARS_MAX
+from waggle.ranking.candidate_entries import HELD_FOR_MAX, MESSAGE_CHARS_MAX
 from waggle.ranking.verdicts import Verdict
 from waggle.space import Draft, LocalSpace
 from waggle.state.runs import Run

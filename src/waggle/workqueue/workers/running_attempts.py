@@ -6,16 +6,20 @@ import asyncio
 import contextlib
 import itertools
 from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
+from functools import partial
 
 from msgspec import Struct, field
 
+from waggle.agents.reviews.answer_jury import QuestionStalledError
 from waggle.errors import WaggleError
 from waggle.space import Draft
+from waggle.utils.text import format_local_time
 from waggle.workqueue.integration.model import AttemptPlan, BranchPrefix
 from waggle.workqueue.scheduling.scheduler import get_dependency_candidates
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background import run_in_background, to_waggle_error
 from waggle.workqueue.workers.ordered_slots import OrderedSlots
+from waggle.workqueue.workers.question_retries import QuestionRetries
 from waggle.workqueue.workers.task_runner import AttemptContext, AttemptProgress, NotJudgedError
 from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
@@ -86,6 +90,7 @@ class RunningAttempts:
         """Store the dependencies. `wakeup` is set whenever a slot becomes free."""
         self.unjudged: dict[str, WaggleError] = {}
         """The tasks whose finished work this worker could not judge, and does not take again."""
+        self.questions = QuestionRetries(has_end_time=options.until_ms is not None)
         self.keeps_reservations = False
         """Set when the worker is interrupted, and has no time to wait for the ledger."""
         self._context = context
@@ -114,6 +119,9 @@ class RunningAttempts:
         return {
             claim: item.plan for claim, item in self._by_claim.items() if item.plan.task == task
         }
+
+    def _list_authors(self, task: str) -> set[str]:
+        return {name for item in self if item.plan.task == task for name in item.progress.authors}
 
     def list_working(self) -> list[RunningAttempt]:
         """Return the attempts that occupy an agent. The others are being judged or wait for it."""
@@ -152,6 +160,7 @@ class RunningAttempts:
             working=sum(bool(plan.agent) for plan in plans),
             hold_test_slot=turn.hold_slot,
             wakeup=self._wakeup,
+            list_busy_authors=partial(self._list_authors, plans[0].task),
         )
         job = asyncio.create_task(self._run(attempts, plans, claim, progress, turn))
         job.add_done_callback(lambda _job: self._remove(claim))
@@ -177,6 +186,8 @@ class RunningAttempts:
         fatal += [errors[-1] for errors in self._errors.values() if len(errors) >= ERRORS_MAX]
         if is_exiting or len(self.unjudged) >= UNJUDGED_TASKS_MAX:
             fatal += self.unjudged.values()
+        if is_exiting:
+            fatal += self.questions.abandoned.values()
         if fatal:
             raise fatal[0]
 
@@ -201,6 +212,9 @@ class RunningAttempts:
                 else:
                     await attempts.choose_result(plans[0])
             self._errors.pop(task, None)
+            self.questions.record_success(task)
+        except QuestionStalledError as error:
+            self._retry_question_later(task, error)
         except Exception as cause:  # noqa: BLE001 - reported, and raised if it repeats
             await self._record_error(task, to_waggle_error(cause))
         finally:
@@ -214,6 +228,15 @@ class RunningAttempts:
         attempt = self._by_claim[claim]
         if not await turn.check_base() and not attempt.stopped:
             self.stop(attempt, "the changes that it started from fail the tests together")
+
+    def _retry_question_later(self, task: str, error: QuestionStalledError) -> None:
+        now_ms = self._context.now_ms()
+        due_ms = self.questions.record_failure(task, error, now_ms)
+        message = f"{error.message}. {error.next_step}"
+        if due_ms is not None:
+            message += f" Trying again at {format_local_time(due_ms)}."
+            asyncio.get_running_loop().call_later((due_ms - now_ms) / 1000 + 0.1, self._wakeup.set)
+        self._context.notify("warning", message, task)
 
     async def _record_error(self, task: str, error: WaggleError) -> None:
         self._context.notify("warning", f"{error.message}. {error.next_step}", task)

@@ -18,7 +18,7 @@ from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.feedback import build_revision_prompt_and_work
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
-from waggle.agents.reviews.answer_vote import AnswerJury
+from waggle.agents.reviews.answer_jury import AnswerJury, Judges
 from waggle.agents.reviews.comparison import compare_candidates
 from waggle.agents.reviews.pair_review import PairReviewer
 from waggle.agents.runs.attempt import AttemptRunner
@@ -83,6 +83,8 @@ class AttemptProgress(Struct, kw_only=True):
     """Set when one of them submits its work."""
     authors: set[str] = field(default_factory=set)
     """Their names, as `replica/agent`."""
+    list_busy_authors: Callable[[], set[str]] = set
+    """Returns the names of all of this worker's agents on the same task."""
 
 
 class ClosableBrokers(BrokerPool, Protocol):
@@ -137,7 +139,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             # Prepare before planning the run, because a failed setup is not an attempt at the task.
             await self._hold_environment(plan.base, stack)
             task = find_task(self.space.refresh_view(), plan.task)
-            run = self._find_resumable_run(task, plan, progress.authors)
+            run = self._find_resumable_run(
+                task, plan, progress.authors | progress.list_busy_authors()
+            )
             if run is None:
                 run = self._plan_new_run(task, plan)
             elif run.command != command_lines.abbreviate_home(plan.agent):
@@ -327,23 +331,31 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             await self.delivery.tests.wait_for_baseline(plan.base)
             await self.choose_candidate(plan.task)
             return
-        reviews, runner = self.delivery.reviews, self.delivery.tests.runner
+        runner = self.delivery.tests.runner
         jury = AnswerJury(
             space=self.space,
             task=plan.task,
-            judge=reviews.reviewer,
-            agents=reviews.pool,
+            judges=self.list_judges(plan.resting_agents),
             by=self.by,
             base=plan.base,
             environments=runner.environments,
             directory=runner.directory,
+            check_timeout_s=runner.settings.timeout_s,
             report=lambda event, text: self.listen(
                 Event(event=event, task=plan.task, message=text)
             ),
         )
         with contextlib.ExitStack() as stack:
             await self._hold_environment(plan.base, stack)
-            await jury.choose_answer()
+            await jury.decide()
+
+    def list_judges(self, resting_agents: Collection[str] = ()) -> Judges:
+        """Return the agents that vote on answers. Those at a usage limit do only if all are."""
+        reviews = self.delivery.reviews
+        available = [agent for agent in reviews.pool if agent not in resting_agents]
+        if not Judges(agents=available).list_specs():
+            available = list(reviews.pool)
+        return Judges(named=reviews.reviewer, agents=available)
 
     async def choose_candidate(self, task: str) -> None:
         """Compare the passing candidates of `task`, review the leader, and record the choice.

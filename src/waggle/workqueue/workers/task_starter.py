@@ -10,8 +10,12 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from waggle.agents.command_lines import expand_home
+from waggle.agents.reviews.answer_jury import may_decide
+from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.space import Draft
 from waggle.state.targets import TargetAssign
+from waggle.state.tasks import find_task
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, QueuedTask
 from waggle.workqueue.scheduling import checkpoint_sync, joining
@@ -80,11 +84,10 @@ class TaskStarter:
         scheduled = snapshot.tasks[task]
         if scheduled.state == "running":
             return snapshot.queue.holders[task].is_worker and self._worker.options.max_tasks is None
-        if scheduled.round and not self._can_advance_round(
-            snapshot.queue.tasks[task], scheduled.round
-        ):
+        if scheduled.round and not self._can_advance_round(snapshot, scheduled, scheduled.round):
             return False
         has_work = scheduled.state == "ready" or self._needs_comparison(snapshot, task)
+        has_work = has_work or (scheduled.state == "waiting" and scheduled.round is not None)
         has_work = has_work or self._find_due_review(snapshot, task) is not None
         return has_work and self._worker.conditions.may_take_task(snapshot.queue.tasks[task])
 
@@ -103,9 +106,30 @@ class TaskStarter:
             return due
         return None
 
-    def _can_advance_round(self, task: QueuedTask, current: AttemptRound) -> bool:
+    def _can_advance_round(
+        self, snapshot: Snapshot, scheduled: ScheduledTask, current: AttemptRound
+    ) -> bool:
+        task = snapshot.queue.tasks[scheduled.task]
         agents = self._worker.conditions.list_allowed_agents(task, current)
-        return current.is_decision_due or bool(agents and current.has_free_place)
+        can_attempt = bool(agents and current.has_free_place) and scheduled.state != "waiting"
+        return can_attempt or self._can_decide(snapshot, current)
+
+    def _can_decide(self, snapshot: Snapshot, current: AttemptRound) -> bool:
+        """Return whether this worker can choose the result of a round, or lift its hold."""
+        decision = snapshot.queue.answers.get(current.task)
+        if decision is None or not current.is_complete or current.claims:
+            return current.is_decision_due
+        attempts = self._worker.attempts
+        if not may_decide(attempts.space, find_task(attempts.space.refresh_view(), current.task)):
+            return False
+        if not current.hold:
+            return True
+        judges = attempts.list_judges(self._list_resting_agents(snapshot))
+        return bool(judges.select(decision, attempts.space.replica))
+
+    def _list_resting_agents(self, snapshot: Snapshot) -> tuple[str, ...]:
+        available = self._worker.conditions.list_available_agents(snapshot.queue)
+        return tuple(agent for agent in self._worker.options.agents if agent not in available)
 
     # --- decisions -------------------------------------------------------------------------------
 
@@ -115,16 +139,22 @@ class TaskStarter:
         for task in snapshot.review_branch.due_reviews:
             if self._find_due_review(snapshot, task) and self._can_judge_now(snapshot, task):
                 snapshot = await self._claim_and_review(snapshot.queue.tasks[task])
-        for scheduled in self.list_eligible_tasks(snapshot).values():
+        for scheduled in [item for item in snapshot.tasks.values() if item.round]:
             if self._is_decision_due(snapshot, scheduled):
                 snapshot = await self._claim_and_decide(snapshot.queue.tasks[scheduled.task])
         return snapshot
 
     def _is_decision_due(self, snapshot: Snapshot, scheduled: ScheduledTask) -> bool:
         current = scheduled.round
-        if current is None or not current.is_decision_due or scheduled.state != "ready":
+        if current is None or scheduled.state not in {"ready", "waiting"}:
             return False
-        if current.has_free_place and self._list_agents_for(snapshot, scheduled):
+        if not self._worker.conditions.may_take_task(snapshot.queue.tasks[scheduled.task]):
+            return False
+        is_early = self._running.questions.is_waiting(scheduled.task, self._now_ms())
+        if is_early or not self._can_decide(snapshot, current):
+            return False
+        lacks_agent = current.has_free_place and not current.hold
+        if lacks_agent and self._list_agents_for(snapshot, scheduled):
             return False  # the round has waited long enough, but here is the agent that it lacks
         has_room = len(self._running) <= self._worker.options.jobs
         return has_room and scheduled.task not in self._running.list_tasks()
@@ -145,7 +175,9 @@ class TaskStarter:
         ):
             start = find_start_point(snapshot, scheduled)
             base = start.commit if start else snapshot.target.commit
-            self._running.start(attempts, [AttemptPlan(task=task.id, agent="", base=base)], claim)
+            resting = self._list_resting_agents(snapshot)
+            plan = AttemptPlan(task=task.id, agent="", base=base, resting_agents=resting)
+            self._running.start(attempts, [plan], claim)
         else:
             self._withdraw_claim(claim)
         return snapshot
@@ -241,7 +273,7 @@ class TaskStarter:
         """Return the agents that may start on `scheduled` now."""
         conditions = self._worker.conditions
         usable = set(conditions.list_available_agents(snapshot.queue))
-        if scheduled.round:
+        if scheduled.round and not scheduled.round.tally:
             usable -= {plan.agent for plan in self._running.list_plans(scheduled.task).values()}
         allowed = conditions.list_allowed_agents(
             snapshot.queue.tasks[scheduled.task], scheduled.round
@@ -257,14 +289,17 @@ class TaskStarter:
         scheduled = snapshot.tasks.get(task.id)
         if scheduled and scheduled.round and self._claims.has_place(scheduled.round, claim):
             start = find_start_point(snapshot, scheduled)
+            agents = self._list_agents_for(snapshot, scheduled)
+            busy = [item.plan.agent for item in self._running.list_working()]
             # An attempt that ended during the refresh may be missing from the snapshot.
-            busy_here = {plan.agent for plan in in_use.values()}
-            agents = [
-                item for item in self._list_agents_for(snapshot, scheduled) if item not in busy_here
-            ]
+            if scheduled.round.tally:
+                agents = agents if self._lacks_sample(task.id) else []
+                busy = self._list_earlier_turns(snapshot, task.id)
+            else:
+                busy_here = {plan.agent for plan in in_use.values()}
+                agents = [item for item in agents if item not in busy_here]
             if start and agents and scheduled.state in {"ready", "running"}:
                 self._take_task(snapshot, task.id)
-                busy = [item.plan.agent for item in self._running.list_working()]
                 plan = self._planner.plan_independent_attempt(
                     snapshot, scheduled, start, agents, busy
                 )
@@ -272,6 +307,22 @@ class TaskStarter:
                 return snapshot, True
         self._withdraw_claim(claim)
         return snapshot, False
+
+    def _lacks_sample(self, task_id: str) -> bool:
+        """Return whether the lead lacks more samples now than this worker is already taking."""
+        space = self._worker.attempts.space
+        decision = AnswerReader(space).read_decision(find_task(space.refresh_view(), task_id))
+        return len(self._running.list_plans(task_id)) < decision.propose().count
+
+    def _list_earlier_turns(self, snapshot: Snapshot, task: str) -> list[str]:
+        """Return the agent of each sample of `task` on this device, so that they take turns."""
+        local = (task, self._worker.attempts.space.replica)
+        ended = [
+            expand_home(attempt.command)
+            for attempt in snapshot.queue.attempts
+            if (attempt.task, attempt.replica) == local and attempt.outcome in {"done", "spent"}
+        ]
+        return [*ended, *(plan.agent for plan in self._running.list_plans(task).values())]
 
     def _take_task(self, snapshot: Snapshot, task_id: str) -> None:
         self.taken.add(task_id)

@@ -346,7 +346,7 @@ class Worker:
             self._policy_error,
             self.attempts.forge_guard.is_engaged,
             self._starter.taken,
-            self.running.unjudged,
+            {*self.running.unjudged, *self.running.questions.abandoned},
             has_baseline=self.branch_tester.has_first_baseline,
         )
 

@@ -9,7 +9,7 @@ from waggle.clients.output.final_message import MESSAGE_CHARS_MAX, FinalMessage
 @pytest.mark.parametrize(
     ("message", "expected"),
     [
-        ("**ANSWER:** B\r\n\r\n**CONFIDENCE:** 80%\r\n", ParsedAnswer("B", 80)),
+        ("**ANSWER:** B\r\n\r\n**CONFIDENCE:** 80%\r\n", ParsedAnswer("B", 80, is_marked=True)),
         ("\x1b[1mB\x1b[0m\nCONFIDENCE: 0", ParsedAnswer("B", 0)),
         ("CONFIDENCE: 100", ParsedAnswer("", 100)),
     ],

@@ -1,0 +1,197 @@
+"""Do what the rule asks for a question, short of sampling: check, ask judges, and choose.
+
+Each step is recorded before the next, so any device can continue after an interruption.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+
+from msgspec import Struct
+
+from waggle.agents import command_lines
+from waggle.agents.events import EventName
+from waggle.agents.reviews.answer_check import ConclusionChecker
+from waggle.agents.reviews.answer_vote import BallotCollector, JudgeFailure
+from waggle.agents.runs.answer_states import choose_answer, record_states_after_write
+from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader
+from waggle.errors import WaggleError
+from waggle.log.entry import Agent
+from waggle.ranking.answer_rule import QuestionAction, RuleProposal
+from waggle.ranking.answer_tally import JUDGE_SUFFIX
+from waggle.ranking.question_records import BALLOT_ANSWERS_MAX, JUDGES_MAX, BallotRequest
+from waggle.ranking.votes import identify_voter
+from waggle.space import Draft, LocalSpace
+from waggle.state.question_terms import is_counted
+from waggle.state.tasks import Task, find_task
+from waggle.testrunner.setup.environments import EnvironmentCache
+from waggle.utils.clock import NAME_CHARS_MAX
+from waggle.utils.text import shorten_id
+
+
+class QuestionStalledError(WaggleError):
+    """A judge or a check has given no result, so the question stays open."""
+
+    outage_until_ms: int | None = None
+    """If a judge's service is unavailable, when it expects to be back, or 0 if that is unknown."""
+
+
+class Judges(Struct, frozen=True, kw_only=True):
+    """The agents that can vote on this device."""
+
+    named: str | None = None
+    """The one that the user has named."""
+    agents: Sequence[str] = ()
+    """Without one, the known clients among these vote."""
+
+    def list_specs(self) -> dict[str, str]:
+        """Return each judge's command, by the name that it votes under."""
+        specs = {}
+        for spec in [self.named] if self.named else self.agents:
+            command = command_lines.resolve_agent_spec(spec)
+            if self.named or command.output_format is not None:
+                specs[command.name[: NAME_CHARS_MAX - len(JUDGE_SUFFIX)] + JUDGE_SUFFIX] = spec
+        return dict(list(specs.items())[:JUDGES_MAX])
+
+    def select(self, decision: AnswerDecision, replica: str) -> dict[str, str]:
+        """Return those of `list_specs` that should vote now, on the device `replica`."""
+        tally = decision.tally
+        action = decision.propose(is_sampling_over=True).action
+        if decision.chosen or action in {QuestionAction.SAMPLE, QuestionAction.CHECK}:
+            return {}
+        unheard = {
+            name: spec
+            for name, spec in self.list_specs().items()
+            if not tally.has_heard(f"{replica}/{name}")
+        }
+        # A count needs no judge. Without one, only agreement makes an unnamed judge unnecessary.
+        is_wanted = not decision.terms.lead and (self.named or len(tally.standing) > 1)
+        if action is QuestionAction.ASK_JUDGE or (action is QuestionAction.CHOOSE and is_wanted):
+            return unheard
+        return {
+            name: spec
+            for name, spec in unheard.items()
+            if identify_voter(f"{replica}/{name}", decision.electorate) in decision.electorate
+        }
+
+
+def may_decide(space: LocalSpace, task: Task) -> bool:
+    """Return whether a race or a worker on this device may do more for `task` than add samples."""
+    if task.body.has_check_function:  # only the caller of `decide` has that function
+        return False
+    return not (is_counted(task.body) and space.is_enrolled)
+
+
+class AnswerJury(Struct, frozen=True, kw_only=True):
+    """What decides one question in a race or a worker, and where its programs run."""
+
+    space: LocalSpace
+    task: str
+    judges: Judges
+    by: Agent
+    """The writer of the choice."""
+    base: str
+    """The commit that judges and the check can read."""
+    environments: EnvironmentCache
+    directory: str
+    check_timeout_s: float
+    report: Callable[[EventName, str], object]
+    attempts: int | None = None
+    """The most samples that the caller allows a lead, in place of the task's own number."""
+
+    async def decide(self) -> RuleProposal:
+        """Take the question as far as its samples allow, and return what it needs next.
+
+        Raise QuestionStalledError if the check or a judge gives no result.
+        """
+        task, decision = self._read_question()
+        proposal = decision.propose(is_sampling_over=True)
+        if is_counted(task.body) and self.space.is_enrolled:
+            return proposal
+        if proposal.action is QuestionAction.CHECK and task.body.check:
+            error = await self._check_conclusions(task, proposal)
+            task, decision = self._read_question()
+            proposal = decision.propose(is_sampling_over=True)
+            if (
+                error and proposal.action is QuestionAction.CHECK
+            ):  # no other conclusion has won without it
+                raise QuestionStalledError(error.code, error.message, error.next_step)
+        if judges := self.judges.select(decision, self.space.replica):
+            await self._hold_ballot(decision, judges)
+            task, decision = self._read_question()
+            proposal = decision.propose(is_sampling_over=True)
+        if proposal.action is QuestionAction.CHOOSE and may_decide(self.space, task):
+            self._choose(task, proposal)
+        else:
+            record_states_after_write(self.space, [task.id])  # named voters may have decided
+        return proposal
+
+    def _read_question(self) -> tuple[Task, AnswerDecision]:
+        task = find_task(self.space.refresh_view(), self.task)
+        return task, AnswerReader(self.space).read_decision(task).with_attempts(self.attempts)
+
+    def _choose(self, task: Task, proposal: RuleProposal) -> None:
+        winner = choose_answer(self.space, task, proposal, self.by)
+        contenders = proposal.conclusions
+        if len(contenders) > 1 and not any(item.approvers for item in contenders):
+            self.report("warning", f"the answers differ, and {winner.name}'s won without a vote")
+
+    async def _check_conclusions(self, task: Task, proposal: RuleProposal) -> WaggleError | None:
+        """Check each conclusion in `proposal`, and return the first error of a check."""
+        checker = ConclusionChecker(
+            space=self.space,
+            task=task,
+            base=self.base,
+            environments=self.environments,
+            directory=self.directory,
+            timeout_s=self.check_timeout_s,
+        )
+        errors = []
+        for conclusion in proposal.conclusions:
+            answer = conclusion.first
+            try:
+                run = await checker.check(answer)
+            except WaggleError as error:  # another conclusion may still pass
+                errors.append(error)
+                continue
+            outcome = "failed" if run.body.exit else "passed"
+            self.report("tested", f"{answer.name}'s answer {outcome} the check")
+        return next(iter(errors), None)
+
+    async def _hold_ballot(self, decision: AnswerDecision, judges: dict[str, str]) -> None:
+        shown = decision.tally.standing[:BALLOT_ANSWERS_MAX]
+        # Without this record, the next worker would decide as if nobody had wanted a judge.
+        request = BallotRequest(
+            task=self.task, candidates=tuple(item.first.id for item in shown), judges=tuple(judges)
+        )
+        self.space.append(Draft(body=request), self.by)
+        collector = BallotCollector(
+            space=self.space,
+            task=self.task,
+            by=self.by,
+            base=self.base,
+            environments=self.environments,
+            directory=self.directory,
+            report=self.report,
+            asks_both_orders=len(self.judges.list_specs()) == 1,
+        )
+        async with asyncio.TaskGroup() as group:
+            jobs = [
+                group.create_task(collector.collect_votes(name, spec, shown))
+                for name, spec in judges.items()
+            ]
+        if failures := [failure for job in jobs if (failure := job.result())]:
+            raise self._build_stalled_error(failures)
+
+    def _build_stalled_error(self, failures: Sequence[JudgeFailure]) -> QuestionStalledError:
+        problems = "; ".join(f"{item.name} did not vote: {item.problem}" for item in failures)
+        error = QuestionStalledError(
+            "failed",
+            f"no answer was chosen, and all are kept, because {problems}",
+            f"{failures[0].next_step} The votes stay owed until a judge gives them, or you approve "
+            f"one of the answers in `waggle choose {shorten_id(self.task)}`.",
+        )
+        outages = [item.outage_until_ms for item in failures if item.outage_until_ms is not None]
+        error.outage_until_ms = max(outages, default=None)
+        return error

@@ -1,0 +1,123 @@
+"""What the log records about deciding a question: requested ballots, and the count's choices."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Container, Iterable, Mapping
+from typing import Annotated, ClassVar
+
+from msgspec import Meta, Struct
+
+from waggle.log.entry import Body, Entry, Id, Name
+from waggle.ranking.votes import Vote
+from waggle.view.view import decode_json_strings, encode_json_array
+
+COUNTER_NAME = "waggle-count"
+"""The only named voter of a question with a lead, a check or a schema. It votes for the choice.
+
+Versions up to 0.7.1 know none of these terms, but they wait for a named voter, and so cannot decide
+too early. Here its vote is a choice and not a vote, so no tally or list of voters has it.
+"""
+BALLOT_ANSWERS_MAX = 512
+JUDGES_MAX = 64
+
+
+class BallotRequest(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """Judges on this device are about to be asked. The question stays open until they vote."""
+
+    KIND: ClassVar[str] = "ballot.request"
+    REFS: ClassVar[tuple[str, ...]] = ("task", "candidates")
+    task: Id
+    candidates: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=BALLOT_ANSWERS_MAX)]
+    """The answers that the judges see, one for each conclusion."""
+    judges: Annotated[tuple[Name, ...], Meta(min_length=1, max_length=JUDGES_MAX)]
+    """The names under which they vote."""
+
+
+SCHEMA = """
+CREATE TABLE ballot_request(task TEXT, at INTEGER, replica TEXT, candidates TEXT NOT NULL,
+  judges TEXT NOT NULL, PRIMARY KEY(task, at, replica)) WITHOUT ROWID;
+CREATE TABLE counted_choice(candidate TEXT, at INTEGER, replica TEXT, reason TEXT NOT NULL,
+  PRIMARY KEY(candidate, at, replica)) WITHOUT ROWID;
+"""
+DIGESTS: Mapping[str, str] = {
+    "ballot_request": "SELECT * FROM ballot_request ORDER BY task, at, replica",
+    "counted_choice": "SELECT * FROM counted_choice ORDER BY candidate, at, replica",
+}
+
+
+def is_counted_choice(entry: Entry, vote: Vote) -> bool:
+    """Return whether `vote` records that the rule has chosen an answer."""
+    return entry.by.name == COUNTER_NAME and vote.raced and vote.score > 50
+
+
+def fold_counted_choices(db: sqlite3.Connection, entries: Iterable[tuple[Entry, Vote]]) -> None:
+    rows = [(vote.candidate, entry.at, entry.replica, vote.reason or "") for entry, vote in entries]
+    db.executemany("INSERT OR IGNORE INTO counted_choice VALUES(?,?,?,?)", rows)
+
+
+def fold_requests(db: sqlite3.Connection, entries: Iterable[tuple[Entry, BallotRequest]]) -> None:
+    for entry, body in entries:
+        lists = encode_json_array(body.candidates), encode_json_array(body.judges)
+        row = (body.task, entry.at, entry.replica, *lists)
+        db.execute("INSERT OR IGNORE INTO ballot_request VALUES(?,?,?,?,?)", row)
+
+
+# --- reading -------------------------------------------------------------------------------------
+
+
+class RequestedBallot(Struct, frozen=True):
+    """A request for votes, as the view stores it."""
+
+    candidates: tuple[str, ...]
+    judges: tuple[str, ...]
+    """As `replica/name`."""
+
+
+def list_requests(
+    db: sqlite3.Connection, task: str, trusted: Container[str]
+) -> list[RequestedBallot]:
+    """Return the ballots that `trusted` devices have requested for `task`, latest first."""
+    rows = db.execute(
+        "SELECT replica, candidates, judges FROM ballot_request WHERE task = ?"
+        " ORDER BY at DESC, replica DESC",
+        (task,),
+    )
+    requests = []
+    for replica, candidates, names in rows:
+        if replica in trusted:
+            judges = tuple(f"{replica}/{name}" for name in decode_json_strings(names))
+            requests.append(RequestedBallot(decode_json_strings(candidates), judges))
+    return requests
+
+
+class CountedChoice(Struct, frozen=True):
+    """When the rule chose an answer, and why."""
+
+    at: int
+    reason: str
+
+
+def read_counted_choices(
+    db: sqlite3.Connection, candidates: Iterable[str], devices: Container[str]
+) -> dict[str, CountedChoice]:
+    """Return the first choice by one of `devices` for each of `candidates` that has any."""
+    rows = db.execute(
+        "SELECT candidate, at, replica, reason FROM json_each(?)"
+        " CROSS JOIN counted_choice ON candidate = value ORDER BY at, replica",
+        (encode_json_array(candidates),),
+    )
+    choices: dict[str, CountedChoice] = {}
+    for candidate, at, replica, reason in rows:
+        if replica in devices:
+            choices.setdefault(candidate, CountedChoice(at, reason))
+    return choices
+
+
+def has_counted_choices(db: sqlite3.Connection) -> bool:
+    return db.execute("SELECT 1 FROM counted_choice").fetchone() is not None
+
+
+def list_counted_answers(db: sqlite3.Connection) -> list[str]:
+    """Return every answer that the count of any device has chosen."""
+    return [answer for (answer,) in db.execute("SELECT DISTINCT candidate FROM counted_choice")]
