@@ -81,8 +81,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "a marker between them. So do a final message, including a reviewer's, a report and\n"
             "a follow-up. A report says how many follow-ups were left out, and is cut further if\n"
             "the candidate would not fit into a log entry.\n\n"
-            "An answer is never cut when it is stored, but a judge sees only the start and\n"
-            "end of one that exceeds its share."
+            "An answer is never cut when it is stored. If the answers for one prompt exceed\n"
+            "their limit, the longest appear as an excerpt, with the path of a file that holds\n"
+            "the whole answer."
         ),
         {
             "A plan": "agents.runs.query:ANSWER_BYTES_MAX",
@@ -99,7 +100,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
                 "clients.output.final_message:WHOLE_MESSAGE_CHARS_MAX"
             ),
             "Any other answer, by default": "utils.clock:CONTENT_BYTES_MAX",
-            "All answers that a judge sees": "agents.reviews.answer_vote:SHOWN_CHARS_MAX",
+            "All answers in one prompt": "agents.runs.answer_budget:ANSWERS_CHARS_MAX",
+            "The excerpt of one that does not fit": "agents.runs.answer_budget:EXCERPT_CHARS_MAX",
+            "A prompt that is passed as an argument": "agents.command_lines:ARGUMENT_BYTES_MAX",
             "Independent attempts at a task": "state.task_entries:INDEPENDENT_ATTEMPTS_MAX",
             "The log of an agent or a test run": "utils.clock:OUTPUT_BYTES_MAX",
             "One file in a candidate, by default": "utils.clock:CONTENT_BYTES_MAX",

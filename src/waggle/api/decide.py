@@ -204,7 +204,7 @@ class StepDecider:
         text_hash = reader.read_text_version(task).hash_with_note()
         if text_hash not in self._prompt_by_hash:
             _refuse_untrusted_text(space, task)
-            self._prompt_by_hash[text_hash] = load_prompt_with_answers(space, task, reader)
+            self._prompt_by_hash[text_hash] = load_prompt_with_answers(space, task, reader=reader)
         open_turns = step_agents.iter_open_turns(self._request.agents, decision.tally.authors)
         return self._take_samples(task, text_hash, list(itertools.islice(open_turns, count)))
 

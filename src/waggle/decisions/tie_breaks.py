@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from waggle.agents.reviews.judge import Judgment, ask_judge
-from waggle.agents.runs.task_text import load_prompt_with_answers
+from waggle.agents.runs.task_text import list_answer_files, load_prompt_with_answers
 from waggle.errors import WaggleError
 from waggle.log import statements
 from waggle.log.entry import Agent
@@ -121,6 +121,7 @@ def have_judge_answer(
             lambda answer: space.append(
                 Draft(body=answer.build_cost_entry("judge", task.id)), asker
             ),
+            attachments=list_answer_files(space, task),
         )
     )
     correct_value = sides[verdict.number - 1].value

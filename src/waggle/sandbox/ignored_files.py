@@ -21,11 +21,11 @@ from waggle.sandbox.file_trees import list_available_names
 from waggle.sandbox.symlinks import is_package_environment
 from waggle.utils.files import iter_parent_dirs, read_cache_file, write_private_file
 from waggle.worktree import capture
-from waggle.worktree.run_dirs import TreeGit, Worktree
+from waggle.worktree.run_dirs import ANSWER_COPIES_DIR, TreeGit, Worktree
 
 GENERATED_DIRS = mounts.EXCLUDED_CACHES | {
     ".git", ".cache", ".eggs", ".gradle", ".hypothesis", ".next", ".nox", ".nyc_output", ".tox",
-    ".turbo", "htmlcov",
+    ".turbo", "htmlcov", ANSWER_COPIES_DIR,
 }  # fmt: skip
 """Directories that tools generate, besides environments and those with a CACHEDIR.TAG.
 

@@ -49,6 +49,8 @@ _INHERITED_CONFIG = re.compile(
     r"|filter\..*|init\.defaultbranch|user\.(name|email)"
 )
 """The user's settings that an agent's git inherits. Others may contain secrets or name programs."""
+ANSWER_COPIES_DIR = ".waggle-answers"
+"""The directory in a run's tree with the answers that do not fit into its agent's prompt."""
 REMOVE_ATTEMPTS = 20
 REMOVE_PAUSE_S = 0.2
 """The number of attempts to remove a directory that is still being written, and their delay."""

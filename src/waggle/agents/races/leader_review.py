@@ -12,6 +12,7 @@ from waggle.agents.races.race import Race
 from waggle.agents.races.race_status import select_runs
 from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.pair_review import PairReviewer
+from waggle.agents.runs.task_text import list_answer_files
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.outcome import Outcome
 from waggle.space import Draft, LocalSpace
@@ -57,6 +58,7 @@ async def grade_leader(
             Draft(body=answer.build_cost_entry("reviewer", task.id)), reviewer.by
         ),
         verdict=leader.verdict,
+        attachments=list_answer_files(space, task),
     )
     if vote.rejects:
         doubt = " ".join(f"The reviewer would reject it. {vote.check or vote.reason}".split())

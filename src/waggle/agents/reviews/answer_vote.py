@@ -13,12 +13,12 @@ from msgspec import Struct
 from waggle.agents import command_lines
 from waggle.agents.events import EventName
 from waggle.agents.reviews import reviewer
+from waggle.agents.reviews.judge_material import load_judge_material
 from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.agents.runs.submission import format_exit_status
 from waggle.clients.output.answer_text import AnswerVote, parse_votes
 from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS
-from waggle.clients.output.final_message import truncate_middle
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking import votes
@@ -30,8 +30,6 @@ from waggle.utils.text import format_count, sanitize_line, shorten_id
 
 APPROVAL, ABSTENTION, REJECTION = 100, 50, 0
 _INCONSISTENT_REASON = "its votes changed with the order of the answers"
-SHOWN_CHARS_MAX = 300_000
-"""A judge sees at most this much of all answers together."""
 _MENTION = re.compile(r"\banswer ([0-9]{1,4})\b", re.IGNORECASE)
 _PROMPT = """\
 Judge the answers that other agents gave to this task:
@@ -141,22 +139,19 @@ class BallotCollector(Struct, frozen=True, kw_only=True):
 
     async def _ask_voter(self, spec: str, texts: Sequence[str], log_path: str) -> ClientAnswer:
         space = self.space
+        material = load_judge_material(space, find_task(space.refresh_view(), self.task), texts)
         sections = []
-        for number, text in enumerate(texts, 1):
-            shown = truncate_middle(text, SHOWN_CHARS_MAX // len(texts))
-            if shown != text:
-                self.report("warning", "the judge sees only the start and end of a long answer")
+        for number, answer in enumerate(material.answers, 1):
             # Every line is quoted, so that no answer can pose as another one or as a vote.
-            quoted = "".join(f"> {line}\n" for line in shown.replace("\0", " ").splitlines())
-            sections.append(f"# Answer {number}\n\n{quoted}")
-        task = reviewer.load_task_text(space, find_task(space.refresh_view(), self.task))
+            quoted = "".join(f"> {line}\n" for line in answer.text.replace("\0", " ").splitlines())
+            sections.append(f"# Answer {number}\n\n{quoted}{answer.notice}")
         for directory in (self.directory, os.path.dirname(log_path)):
             os.makedirs(directory, exist_ok=True)
         return await query_agent(
             await self.environments.prepare(self.base),
             self.base,
             spec,
-            _PROMPT.format(task=task, answers="\n".join(sections)),
+            _PROMPT.format(task=material.task_text, answers="\n".join(sections)),
             tempfile.mkdtemp(prefix="review-", dir=self.directory),
             log_path,
             timeout_s=reviewer.REVIEW_TIMEOUT_S,
@@ -164,6 +159,7 @@ class BallotCollector(Struct, frozen=True, kw_only=True):
             on_answer=lambda reply: space.append(
                 Draft(body=reply.build_cost_entry("judge", self.task)), self.by
             ),
+            attachments=material.attachments,
         )
 
     def _clean_reason(self, reason: str, shown: Sequence[Conclusion]) -> str:

@@ -7,7 +7,7 @@ not see which candidates, or how many, returned each value.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
@@ -48,7 +48,7 @@ class Judgment(Struct, frozen=True, kw_only=True):
     explanation: str
 
 
-async def ask_judge(
+async def ask_judge(  # noqa: PLR0913 - the arguments are independent
     test_env: TestEnvironment,
     base: str,
     spec: str,
@@ -57,11 +57,14 @@ async def ask_judge(
     directory: str,
     log_path: str,
     on_answer: Callable[[ClientAnswer], object],
+    *,
+    attachments: Sequence[str] = (),
 ) -> Judgment:
     """Ask an agent to answer `question` in a temporary checkout of `base`.
 
     The values are shown in their given order. `on_answer` receives the answer even if it is
     unusable or the judge is interrupted. Raises `failed` if the agent does not choose a value.
+    `attachments` are the files that `prompt` names.
     """
     values = [side.value for side in question.sides]
     value_list = "\n".join(
@@ -77,6 +80,7 @@ async def ask_judge(
         log_path,
         timeout_s=JUDGE_TIMEOUT_S,
         run_label="judge",
+        attachments=attachments,
         on_answer=on_answer,
     )
     command, summary = answer.command, answer.summary

@@ -19,6 +19,7 @@ from waggle.agents import command_lines
 from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, load_prompt_diff
 from waggle.agents.runs.query import query_agent
+from waggle.agents.runs.task_text import list_answer_files
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
@@ -219,6 +220,7 @@ async def _ask_for_choice(
         log_path,
         timeout_s=single_review.REVIEW_TIMEOUT_S,
         run_label="review",
+        attachments=list_answer_files(space, task),
         on_answer=lambda answer: space.append(
             Draft(body=answer.build_cost_entry("reviewer", task.id)), reviewer.by
         ),

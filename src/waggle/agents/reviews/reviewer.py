@@ -12,6 +12,7 @@ from waggle.agents import command_lines
 from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.reviews.prompt_diff import load_prompt_diff
 from waggle.agents.runs import prompts
+from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.agents.runs.rebases import apply_change
 from waggle.agents.runs.task_text import load_prompt_with_answers
@@ -181,8 +182,11 @@ def choose_reviewer(authors: Sequence[str], agents: Sequence[str]) -> str | None
     )
 
 
-def load_task_text(space: LocalSpace, task: Task) -> str:
-    """Return `task` as a reviewer gets it: with its note, and the user's answers and messages."""
+def load_task_text(space: LocalSpace, task: Task, chars_max: int = ANSWERS_CHARS_MAX) -> str:
+    """Return `task` as a reviewer gets it: with its note, and the user's answers and messages.
+
+    `chars_max` is the budget for the answers of its dependencies.
+    """
     db = space.refresh_view()
     trusted = get_trusted_replicas(db, space.replica)
     answers = prompts.format_answers(list_questions(db, trusted, task.id))
@@ -190,7 +194,7 @@ def load_task_text(space: LocalSpace, task: Task) -> str:
         _MESSAGE.format(to="one agent only" if item.agent else "the agents", text=item.text)
         for item in list_task_messages(db, task.id, trusted)
     )
-    return f"{load_prompt_with_answers(space, task)}{answers}{messages}"
+    return f"{load_prompt_with_answers(space, task, chars_max)}{answers}{messages}"
 
 
 async def review_candidate(  # noqa: PLR0913 - the arguments are independent
@@ -204,11 +208,13 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
     *,
     verdict: Verdict,
     approved: tuple[str, str] | None = None,
+    attachments: Sequence[str] = (),
 ) -> ReviewerVote:
     """Have the agent `spec` review `change`, a base and a commit, made for the task `prompt`.
 
     `on_answer` receives the answer, with its cost, however the reviewer exits. Raise `failed` if
     the reviewer reaches no decision. `approved` is the version that was approved before a rebase.
+    `attachments` are the files that `prompt` names.
     """
     commit, request = await asyncio.to_thread(
         _build_review_commit_and_prompt, test_env.repository, change, prompt, verdict, approved
@@ -222,6 +228,7 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
         log_path,
         timeout_s=REVIEW_TIMEOUT_S,
         run_label="review",
+        attachments=attachments,
         on_answer=on_answer,
     )
     command, process_end = answer.command, answer.process_end

@@ -17,6 +17,8 @@ denied_hosts      the hosts that the network allow-list denied to a run
 instructions      the instructions that clients get after the task
 prompts           stores prompts of any length
 task_text         the text that agents see, and the candidates made for another
+answer_budget     fits answers into a prompt, and passes the others as files
+answer_copies     gives an agent its copies of those files
 text_versions     the hashes of that text
 chosen_answers    reads which answer completes a task
 chosen_digests    spares it the questions earlier in a chain

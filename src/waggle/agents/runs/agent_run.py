@@ -285,6 +285,7 @@ class AgentRun:
             session=self.conversation.session_id,
             variables=build_run_env_vars(self.space.name, self.run, self.by, self.prompt, home),
             other_tasks=self.other_tasks,
+            attachments=briefing.attachments,
             broker=self.run_context.brokers.open(self.run, self.by, tree.tree),
             gateway=gateway,
             services=services,

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
+from waggle.agents.runs import answer_copies
 from waggle.agents.runs.client_sandbox import wrap_client_command
 from waggle.agents.runs.instructions import describe_answer_format, describe_services
 from waggle.agents.runs.reports import REPORT_FILE
@@ -43,11 +44,20 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     gateway: NetworkGateway,
     services: ServiceRun,
     other_tasks: str = "",
+    attachments: Sequence[str] = (),
 ) -> tuple[ProgramStart, bytes]:
-    """Return how to start `command` on `task` in `tree`, and its standard input."""
+    """Return how to start `command` on `task` in `tree`, and its standard input.
+
+    `attachments` are the files with long answers, of which the agent gets copies.
+    """
     directory, tests = task.body.folder or "", task.body.tests
     if not os.path.isdir(os.path.join(tree.tree, directory)):
         directory = ""  # the user was in a directory that git does not track
+    copies = answer_copies.copy_files_into_run(test_env.sandbox, tree, attachments, directory)
+    prompt = answer_copies.refer_to_copies(prompt, copies)
+    if copies and "WAGGLE_PROMPT" in variables:
+        whole_prompt = answer_copies.refer_to_copies(variables["WAGGLE_PROMPT"], copies)
+        variables = {**variables, "WAGGLE_PROMPT": whole_prompt}
     if task.body.wants_answer:
         prompt += describe_answer_format(command)
         variables = {**variables, "WAGGLE_ANSWER": "1"}

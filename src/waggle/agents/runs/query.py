@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 
 from msgspec import Struct
@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
+from waggle.agents.runs import answer_copies
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.agents.runs.session_files import read_session_files
 from waggle.clients.output.transcript_parser import (
@@ -90,6 +91,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     run_label: str,
     answer_file: str | None = None,
     answer_template: str = "",
+    attachments: Sequence[str] = (),
     on_answer: Callable[[ClientAnswer], object] = lambda _answer: None,
     on_warning: Callable[[str], object] = lambda _message: None,
 ) -> ClientAnswer:
@@ -99,7 +101,8 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     root of the checkout to which it can write its answer. It starts as `answer_template` and counts
     only once the agent saves it. `on_answer` receives the answer of every agent that started, even
     if it fails or this call is cancelled, so that its cost is always counted. `on_warning` is told
-    which of the client's settings do not apply, and which hosts it was denied.
+    which of the client's settings do not apply, and which hosts it was denied. `attachments` are
+    the files with long answers that `prompt` names, of which the agent gets copies.
     """
     command = command_lines.resolve_agent_spec(spec)
     tree = await runner.check_out_commit(test_env, directory, base)
@@ -109,8 +112,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     services = ServiceRun("reviewer", test_env.warn)
     try:
         remove_if_present(log_path)
-        if answer_file:
-            _reset_answer_file(os.path.join(tree.tree, answer_file), answer_template)
+        _reset_answer_file(tree.tree, answer_file, answer_template)
         start, stdin = await asyncio.to_thread(
             _build_start_and_stdin,
             test_env,
@@ -119,6 +121,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
             tree,
             command,
             prompt,
+            attachments,
             run_label,
         )
         for warning in logins.take_warnings():
@@ -148,7 +151,10 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     return replace(answer, denied_hosts=tuple(gateway.denied_hosts))
 
 
-def _reset_answer_file(path: str, template: str) -> None:
+def _reset_answer_file(tree: str, name: str | None, template: str) -> None:
+    if not name:
+        return
+    path = os.path.join(tree, name)
     remove_if_present(path)
     if template:
         write_file(path, template.encode())
@@ -170,8 +176,11 @@ def _build_start_and_stdin(
     tree: Worktree,
     command: command_lines.AgentCommand,
     prompt: str,
+    attachments: Sequence[str],
     run_label: str,
 ) -> tuple[ProgramStart, bytes]:
+    copies = answer_copies.copy_files_into_run(test_env.sandbox, tree, attachments)
+    prompt = answer_copies.refer_to_copies(prompt, copies)
     launch = command_lines.build_launch(
         command,
         prompt,

@@ -16,8 +16,9 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.runs import prompts, task_text
+from waggle.agents.runs import answer_budget, prompts, task_text
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
+from waggle.clients.output.final_message import truncate_middle
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
@@ -68,12 +69,21 @@ class RunBriefing(Struct, frozen=True, kw_only=True):
     text: TaskText
     message_ids: tuple[str, ...]
     """The messages that need a receipt."""
+    attachments: tuple[str, ...] = ()
+    """The files with the long answers that the task's text names."""
 
 
 def is_run_stopped(space: LocalSpace, run: Run) -> bool:
     """Return whether a person has asked `run`, which is on this device, to stop."""
     db = space.refresh_view()
     return steering.is_run_stopped(db, run, space.replica, get_trusted_replicas(db, space.replica))
+
+
+def _describe_withdrawn_text(earlier: str, current: str) -> str:
+    """Quote the `earlier` text of a task, as far as the `current` one leaves room for it."""
+    # Both may hold answers, and they go into the same prompt.
+    room = max(answer_budget.ANSWERS_CHARS_MAX - len(current), answer_budget.EXCERPT_CHARS_MAX)
+    return _WITHDRAWN.format(prompts.fence_as_data(truncate_middle(earlier, room)))
 
 
 class Steering:
@@ -86,6 +96,7 @@ class Steering:
         self._run = run
         self._by = by
         self._path = get_session_dir(space, task.id, run) + _SEEN_SUFFIX
+        self._planned_task = task
         self._planned = self._load_text(task)
         """The text in the prompt that the caller built."""
         self._seen = read_cache_file(self._path, TaskText)
@@ -111,7 +122,7 @@ class Steering:
             parts.append(_EDITED.format(current.text))
         news, summary = [], []
         if self._seen and self._is_edited(task):
-            withdrawn = _WITHDRAWN.format(prompts.fence_as_data(self._seen.text))
+            withdrawn = _describe_withdrawn_text(self._seen.text, current.text)
             parts.append(withdrawn)
             news += [_EDITED.format(current.text), withdrawn]
             summary.append("the task was edited; continuing with its new text")
@@ -141,6 +152,7 @@ class Steering:
             summary=summary,
             text=replace(current, messages=tuple(message.id for message, _ in messages)),
             message_ids=tuple(message.id for message in pending)[: steering.RECEIPT_MESSAGES_MAX],
+            attachments=task_text.list_answer_files(self._space, task or self._planned_task),
         )
 
     async def wait_for_action(

@@ -5,9 +5,12 @@ That text includes the answers of the task's dependencies, so a new answer acts 
 
 from __future__ import annotations
 
+import os
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from waggle.agents.runs import prompts
+from waggle.agents.runs import answer_budget, prompts
+from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX, ShownAnswer
 from waggle.agents.runs.chosen_answers import AnswerReader, read_answer_text
 
 if TYPE_CHECKING:
@@ -17,6 +20,8 @@ if TYPE_CHECKING:
 OUTDATED_REASON = (
     "out of date: the task was edited or got a message or a new answer since it was made"
 )
+_ANSWERS_DIR = "long-answers"
+"""Among a task's run files, so that it is removed with them."""
 _GIVEN_ANSWER = """
 
 This task depends on an earlier question. The fenced text is that question and the answer that was
@@ -32,16 +37,57 @@ Your conclusion must be JSON that fits this schema:
 
 
 def load_prompt_with_answers(
-    space: LocalSpace, task: Task, reader: AnswerReader | None = None
+    space: LocalSpace,
+    task: Task,
+    chars_max: int = ANSWERS_CHARS_MAX,
+    *,
+    reader: AnswerReader | None = None,
 ) -> str:
-    """Return the prompt of `task` with its note, and with the answers of its dependencies."""
+    """Return the prompt of `task` with its note, and with the answers of its dependencies.
+
+    Answers beyond `chars_max` are saved as files, which `list_answer_files` returns.
+    """
     text = prompts.load_prompt_with_note(space, task)
-    for question, answer in (reader or AnswerReader(space)).list_given_answers(task):
-        exchange = f"{question.body.title}\n\n{read_answer_text(space, answer)}"
-        text += _GIVEN_ANSWER.format(prompts.fence_as_data(exchange))
+    for question, answer in _fit_given_answers(space, task, chars_max, reader):
+        exchange = f"{question.body.title}\n\n{answer.text}"
+        text += _GIVEN_ANSWER.format(prompts.fence_as_data(exchange)) + answer.notice
     if task.body.schema:
         text += _SCHEMA_REQUEST.format(task.body.schema)
     return text
+
+
+def list_answer_files(
+    space: LocalSpace, task: Task, chars_max: int = ANSWERS_CHARS_MAX
+) -> tuple[str, ...]:
+    """Return the files that `load_prompt_with_answers` has named for `task`."""
+    if not os.path.isdir(space.get_run_path(task.id, _ANSWERS_DIR)):
+        return ()  # the usual case, in which the answers need not be read again
+    given = _fit_given_answers(space, task, chars_max)
+    return answer_budget.list_files([answer for _, answer in given])
+
+
+def fit_own_answers(space: LocalSpace, task: Task, texts: Sequence[str]) -> list[ShownAnswer]:
+    """Fit `texts`, which answer `task`, into the budget that they share with its given answers.
+
+    The given answers keep what they need, up to half of it.
+    """
+    given = AnswerReader(space).list_given_answers(task)
+    given_chars = sum(len(read_answer_text(space, answer)) for _, answer in given)
+    chars_max = ANSWERS_CHARS_MAX - min(given_chars, ANSWERS_CHARS_MAX // 2)
+    directory = space.get_run_path(task.id, _ANSWERS_DIR)
+    return answer_budget.fit_and_save_answers(texts, directory, chars_max)
+
+
+def _fit_given_answers(
+    space: LocalSpace, task: Task, chars_max: int, reader: AnswerReader | None = None
+) -> list[tuple[Task, ShownAnswer]]:
+    """Return each dependency of `task` that has an answer, with that answer as it is shown."""
+    given = (reader or AnswerReader(space)).list_given_answers(task)
+    questions = [question for question, _ in given]
+    texts = [read_answer_text(space, answer) for _, answer in given]
+    directory = space.get_run_path(task.id, _ANSWERS_DIR)
+    shown = answer_budget.fit_and_save_answers(texts, directory, chars_max)
+    return list(zip(questions, shown, strict=True))
 
 
 def hash_task_text(space: LocalSpace, task: Task) -> str:

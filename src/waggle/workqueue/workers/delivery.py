@@ -28,6 +28,7 @@ from waggle.agents.reviews.reviewer import (
 from waggle.agents.runs.publish import WorkerReport, publish_commit
 from waggle.agents.runs.run_context import build_agent_identity
 from waggle.agents.runs.submission import DeliveryResult, Submission
+from waggle.agents.runs.task_text import list_answer_files
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking.candidate_entries import HELD_FOR_MAX, MESSAGE_CHARS_MAX
@@ -121,6 +122,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
                 ),
                 verdict=verdict,
                 approved=approved,
+                attachments=list_answer_files(space, task),
             )
         except WaggleError as error:
             message = f"{error.message}; keeping the verdict of the tests"
