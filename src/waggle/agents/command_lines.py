@@ -24,7 +24,7 @@ from waggle.agents import acp
 from waggle.clients import CLIENTS, CLIENTS_BY_NAME, allowed_commands, get_client, providers
 from waggle.clients.base import PROMPT_PLACEHOLDER, SESSION_PLACEHOLDER, Client
 from waggle.clients.output.transcript_parser import OutputFormat
-from waggle.errors import WaggleError
+from waggle.errors import InvalidError, WaggleError
 from waggle.utils.process import INTERRUPT_FIRST_ENV, STOPS_CHILDREN_ENV
 
 ARGUMENT_BYTES_MAX = 131_071
@@ -46,6 +46,10 @@ _ANY_PROVIDER_KEY = "|".join(
     )
 )
 """Matches the API keys for multi-provider clients and plain command lines."""
+
+
+class PromptTooLongError(InvalidError):
+    """A prompt does not fit into an argument of an agent's command line."""
 
 
 class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
@@ -259,12 +263,14 @@ def _substitute_prompt(name: str, arg: str, prompt: str) -> str:
             "Remove the NUL character from the prompt.",
         )
     filled = arg.replace(PROMPT_PLACEHOLDER, prompt)
-    if len(filled.encode(errors="surrogateescape")) > ARGUMENT_BYTES_MAX:
-        raise WaggleError(
+    size = len(filled.encode(errors="surrogateescape"))
+    if size > ARGUMENT_BYTES_MAX:
+        raise PromptTooLongError(
             "invalid",
-            f"the prompt is too long to pass to {name} as an argument: the limit is "
-            f"{ARGUMENT_BYTES_MAX} bytes",
-            "Shorten it, or use an agent that reads standard input.",
+            f"the prompt is too long to pass to {name} as an argument: it has {size:,} bytes, "
+            f"and the limit is {ARGUMENT_BYTES_MAX:,}",
+            f"Use an agent that reads standard input, as a command without {PROMPT_PLACEHOLDER} "
+            "does, or shorten the task and the answers that it depends on.",
         )
     return filled
 

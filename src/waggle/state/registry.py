@@ -30,7 +30,7 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold("asks", 1, "431436f7", "ask", "state.query_costs:QUERY_COST_FOLD"),
     LazyFold("remarks", 1, "d308316c", "remark", "state.remarks:REMARK_FOLD"),
     LazyFold("retirements", 1, "3f5a6a75", "device", "state.retirement:RETIREMENT_FOLD"),
-    LazyFold("runs", 7, "258c311c", "run", "state.runs:RUN_FOLD"),
+    LazyFold("runs", 8, "7c4f6662", "run", "state.runs:RUN_FOLD"),
     LazyFold("checkpoints", 1, "6c7b038b", "checkpoint", "state.runs:CHECKPOINT_FOLD"),
     LazyFold("steering", 1, "d33e8fcc", "steer", "state.steering:STEERING_FOLD"),
     LazyFold("targets", 1, "adb1aa06", "target", "state.targets:TARGET_FOLD"),

@@ -89,6 +89,8 @@ class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     text_hash: TextHash | None = None
     """The hash of the task's text as its agent last saw it."""
     finished: FinishedWork | None = None
+    prompt_too_long: bool = False
+    """Whether it failed because of the task's size, which says nothing about its agent."""
 
 
 class RunUsage(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -162,7 +164,7 @@ class RunFold:
     """The fold of runs: the first plan and the latest end and usage of each run."""
 
     name = "runs"
-    version = 7
+    version = 8
     kinds: tuple[type[Body], ...] = (RunPlan, RunEnd, RunPhase, RunUsage)
     schema = """
 CREATE TABLE run_plan(task TEXT, replica TEXT, slot INTEGER, name TEXT NOT NULL,
@@ -171,7 +173,8 @@ CREATE TABLE run_plan(task TEXT, replica TEXT, slot INTEGER, name TEXT NOT NULL,
 CREATE INDEX run_plan_race ON run_plan(task) WHERE stood_on IS NULL;
 CREATE TABLE run_end(task TEXT, replica TEXT, slot INTEGER, status TEXT NOT NULL, exit INTEGER,
   duration_ms INTEGER NOT NULL, candidate TEXT, note TEXT NOT NULL, until INTEGER, tokens INTEGER,
-  cost_microusd INTEGER, model TEXT, session TEXT, finished TEXT, at INTEGER NOT NULL,
+  cost_microusd INTEGER, model TEXT, session TEXT, finished TEXT,
+  prompt_too_long INTEGER NOT NULL, at INTEGER NOT NULL,
   PRIMARY KEY(task, replica, slot)) WITHOUT ROWID;
 CREATE INDEX run_end_paused ON run_end(status) WHERE status = 'paused';
 CREATE TABLE run_phase(task TEXT, replica TEXT, slot INTEGER, phase TEXT, at INTEGER NOT NULL,
@@ -205,7 +208,8 @@ CREATE TABLE run_usage(task TEXT, replica TEXT, slot INTEGER, tokens INTEGER,
                     (body.task, entry.replica, body.slot, body.status, body.exit,
                      body.duration_ms, body.candidate, body.note, body.until, body.tokens,
                      body.cost_microusd, body.model, body.session,
-                     body.finished and msgspec.json.encode(body.finished).decode(), entry.at),
+                     body.finished and msgspec.json.encode(body.finished).decode(),
+                     body.prompt_too_long, entry.at),
                 )  # fmt: skip
             elif isinstance(body, RunPhase):
                 phase = "waiting" if body.waits else body.phase
@@ -227,7 +231,7 @@ _UPSERT_END = build_upsert_sql(
     "run_end",
     "task, replica, slot",
     "status, exit, duration_ms, candidate, note, until, tokens, cost_microusd, model, session, "
-    "finished, at",
+    "finished, prompt_too_long, at",
 )
 _UPSERT_USAGE = build_upsert_sql(
     "run_usage", "task, replica, slot", "tokens, cost_microusd, unpriced_tokens, at"
@@ -331,6 +335,7 @@ class PlannedRun(Struct, frozen=True):
     note: str
     until: int | None
     cost_microusd: int | None
+    prompt_too_long: int = 0
 
 
 def list_finished_work(db: sqlite3.Connection, task: str) -> list[tuple[str, str, FinishedWork]]:
@@ -369,7 +374,8 @@ def _select_planned_runs(
     rows = db.execute(
         f"""SELECT p.task, p.replica, p.slot, p.name, p.command, p.vendor, p.at,
           coalesce(p.stood_on, '[]'), p.refits, e.status, coalesce(e.at, 0),
-          coalesce(e.duration_ms, 0), e.candidate, coalesce(e.note, ''), e.until, e.cost_microusd
+          coalesce(e.duration_ms, 0), e.candidate, coalesce(e.note, ''), e.until, e.cost_microusd,
+          coalesce(e.prompt_too_long, 0)
         FROM run_plan p LEFT JOIN run_end e USING (task, replica, slot) {clauses}""",
         values,
     )

@@ -36,6 +36,10 @@ from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import Worktree
 
 SUCCESS = ProcessEnd(exit=0, timed_out=False, duration_ms=0)
+_CONTEXT_EXCEEDED = (
+    "the task is too large for its model's context: the prompt has {:,} characters. Use a model "
+    "with a larger context, or split or shorten the task and the answers that it depends on."
+)
 
 
 class AgentRun:
@@ -107,6 +111,8 @@ class AgentRun:
         """The candidate that the agent rebases or revises, whose report the new one keeps."""
         self.is_rebase = False
         self._question = ""
+        self._exceeds_argument_limit = False
+        """Whether the agent could not start because its prompt is too long for an argument."""
         self._spent_ms = 0
         """How long the agent ran before its last start. One time limit covers all its starts."""
 
@@ -204,9 +210,13 @@ class AgentRun:
     ) -> ProcessEnd:
         briefing = self.steering.build_briefing(self._planned_prompt)
         self.prompt = briefing.prompt
-        start, stdin = await asyncio.to_thread(
-            self._build_start_and_stdin, tree, gateway, services, briefing, restart=restart
-        )
+        try:
+            start, stdin = await asyncio.to_thread(
+                self._build_start_and_stdin, tree, gateway, services, briefing, restart=restart
+            )
+        except command_lines.PromptTooLongError:
+            self._exceeds_argument_limit = True
+            raise
         self.steering.record_offer(briefing, self.log_path)
         for warning in self.run_context.logins.take_warnings():
             if self.run.base is None:
@@ -301,6 +311,10 @@ class AgentRun:
         candidate: str | None = None,
     ) -> None:
         summary = self.conversation.reader.summary
+        error_kind = summary.error.kind if summary.error else None
+        exceeds_context = error_kind == "too_long" and candidate is None
+        if exceeds_context:  # this comes first, so that truncation cannot hide it
+            note = f"{_CONTEXT_EXCEEDED.format(len(self.prompt))}\n{note}"
         if self._question:
             question_note = reports.format_question_note(self.task.id, self._question)
             note = f"{note}\n{question_note}" if status in {"held", "limit"} else question_note
@@ -319,6 +333,7 @@ class AgentRun:
             model=summary.model,
             session=summary.session,
             text_hash=self.steering.text_hash,
+            prompt_too_long=exceeds_context or self._exceeds_argument_limit,
         )
         self.space.append(Draft(body=body), self.by)
         self._emit(

@@ -143,7 +143,8 @@ class Conversation:
         That is assumed if it never reached its model and gave no known reason.
         """
         summary = self.reader.summary
-        has_known_cause = summary.error is not None and summary.error.kind != "failed"
+        # A new conversation may fit where the old one has become too long.
+        has_known_cause = summary.error and summary.error.kind not in {"failed", "too_long"}
         has_worked = self.reader.has_model_replied or summary.tokens != self._tokens_at_start
         return bool(self.session_id) and not (has_worked or has_known_cause)
 

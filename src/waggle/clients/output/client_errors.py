@@ -8,17 +8,24 @@ from typing import Literal
 
 from msgspec import Struct
 
-ClientErrorKind = Literal["limit", "login", "credit", "busy", "lost", "silent", "refused", "failed"]
+ClientErrorKind = Literal[
+    "limit", "login", "credit", "busy", "lost", "silent", "refused", "too_long", "failed"
+]
 """Why an agent cannot work.
 
 In order: a usage limit, a missing or invalid login, no credit, an overloaded model, a broken
-connection, a model that does not respond (detected by the caller), a refusal, or any other error.
+connection, a model that does not respond (detected by the caller), a refusal, a prompt or
+conversation that exceeds the model's context, or any other error.
 """
 
 PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
 
 _ERROR_PATTERNS: Mapping[ClientErrorKind, str] = {
+    # This comes first, because a number of tokens in such a message can look like an HTTP status.
+    "too_long": r"(prompt|input) is too long|context.?(length|window).?exceeded"
+    r"|maximum context length|(exceeds?|out of room in) .{0,30}context (window|limit|size)"
+    r"|(input|prompt) token count .{0,30}exceeds|input exceeds the maximum length",
     "credit": r"credit balance|insufficient.?(quota|credit|funds|balance)|billing"
     r"|payment required|quota exceeded|current quota",
     "limit": r"usage.?limit|rate.?limit|hit your .{0,40}limit|exhausted your|too many requests"
@@ -33,7 +40,7 @@ _ERROR_PATTERNS: Mapping[ClientErrorKind, str] = {
 """Patterns that classify the error messages of services and clients. The first match wins."""
 _ERROR_NOTICE = (
     r"(?:\[[^]]{1,40}\] )?\[?(?:(?:API |Internal )?Error|ERROR)\b|Invalid API key|Not logged in"
-    r"|Credit balance is too low|You.ve hit your .{0,40}limit"
+    r"|Credit balance is too low|Prompt is too long|You.ve hit your .{0,40}limit"
     r"|Please set an Auth method|No auth type is selected"
     r"|Authentication (?:required|failed)"
 )

@@ -516,6 +516,7 @@ def _load_attempts(
                 outcome=outcome,
                 ended_ms=run.ended_at >> 16,
                 ended_early=_ended_early_without_change(run) and question is None,
+                prompt_too_long=bool(run.prompt_too_long),
                 note=_describe_rejection(rejected) if rejected else note,
                 question=question,
                 is_unfinished=run.status in {"crashed", "timeout"} and question is None,

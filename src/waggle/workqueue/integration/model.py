@@ -235,6 +235,8 @@ class Attempt(Struct, frozen=True, kw_only=True, gc=False):
     ended_ms: int = 0
     ended_early: bool = False
     """Whether it ended within a minute without changes, as clients do at a usage limit."""
+    prompt_too_long: bool = False
+    """Whether it failed because of its task's size."""
     note: str = ""
     at_limit: bool = False
     """Whether it was paused because its client was unavailable, such as at a usage limit."""

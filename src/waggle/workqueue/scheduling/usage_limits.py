@@ -32,6 +32,8 @@ def get_vendor_backoffs(attempts: Iterable[Attempt], replica: str, now_ms: int) 
         if attempt.replica == replica and attempt.outcome != "running"
     ]
     for attempt in sorted(local_attempts, key=lambda attempt: attempt.ended_ms):
+        if attempt.prompt_too_long:
+            continue  # the task is at fault, so this neither starts nor ends a backoff
         if attempt.outcome == "paused":
             if attempt.at_limit:
                 # A run that gives no time must not shorten the backoff of one that did.

@@ -114,6 +114,14 @@ def test_tasks_start_from_accepted_work_unless_a_failure_puts_it_in_doubt() -> N
     assert find_base("ac", w=blamed_rival) == 3
 
 
+def test_a_task_that_is_too_large_neither_starts_nor_ends_a_backoff() -> None:
+    attempt = Attempt(task="t", replica="a", slot=1, agent="x", vendor="x", at=0, outcome="spent")
+    early = replace(attempt, ended_early=True)
+    too_large = replace(early, prompt_too_long=True)
+    assert get_vendor_backoffs([early, too_large, too_large], "a", 1) == {}
+    assert [*get_vendor_backoffs([early, early, too_large], "a", 1)] == ["x"]
+
+
 def test_only_a_client_at_a_limit_backs_off() -> None:
     """A client that its worker stopped may start again immediately."""
     attempt = Attempt(task="t", replica="a", slot=1, agent="x", vendor="x", at=0, outcome="paused")
