@@ -23,7 +23,7 @@ import sqlite3
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import cache
 from typing import Any
 from urllib.parse import unquote
@@ -122,8 +122,10 @@ class _ForkSafeCursor(sqlite3.Cursor):
     close = _gate(sqlite3.Cursor.close)
 
     def __del__(self) -> None:
-        with suppress(sqlite3.ProgrammingError):  # the connection is already closed
+        try:  # noqa: SIM105 - this runs for every statement, and `suppress` is slower
             self.close()
+        except sqlite3.ProgrammingError:  # the connection is already closed
+            pass
 
 
 class ForkSafeConnection(sqlite3.Connection):
@@ -154,14 +156,16 @@ class ForkSafeConnection(sqlite3.Connection):
         if file_id := _get_file_id(path):
             self.table.files[id(self)] = file_id
 
-    @_gate
-    def cursor(self) -> sqlite3.Cursor:
+    def _open_cursor(self) -> sqlite3.Cursor:
         cursor = super().cursor(_ForkSafeCursor)
         self.cursors.add(cursor)
         return cursor
 
+    cursor = _gate(_open_cursor)
+
+    @_gate
     def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:  # noqa: ANN401
-        return self.cursor().execute(sql, parameters)  # type: ignore[no-any-return]
+        return sqlite3.Cursor.execute(self._open_cursor(), sql, parameters)
 
     def executemany(self, sql: str, parameters: Any, /) -> sqlite3.Cursor:  # noqa: ANN401
         return self.cursor().executemany(sql, parameters)  # type: ignore[no-any-return]

@@ -205,8 +205,15 @@ def _is_progress_report(write: FieldWrite) -> bool:
     return state == "open" or (state == "done" and candidate is not None)
 
 
-def read_all_fields(db: sqlite3.Connection, task: str, by: str, at: int, body: TaskAdd) -> Fields:
-    """Return all fields of a task by name, given its add entry.
+def read_all_fields(
+    db: sqlite3.Connection,
+    task: str,
+    by: str,
+    at: int,
+    body: TaskAdd,
+    names: Iterable[Field] = FIELDS,
+) -> Fields:
+    """Return all fields of a task by name, or only those in `names`, given its add entry.
 
     If every write to a field is superseded, which only a cycle of forged entries can cause, the
     field has its initial value.
@@ -215,7 +222,7 @@ def read_all_fields(db: sqlite3.Connection, task: str, by: str, at: int, body: T
     return {
         field: edited_fields.get(field)
         or Register((FieldWrite(at, by, task, encode_field_value(body, field) or ""),))
-        for field in FIELDS
+        for field in names
     }
 
 

@@ -24,6 +24,7 @@ from waggle.state.fields import (
 )
 from waggle.state.forge_entries import ForgeTask
 from waggle.state.task_entries import (
+    FIELDS,
     KINDS,
     Field,
     State,
@@ -296,10 +297,10 @@ def find_task(db: sqlite3.Connection, prefix: str) -> Task:
     return next(row_to_task(db, row) for row in rows if row[0] == task_id)
 
 
-def read_task_fields(db: sqlite3.Connection, task: str) -> Fields:
-    """Return the fields of an existing task, each with its heads."""
+def read_task_fields(db: sqlite3.Connection, task: str, *names: Field) -> Fields:
+    """Return the fields of an existing task, or only those in `names`, each with its heads."""
     by, at, body = db.execute("SELECT by, at, body FROM task WHERE id=?", (task,)).fetchone()
-    return fields.read_all_fields(db, task, by, at, task_add_decoder.decode(body))
+    return fields.read_all_fields(db, task, by, at, task_add_decoder.decode(body), names or FIELDS)
 
 
 def read_latest_edits(

@@ -6,6 +6,7 @@ import os
 import sqlite3
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from functools import lru_cache, wraps
 from typing import Any, TypeAlias, TypeVar
 
 import msgspec
@@ -458,3 +459,22 @@ class DisposableDatabase:
             f"cannot write {self.path}: {error.strerror}",
             "Free some disk space or make the directory writable; log entries are not affected.",
         )
+
+
+def cache_until_write(
+    load: Callable[[sqlite3.Connection], T],
+) -> Callable[[sqlite3.Connection], T]:
+    """Wrap `load` so that it runs once for each state of a database. Its result is shared."""
+
+    @lru_cache(maxsize=4)
+    def load_version(db: sqlite3.Connection, _version: tuple[int, int]) -> T:
+        return load(db)
+
+    @wraps(load)
+    def get_current(db: sqlite3.Connection) -> T:
+        if db.in_transaction:  # a rollback would not change the version
+            return load(db)
+        (data_version,) = db.execute("PRAGMA data_version").fetchone()
+        return load_version(db, (data_version, db.total_changes))
+
+    return get_current

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterable, Sequence
-from functools import cache, lru_cache
+from functools import cache
 
 import msgspec
 from msgspec import Struct
@@ -18,7 +18,7 @@ from waggle.log.entry import Body, build_decoders
 from waggle.log.invitations import POOL_KINDS, Enroll, Invite, Revoke, find_certifying_key
 from waggle.log.statements import find_rejection_reason
 from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.sqlite import query_int
+from waggle.utils.sqlite import cache_until_write, query_int
 
 SCHEMA = """
 CREATE TABLE invitation(key TEXT, pool TEXT, made INTEGER, expires INTEGER,
@@ -137,23 +137,9 @@ def find_invited_device(db: sqlite3.Connection, replica: str) -> InvitedDevice |
     return load_invited_devices(db, replica).get(replica)
 
 
+@cache_until_write
 def get_invited_replicas(db: sqlite3.Connection) -> frozenset[str]:
     """Return the invited devices whose entries count, fully or up to a revocation."""
-    if db.in_transaction:  # a rollback would not change the version
-        return _load_invited_replicas(db)
-    (data_version,) = db.execute("PRAGMA data_version").fetchone()
-    return _get_cached_invited_replicas(db, (data_version, db.total_changes))
-
-
-@lru_cache(maxsize=4)
-def _get_cached_invited_replicas(
-    db: sqlite3.Connection, _version: tuple[int, int]
-) -> frozenset[str]:
-    """Load the set once for each state of the view: one command asks for it many times."""
-    return _load_invited_replicas(db)
-
-
-def _load_invited_replicas(db: sqlite3.Connection) -> frozenset[str]:
     devices = load_invited_devices(db)
     return frozenset([replica for replica, device in devices.items() if device.last_seq != 0])
 

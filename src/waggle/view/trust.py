@@ -22,7 +22,7 @@ from waggle.log.invitations import ReplicaId
 from waggle.log.statements import SignedStatement, find_rejection_reason
 from waggle.utils.clock import MILLIS_MAX, is_in_future
 from waggle.utils.grouping import group_pairs
-from waggle.utils.sqlite import query_int
+from waggle.utils.sqlite import cache_until_write, query_int
 from waggle.view import pools
 from waggle.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL
 from waggle.view.pools import InvitedDevice
@@ -386,6 +386,11 @@ def get_trusted_replicas(db: sqlite3.Connection, own_replica: str) -> frozenset[
     trust-on-first-use policy still belongs to an untrusted device. A revoked pool's workers stay
     trusted for the part of their logs that is accepted.
     """
+    return _get_trusted_by_decision(db).union((own_replica,))
+
+
+@cache_until_write  # one command asks for it many times
+def _get_trusted_by_decision(db: sqlite3.Connection) -> frozenset[str]:
     effective = _load_device_decisions(db).effective
     trusted = (
         replica for replica, decision in effective.items() if decision.limit == UNLIMITED_SEQ
@@ -393,7 +398,7 @@ def get_trusted_replicas(db: sqlite3.Connection, own_replica: str) -> frozenset[
     invited = pools.get_invited_replicas(db)
     if effective:
         invited = invited.difference(effective)
-    return invited.union((own_replica,), trusted)
+    return invited.union(trusted)
 
 
 def format_trust_command(replica: str) -> str:

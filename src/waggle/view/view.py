@@ -37,7 +37,7 @@ VIEW_DIR = "view"
 READ_CACHE_KIB = 4 * 1024
 """SQLite's page cache for a connection that mostly reads. A worker has several of those."""
 FOLD_CACHE_KIB = 64 * 1024
-"""The page cache after FOLD_CACHE_ENTRIES_MIN entries. Folding touches pages in random order."""
+"""The page cache once an update has FOLD_CACHE_ENTRIES_MIN entries, which touch random pages."""
 FOLD_CACHE_ENTRIES_MIN = 500
 CHECKPOINT_PAGES = 16_384
 _VERSION = 9
@@ -292,6 +292,8 @@ class View:
     @contextmanager
     def transaction(self) -> Iterator[Tables]:
         """Yield the tables in a transaction that is rolled back on any error."""
+        if self._folded_count < FOLD_CACHE_ENTRIES_MIN:
+            self._folded_count = 0  # many small updates touch few pages each, however many follow
         with open_transaction(self.db, self.path):
             if not self.is_schema_current():
                 self._recreate_tables(self.db)

@@ -128,7 +128,7 @@ def _build_state_edits(
 def _build_state_edit(space: LocalSpace, task: Task, chosen: str | None) -> TaskEdit | None:
     """Return the edit that stores `chosen` as the result of `task`, if this device should."""
     db = space.refresh_view()
-    task_fields = read_task_fields(db, task.id)
+    task_fields = read_task_fields(db, task.id, "state")
     state = task_fields["state"]
     stored = fields.get_task_state_candidate(task_fields)
     is_closed_by_hand = task.state == "done" and stored is None

@@ -304,7 +304,7 @@ class AnswerReader:
 
     def _find_named_result(self, task: Task) -> tuple[str, int] | None:
         """Return what `task done --result` has named on a person's trusted device, and when."""
-        fields = read_task_fields(self._db, task.id)
+        fields = read_task_fields(self._db, task.id, "state")
         state = fields["state"].latest_head
         candidate = get_task_state_candidate(fields)
         if candidate is None or is_bookkeeping("state", state):

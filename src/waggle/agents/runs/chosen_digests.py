@@ -34,6 +34,7 @@ class ChosenDigests:
         self._db = db
         self._path = space.view.path
         self._computed: dict[str, CachedDigest] = {}
+        self._read: dict[str, CachedDigest | None] = {}
         self._outdated: set[str] | None = None
         """The stored rows that may not be used, or None for all of them."""
         self._has_news = False
@@ -66,7 +67,9 @@ class ChosenDigests:
             return self._computed[task]
         if self._outdated is None or task in self._outdated:
             return None
-        return digest_cache.find_digest(self._db, task)
+        if task not in self._read:
+            self._read[task] = digest_cache.find_digest(self._db, task)
+        return self._read[task]
 
     def put(self, task: str, digest: CachedDigest) -> None:
         """Remember `digest` for the question `task`, whose dependencies must be known."""
@@ -104,4 +107,5 @@ class ChosenDigests:
             if is_saved:
                 self._stored_state = self._state
                 self._outdated = set()
+                self._read = dict(self._computed)
                 self._computed = {}

@@ -80,7 +80,7 @@ def load_prompt_with_note(space: LocalSpace, task: Task) -> str:
 def load_trusted_note(space: LocalSpace, task: Task) -> str:
     """Return the note on `task`, or "" if it has none or an untrusted device wrote it."""
     db = space.refresh_view()
-    note = read_task_fields(db, task.id)["note"].latest_head
+    note = read_task_fields(db, task.id, "note")["note"].latest_head
     has_trusted_note = note.decoded_value and get_writer_replica(note.by) in get_trusted_replicas(
         db, space.replica
     )
@@ -90,7 +90,8 @@ def load_trusted_note(space: LocalSpace, task: Task) -> str:
 def find_untrusted_editor(space: LocalSpace, task: str) -> str | None:
     """Return who wrote the title or prompt of `task` last, if that was on an untrusted device."""
     db = space.refresh_view()
-    fields, trusted = read_task_fields(db, task), get_trusted_replicas(db, space.replica)
+    fields = read_task_fields(db, task, "title", "prompt")
+    trusted = get_trusted_replicas(db, space.replica)
     writers = (fields["title"].latest_head.by, fields["prompt"].latest_head.by)
     return next((writer for writer in writers if get_writer_replica(writer) not in trusted), None)
 
