@@ -109,6 +109,9 @@ class LocalSpace:
         """Tells the user about an action that other people can see."""
         self._objects: Objects | None = None
         self._owner: Identity | None = None
+        self._is_view_held = False
+        self._changes_at_refresh: int | None = None
+        """How many rows this object had written to the journal when a held view was refreshed."""
 
     def _open_view(self, *, copy: bool) -> None:
         listed, trusted = self.config.trust == "listed", frozenset(self.config.trusted)
@@ -462,6 +465,8 @@ class LocalSpace:
         written, the view continues in memory, so that the write can still be reported and is not
         repeated.
         """
+        if self._is_view_held and self._changes_at_refresh == self.journal.db.total_changes:
+            return self.view.db
         try:
             self._update_view()
         except WaggleError as error:
@@ -470,7 +475,17 @@ class LocalSpace:
             self.view.close()
             self._open_view(copy=True)
             self._update_view()
+        self._changes_at_refresh = self.journal.db.total_changes
         return self.view.db
+
+    @contextmanager
+    def hold_view(self) -> Iterator[None]:
+        """Within the block, look for new entries only once, and again after each own write."""
+        self._is_view_held, self._changes_at_refresh = True, None
+        try:
+            yield
+        finally:
+            self._is_view_held = False
 
     def _update_view(self) -> None:
         try:

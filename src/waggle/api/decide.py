@@ -18,7 +18,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.runs import prompts, samples
-from waggle.agents.runs.answer_states import record_choice, record_states_after_write
+from waggle.agents.runs.answer_states import choose_answer_of_step, record_states_after_write
 from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader, read_answer_text
 from waggle.agents.runs.publish import require_answer_size
 from waggle.agents.runs.steps import describe_step_conflict
@@ -122,7 +122,7 @@ class StepDecider:
     async def run(self) -> DecidedStep[Any]:
         """Return the chosen answer. Raise OpenQuestionError, or what a function has raised."""
         request = self._request
-        with self._open_space() as space:
+        with self._open_space() as space, space.hold_view():
             space.refuse_if_invited("decide questions")
             self._premises = step_tasks.read_premises(space, request.after)
             body = step_tasks.identify_step(self._body, request.prompt, self._premises)
@@ -136,7 +136,7 @@ class StepDecider:
         pauses = iter_poll_intervals()
         repeated: tuple[AnswerDecision, Sequence[str]] | None = None
         while True:
-            with self._open_space() as space:
+            with self._open_space() as space, space.hold_view():
                 reader = AnswerReader(space)
                 task, decision = self._read_question(space, reader)
                 if decision.chosen:
@@ -175,7 +175,7 @@ class StepDecider:
         if proposal.action is QuestionAction.SAMPLE:
             return self._start_samples(space, reader, task, decision, proposal.count)
         if proposal.action is QuestionAction.CHOOSE:
-            record_choice(space, task, proposal, CALLER)
+            choose_answer_of_step(space, task, proposal, CALLER)
             return _report_no_problem()
         if proposal.action is QuestionAction.CHECK and callable(self._request.check):
             return self._call_check(self._request.check, self._read_values(space, proposal))
@@ -204,7 +204,8 @@ class StepDecider:
         text_hash = reader.read_text_version(task).hash_with_note()
         if text_hash not in self._prompt_by_hash:
             _refuse_untrusted_text(space, task)
-            self._prompt_by_hash[text_hash] = load_prompt_with_answers(space, task, reader=reader)
+            given = step_tasks.list_given_answers(space, self._premises)
+            self._prompt_by_hash[text_hash] = load_prompt_with_answers(space, task, given=given)
         open_turns = step_agents.iter_open_turns(self._request.agents, decision.tally.authors)
         return self._take_samples(task, text_hash, list(itertools.islice(open_turns, count)))
 
@@ -286,8 +287,8 @@ class StepDecider:
         conflict = decision.conflict or describe_step_conflict(reader, self._tasks)
         if conflict:
             _LOG.warning("step %s: %s", shorten_id(task.id), conflict)
-        if task.state == "open":
-            record_states_after_write(space, [task.id], reader)
+        record_states_after_write(space, [task.id], reader)
+        reader.read_digest(task)  # stores it, so that the next step need not read this one
         text = read_answer_text(space, chosen)
         try:
             value = self._request.value_type.convert(samples.extract_conclusion(chosen, text))

@@ -23,8 +23,9 @@ import sqlite3
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cache
+from itertools import chain, islice
 from typing import Any
 from urllib.parse import unquote
 from weakref import WeakSet
@@ -37,6 +38,8 @@ TRANSACTION_WAIT_S = BUSY_TIMEOUT_MS / 1000 + 10
 PIPE_WAIT_S = 10.0
 """How long a fork waits for subprocesses whose pipes the child would keep open."""
 POLL_INTERVAL_S = 0.001
+PREFETCHED_ROWS = 2
+"""Enough to finish a statement with one row. Reading further ahead could scan a whole table."""
 
 FileId = tuple[int, int]
 """A file's device and inode."""
@@ -122,10 +125,44 @@ class _ForkSafeCursor(sqlite3.Cursor):
     close = _gate(sqlite3.Cursor.close)
 
     def __del__(self) -> None:
-        try:  # noqa: SIM105 - this runs for every statement, and `suppress` is slower
+        with suppress(sqlite3.ProgrammingError):  # the connection is already closed
             self.close()
-        except sqlite3.ProgrammingError:  # the connection is already closed
-            pass
+
+
+class _StatementResult:
+    """What `execute` returns in place of a cursor. Most results need no further call of SQLite.
+
+    Guarding a cursor's reads and its disposal costs more than a typical query does.
+    """
+
+    __slots__ = ("_first", "_rest", "description", "lastrowid", "rowcount")
+
+    def __init__(self, cursor: sqlite3.Cursor, first: list[Any], *, has_more: bool) -> None:
+        self.description = cursor.description
+        self.lastrowid = cursor.lastrowid
+        self.rowcount = cursor.rowcount
+        self._first = iter(first)
+        self._rest = cursor if has_more else None
+
+    def __iter__(self) -> Iterator[Any]:
+        return self._first if self._rest is None else chain(self._first, self._rest)
+
+    def __next__(self) -> object:
+        return next(iter(self))
+
+    def fetchone(self) -> object:
+        return next(iter(self), None)
+
+    def fetchmany(self, size: int = 1) -> list[Any]:
+        return list(islice(self, size))
+
+    def fetchall(self) -> list[Any]:
+        rows = list(self._first)
+        return rows if self._rest is None else rows + self._rest.fetchall()
+
+    def close(self) -> None:
+        if self._rest is not None:
+            self._rest.close()
 
 
 class ForkSafeConnection(sqlite3.Connection):
@@ -135,6 +172,7 @@ class ForkSafeConnection(sqlite3.Connection):
     is_lock = False
     """Whether its transaction is only a lock, which a fork need not wait for."""
     call_depth = 0
+    _idle_cursor: sqlite3.Cursor | None = None
 
     def __init__(self, database: str, *args: Any, **options: Any) -> None:  # noqa: ANN401
         self.table = _table
@@ -164,11 +202,25 @@ class ForkSafeConnection(sqlite3.Connection):
     cursor = _gate(_open_cursor)
 
     @_gate
-    def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:  # noqa: ANN401
-        return sqlite3.Cursor.execute(self._open_cursor(), sql, parameters)
+    def execute(self, sql: str, parameters: Any = (), /) -> _StatementResult:  # noqa: ANN401
+        return self._run_statement(sqlite3.Cursor.execute, sql, parameters)
 
-    def executemany(self, sql: str, parameters: Any, /) -> sqlite3.Cursor:  # noqa: ANN401
-        return self.cursor().executemany(sql, parameters)  # type: ignore[no-any-return]
+    @_gate
+    def executemany(self, sql: str, parameters: Any, /) -> _StatementResult:  # noqa: ANN401
+        return self._run_statement(sqlite3.Cursor.executemany, sql, parameters)
+
+    def _run_statement(
+        self, run: Callable[..., object], sql: str, parameters: object
+    ) -> _StatementResult:
+        cursor = self._idle_cursor or self._open_cursor()
+        self._idle_cursor = None  # an SQL function or a finalizer may execute a statement too
+        cursor.row_factory = self.row_factory
+        run(cursor, sql, parameters)
+        first = sqlite3.Cursor.fetchmany(cursor, PREFETCHED_ROWS)
+        has_more = len(first) == PREFETCHED_ROWS
+        if not has_more:
+            self._idle_cursor = cursor
+        return _StatementResult(cursor, first, has_more=has_more)
 
     def executescript(self, script: str, /) -> sqlite3.Cursor:
         return self.cursor().executescript(script)  # type: ignore[no-any-return]
@@ -188,6 +240,7 @@ class ForkSafeConnection(sqlite3.Connection):
             return
         for cursor in list(self.cursors):
             sqlite3.Cursor.close(cursor)
+        self._idle_cursor = None
         super().close()
         self.is_closed = True
         self.table.files.pop(id(self), None)

@@ -53,6 +53,7 @@ class SampleTurn(Struct, frozen=True):
 
     agent: StepAgent
     number: int
+    takes_number: bool = False
 
     @property
     def author(self) -> str:
@@ -76,19 +77,21 @@ def iter_open_turns(agents: Sequence[StepAgent], authors: Collection[str]) -> It
     """
     numbers = [read_sample_number(author) for author in authors]
     by_programs = numbers.count(None)
+    takes_number = [_takes_sample_number(agent) for agent in agents]
     for number in itertools.count():
-        agent = agents[number % len(agents)]
+        place = number % len(agents)
+        agent = agents[place]
         if isinstance(agent, str) and by_programs:
             by_programs -= 1
         elif number not in numbers:
-            yield SampleTurn(agent, number)
+            yield SampleTurn(agent, number, takes_number[place])
 
 
 async def call_for_reply(turn: SampleTurn, prompt: str, threads: Executor) -> str:
     """Return what the function of `turn` replies to `prompt`, as text."""
     assert callable(turn.agent)  # noqa: S101 - programs run in a race
     function = turn.agent
-    if _takes_sample_number(function):
+    if turn.takes_number:
         function = partial(function, sample=turn.number)
     reply = await call_in_background(function, prompt, threads)
     return "" if reply is None else encode_answer(reply)
@@ -105,8 +108,11 @@ async def call_in_background(
     return await result if inspect.isawaitable(result) else result
 
 
-def _takes_sample_number(function: Callable[..., Any]) -> bool:
+def _takes_sample_number(agent: StepAgent) -> bool:
+    """Return whether `agent` is a function with a parameter named `sample`."""
+    if isinstance(agent, str):
+        return False
     try:
-        return "sample" in inspect.signature(function).parameters
+        return "sample" in inspect.signature(agent).parameters
     except ValueError:  # some built-in functions have no signature
         return False

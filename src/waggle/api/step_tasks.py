@@ -10,8 +10,9 @@ import msgspec
 from msgspec.structs import replace
 
 from waggle.agents.runs import prompts
-from waggle.agents.runs.chosen_answers import AnswerReader
+from waggle.agents.runs.chosen_answers import AnswerReader, read_answer_text
 from waggle.agents.runs.steps import find_standing_task, list_step_tasks
+from waggle.agents.runs.task_text import GivenAnswer
 from waggle.api.step_result import DecidedStep
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
@@ -32,14 +33,15 @@ class Premise(msgspec.Struct, frozen=True, order=True):
     task: str
     digest: str
     chain: str
+    text: str
 
 
 def read_premises(space: LocalSpace, after: Sequence[DecidedStep[Any] | str]) -> list[Premise]:
     """Return the steps and questions in `after`. Raise `invalid` for one without an answer."""
-    premises = set()
+    premises = {}
     for item in after:
         if isinstance(item, DecidedStep):
-            premises.add(Premise(item.task, item.digest, item.chain))
+            premises[item.task] = Premise(item.task, item.digest, item.chain, item.text)
             continue
         task = find_task(space.refresh_view(), item)
         chosen = AnswerReader(space).read_decision(task).chosen
@@ -50,8 +52,14 @@ def read_premises(space: LocalSpace, after: Sequence[DecidedStep[Any] | str]) ->
                 f"task {name} in `after` has no chosen answer, so nothing was asked",
                 f"See what it waits for with `waggle task show {name}`.",
             )
-        premises.add(Premise(task.id, chosen.result, task.body.chain))
-    return sorted(premises)
+        text = read_answer_text(space, chosen)
+        premises[task.id] = Premise(task.id, chosen.result, task.body.chain, text)
+    return sorted(premises.values())
+
+
+def list_given_answers(space: LocalSpace, premises: Sequence[Premise]) -> list[GivenAnswer]:
+    """Return `premises` as a prompt shows them."""
+    return [(find_task(space.view.db, item.task).body.title, item.text) for item in premises]
 
 
 def identify_step(body: TaskAdd, prompt: str, premises: Sequence[Premise]) -> TaskAdd:

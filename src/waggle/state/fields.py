@@ -138,13 +138,20 @@ def read_sole_edits(
 
 
 def read_edited_fields(
-    db: sqlite3.Connection, task: str, by: str, at: int, body: TaskAdd
+    db: sqlite3.Connection,
+    task: str,
+    by: str,
+    at: int,
+    body: TaskAdd,
+    names: Sequence[Field] = FIELDS,
 ) -> Fields:
-    """Return the edited fields of a task by name, given its add entry."""
+    """Return the edited fields of a task among `names`, given its add entry."""
     registers = _FIELDS.read_registers(db, task)
-    superseded_fields = _FIELDS.find_attributes_superseding(db, task, task) if registers else set()
+    if registers.keys().isdisjoint(names):
+        return {}
+    superseded_fields = _FIELDS.find_attributes_superseding(db, task, task)
     fields: dict[Field, Register[FieldWrite]] = {}
-    for field in FIELDS:
+    for field in names:
         if field in registers:
             heads = registers[field].heads
             add = FieldWrite(at, by, task, encode_field_value(body, field) or "")
@@ -211,14 +218,14 @@ def read_all_fields(
     by: str,
     at: int,
     body: TaskAdd,
-    names: Iterable[Field] = FIELDS,
+    names: Sequence[Field] = FIELDS,
 ) -> Fields:
     """Return all fields of a task by name, or only those in `names`, given its add entry.
 
     If every write to a field is superseded, which only a cycle of forged entries can cause, the
     field has its initial value.
     """
-    edited_fields = read_edited_fields(db, task, by, at, body)
+    edited_fields = read_edited_fields(db, task, by, at, body, names)
     return {
         field: edited_fields.get(field)
         or Register((FieldWrite(at, by, task, encode_field_value(body, field) or ""),))

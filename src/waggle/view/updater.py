@@ -9,6 +9,7 @@ every fold simple. Every entry, accepted or not, is also scanned for trust decis
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 
 import msgspec
 from msgspec import Struct
@@ -18,6 +19,7 @@ from waggle.log.chain import Head, Link
 from waggle.log.entry import Entry, map_references_to_original_ids
 from waggle.logstore.reader import HistoryChangedError, LogEnds, LogReader, get_head_after
 from waggle.utils.clock import is_in_future
+from waggle.utils.sqlite import open_transaction
 from waggle.view import trust
 from waggle.view.accepted_vector import set_accepted_head
 from waggle.view.trust import (
@@ -227,6 +229,18 @@ class ViewUpdater:
             view_version = self._fold_in_transaction()
         # The passage of time alone can make future entries acceptable.
         self._settled_version = () if self._has_future_entries else (*source_version, *view_version)
+
+    @contextmanager
+    def write_cache_tables(self) -> Iterator[None]:
+        """Run the block in a transaction that changes nothing which an update has to look at."""
+        with open_transaction(self.view.db, self.view.path):
+            before = self.view.get_data_version()
+            yield
+            after = self.view.get_data_version()
+        if self._settled_version[-len(before) :] == before:
+            self._settled_version = (*self._settled_version[: -len(before)], *after)
+        if self._bookkeeping_version == before:
+            self._bookkeeping_version = after
 
     def _get_source_version(self) -> tuple[int, ...]:
         """Return a value that changes whenever the journal or the live buffer is written."""

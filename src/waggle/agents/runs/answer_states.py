@@ -34,15 +34,29 @@ def choose_answer(
     space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
 ) -> BallotCandidate:
     """Record the choice that the rule has made in `proposal`, and return the answer."""
-    answer = record_choice(space, task, proposal, by)
+    answer = _record_choice(space, task, proposal, by)
     record_states_after_write(space, [task.id])
     return answer
 
 
-def record_choice(
+def choose_answer_of_step(space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent) -> None:
+    """Do as `choose_answer` for a question with a lead, without reading it again in between.
+
+    The caller must read it afterwards and call `record_states_after_write`, because another choice
+    may have come first.
+    """
+    edit = None
+    if not task.body.review:  # nothing else can hold the count's choice
+        edit = _build_state_edit(space, task, proposal.conclusions[0].first.id)
+    _record_choice(space, task, proposal, by)
+    if edit:
+        space.append(Draft(body=edit), _BOOKKEEPER)
+        update_fences(space, [task.id])
+
+
+def _record_choice(
     space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
 ) -> BallotCandidate:
-    """Do as `choose_answer`, but leave `record_states_after_write` to the caller."""
     answer = proposal.conclusions[0].first if task.body.lead else _rank_first(space, task, proposal)
     if is_counted(task.body):
         vote = Vote(candidate=answer.id, score=100, reason=proposal.reason or None, raced=True)

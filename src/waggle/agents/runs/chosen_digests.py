@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 from waggle.errors import WaggleError
 from waggle.ranking import candidates
 from waggle.state.task_lists import add_dependent_answer_tasks
-from waggle.utils.sqlite import open_transaction
 from waggle.view import digest_cache
 from waggle.view.digest_cache import CachedDigest, CacheState
 from waggle.view.mentions import get_mention_cursor, read_mentions_since
@@ -32,7 +31,7 @@ class ChosenDigests:
     ) -> None:
         """Open the cache for a reader of `db`. `trust` has every set of devices that it uses."""
         self._db = db
-        self._path = space.view.path
+        self._updater = space.updater
         self._computed: dict[str, CachedDigest] = {}
         self._read: dict[str, CachedDigest | None] = {}
         self._outdated: set[str] | None = None
@@ -51,7 +50,7 @@ class ChosenDigests:
         stored = self._stored_state
         if stored is None or stored.premises != self._state.premises:
             return
-        named = read_mentions_since(self._db, stored.cursor)
+        named = read_mentions_since(self._db, stored.cursor, with_dependencies=False)
         if named is None:
             return
         if named:
@@ -100,7 +99,7 @@ class ChosenDigests:
         self._has_news = False
         # It is only a cache, so reading goes on if the disk is full or another process is folding.
         with contextlib.suppress(WaggleError):
-            with open_transaction(self._db, self._path):
+            with self._updater.write_cache_tables():
                 is_saved = digest_cache.save_digests(
                     self._db, self._stored_state, self._state, self._outdated, self._computed
                 )

@@ -22,6 +22,9 @@ OUTDATED_REASON = (
 )
 _ANSWERS_DIR = "long-answers"
 """Among a task's run files, so that it is removed with them."""
+GivenAnswer = tuple[str, str]
+"""The title of a question that a task depends on, and the text of its answer."""
+
 _GIVEN_ANSWER = """
 
 This task depends on an earlier question. The fenced text is that question and the answer that was
@@ -41,15 +44,19 @@ def load_prompt_with_answers(
     task: Task,
     chars_max: int = ANSWERS_CHARS_MAX,
     *,
-    reader: AnswerReader | None = None,
+    given: Sequence[GivenAnswer] | None = None,
 ) -> str:
     """Return the prompt of `task` with its note, and with the answers of its dependencies.
 
-    Answers beyond `chars_max` are saved as files, which `list_answer_files` returns.
+    Answers beyond `chars_max` are saved as files, which `list_answer_files` returns. A caller that
+    has the answers already passes them as `given`.
     """
     text = prompts.load_prompt_with_note(space, task)
-    for question, answer in _fit_given_answers(space, task, chars_max, reader):
-        exchange = f"{question.body.title}\n\n{answer.text}"
+    if given is None:
+        given = _read_given_answers(space, task)
+    shown = _fit_given_answers(space, task, given, chars_max)
+    for (title, _), answer in zip(given, shown, strict=True):
+        exchange = f"{title}\n\n{answer.text}"
         text += _GIVEN_ANSWER.format(prompts.fence_as_data(exchange)) + answer.notice
     if task.body.schema:
         text += _SCHEMA_REQUEST.format(task.body.schema)
@@ -62,8 +69,8 @@ def list_answer_files(
     """Return the files that `load_prompt_with_answers` has named for `task`."""
     if not os.path.isdir(space.get_run_path(task.id, _ANSWERS_DIR)):
         return ()  # the usual case, in which the answers need not be read again
-    given = _fit_given_answers(space, task, chars_max)
-    return answer_budget.list_files([answer for _, answer in given])
+    given = _read_given_answers(space, task)
+    return answer_budget.list_files(_fit_given_answers(space, task, given, chars_max))
 
 
 def fit_own_answers(space: LocalSpace, task: Task, texts: Sequence[str]) -> list[ShownAnswer]:
@@ -71,23 +78,22 @@ def fit_own_answers(space: LocalSpace, task: Task, texts: Sequence[str]) -> list
 
     The given answers keep what they need, up to half of it.
     """
-    given = AnswerReader(space).list_given_answers(task)
-    given_chars = sum(len(read_answer_text(space, answer)) for _, answer in given)
+    given_chars = sum(len(text) for _, text in _read_given_answers(space, task))
     chars_max = ANSWERS_CHARS_MAX - min(given_chars, ANSWERS_CHARS_MAX // 2)
     directory = space.get_run_path(task.id, _ANSWERS_DIR)
     return answer_budget.fit_and_save_answers(texts, directory, chars_max)
 
 
+def _read_given_answers(space: LocalSpace, task: Task) -> list[GivenAnswer]:
+    given = AnswerReader(space).list_given_answers(task)
+    return [(question.body.title, read_answer_text(space, answer)) for question, answer in given]
+
+
 def _fit_given_answers(
-    space: LocalSpace, task: Task, chars_max: int, reader: AnswerReader | None = None
-) -> list[tuple[Task, ShownAnswer]]:
-    """Return each dependency of `task` that has an answer, with that answer as it is shown."""
-    given = (reader or AnswerReader(space)).list_given_answers(task)
-    questions = [question for question, _ in given]
-    texts = [read_answer_text(space, answer) for _, answer in given]
+    space: LocalSpace, task: Task, given: Sequence[GivenAnswer], chars_max: int
+) -> list[ShownAnswer]:
     directory = space.get_run_path(task.id, _ANSWERS_DIR)
-    shown = answer_budget.fit_and_save_answers(texts, directory, chars_max)
-    return list(zip(questions, shown, strict=True))
+    return answer_budget.fit_and_save_answers([text for _, text in given], directory, chars_max)
 
 
 def hash_task_text(space: LocalSpace, task: Task) -> str:
