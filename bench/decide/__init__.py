@@ -1,0 +1,1 @@
+"""The cost and the accuracy of steps that are decided by counting samples."""

@@ -1,0 +1,83 @@
+"""The CPU time of a linked step in waggle, DBOS and LangGraph."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+from bench.decide import workload
+from bench.decide.processes import create_project, run_chain
+from bench.decide.tables import divide_rounds, format_table
+from bench.speed.timing import Samples, report_progress
+
+REQUIREMENTS = (
+    "dbos==3.9.0",
+    "langchain-core==1.9.7",
+    "langgraph==1.3.6",
+    "langgraph-checkpoint==4.4.2",
+    "langgraph-checkpoint-sqlite==3.2.0",
+    "SQLAlchemy==2.1.10",
+)
+SYSTEMS = ("waggle", "DBOS", "LangGraph")
+
+
+def install_peers(directory: Path) -> str:
+    """Install the pinned peers in an environment in `directory`, once, and return its Python."""
+    python = str(directory / "bin" / "python")
+    marker = directory / "installed"
+    pins = "\n".join([sys.version, *REQUIREMENTS])
+    if not marker.exists() or marker.read_text(encoding="utf-8") != pins:
+        report_progress(f"Installing DBOS and LangGraph in {directory}...")
+        subprocess.run([sys.executable, "-m", "venv", str(directory)], check=True)
+        subprocess.run([python, "-m", "pip", "install", "--quiet", *REQUIREMENTS], check=True)
+        marker.write_text(pins, encoding="utf-8")
+    return python
+
+
+def measure_peers(work_dir: Path, install_dir: Path, steps: int, repeats: int) -> str:
+    """Compare chains of `steps` steps in `repeats` rounds, and return the tables."""
+    pythons = dict.fromkeys(SYSTEMS, install_peers(install_dir))
+    pythons["waggle"] = sys.executable
+
+    def measure_chain(system: str, length: int) -> float:
+        return run_chain(system, create_project(work_dir), length, pythons[system]).total_cpu_s
+
+    for system in SYSTEMS:
+        measure_chain(system, 1)  # compiles the bytecode, which would inflate the first baseline
+    start_s: dict[str, list[float]] = {system: [] for system in SYSTEMS}
+    step_s: dict[str, list[float]] = {system: [] for system in SYSTEMS}
+    for number in range(repeats):
+        report_progress(f"Round {number + 1} of {repeats}...")
+        first = number % len(SYSTEMS)
+        for system in SYSTEMS[first:] + SYSTEMS[:first]:
+            baseline = measure_chain(system, 1)
+            start_s[system].append(baseline)
+            step_s[system].append((measure_chain(system, 1 + steps) - baseline) / steps)
+
+    costs = {system: Samples(tuple(step_s[system])) for system in SYSTEMS}
+    ratios = {system: divide_rounds(costs[system], costs["DBOS"]) for system in SYSTEMS}
+    cost_rows = [
+        (system, costs[system], ratios[system], Samples(tuple(start_s[system])))
+        for system in SYSTEMS
+    ]
+    goal_rows = []
+    for peer in SYSTEMS[1:]:
+        ratio = divide_rounds(costs["waggle"], costs[peer])
+        goal_rows.append((f"waggle to {peer}", ratio, "under 1", _format_verdict(ratio)))
+    _, samples = workload.compute_expected_outcome(1 + steps)
+    parts = [
+        (
+            f"Medians and ranges of {repeats} rounds of {steps:,} steps, with "
+            f"{samples / (1 + steps):.1f} samples a step. Versions: {', '.join(REQUIREMENTS)}."
+        ),
+        format_table(("System", "CPU of a step", "To DBOS", "Start-up and first step"), cost_rows),
+        format_table(("Comparison", "Ratio", "Goal", "Met"), goal_rows),
+    ]
+    return "\n\n".join(parts)
+
+
+def _format_verdict(ratio: Samples) -> str:
+    if ratio.median <= 0:
+        return "unknown: too few steps"
+    return "yes" if ratio.median < 1 else "no"

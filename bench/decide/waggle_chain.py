@@ -1,0 +1,76 @@
+"""Run the chain with `space.decide`: `python -m bench.decide.waggle_chain DIRECTORY STEPS`."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import sys
+from array import array
+from collections.abc import AsyncIterator
+from functools import partial
+from typing import Any
+
+import waggle
+from bench.decide import workload
+from bench.decide.workload import ScriptedModel
+from waggle.api.space import Space
+from waggle.api.step_result import DecidedStep
+
+ATTEMPTS_MAX = 100
+"""The peers sample without a limit, so waggle gets the highest that it accepts."""
+
+
+async def iter_steps(
+    space: Space, model: ScriptedModel, steps: int, *, is_linked: bool = True
+) -> AsyncIterator[DecidedStep[int]]:
+    """Decide `steps` questions. If `is_linked`, each depends on the one before."""
+
+    async def ask(value: int, step: int, _prompt: str, sample: int) -> str:
+        return str(model.answer(value, step, sample))
+
+    value = workload.START_VALUE
+    after: list[DecidedStep[int]] = []
+    for step in range(steps):
+        decided = await space.decide(
+            f"Apply step {step} to {value}.",
+            agents=[partial(ask, value, step)],
+            lead=workload.LEAD,
+            attempts=ATTEMPTS_MAX,
+            key=f"step-{step}",
+            after=after,
+            type=int,
+        )
+        value = decided.value
+        if is_linked:
+            after = [decided]
+        yield decided
+
+
+async def run_chain(directory: str, steps: int) -> dict[str, Any]:
+    """Run the chain in the repository `directory`, and return the fields of a `ChainRun`."""
+    model = ScriptedModel()
+    step_cpu_s = array("d")  # a list of floats would add to the memory that is measured
+    early_peak_bytes = 0
+    with waggle.open(directory, init=True) as space:
+        previous = workload.read_cpu_s()
+        async for decided in iter_steps(space, model, steps):
+            now = workload.read_cpu_s()
+            step_cpu_s.append(now - previous)
+            previous = now
+            last = decided
+            if len(step_cpu_s) == workload.EARLY_STEP:
+                early_peak_bytes = workload.read_peak_memory_bytes()
+        space.seal()  # the commit to git is owed for these steps, so it counts
+    return {
+        "closing_cpu_s": workload.read_cpu_s() - previous,
+        "early_peak_bytes": early_peak_bytes,
+        "peak_bytes": workload.read_peak_memory_bytes(),
+        "step_cpu_s": step_cpu_s.tolist(),
+        "value": last.value,
+        "samples": model.samples,
+        "last_task": last.task,
+    }
+
+
+if __name__ == "__main__":
+    print(json.dumps(asyncio.run(run_chain(sys.argv[1], int(sys.argv[2])))))
