@@ -348,6 +348,11 @@ class Context:
         return True
 
     @property
+    def may_name_schema_files(self) -> bool:
+        """Whether the caller may give a schema as the name of a file for waggle to read."""
+        return True
+
+    @property
     def has_open_space(self) -> bool:
         """Whether this context has opened its space for reading or writing."""
         return self._space is not None

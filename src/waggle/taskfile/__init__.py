@@ -24,6 +24,7 @@ markdown      finds the items of Markdown lists
 titles        tells an item's title from the description below it
 headings      what headings such as Done say about the items below them
 line          parses and formats the line of one task
+term_tags     the tags for a question's lead, check and schema
 document      parses and formats the whole file
 header        the comment that identifies a file as rendered by waggle
 snapshot      stores what a rendered file showed

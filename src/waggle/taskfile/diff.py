@@ -30,6 +30,7 @@ from waggle.taskfile.line import (
 from waggle.taskfile.markdown import Item, normalize_markdown
 from waggle.taskfile.ordering import sort_topologically
 from waggle.taskfile.snapshot import EDITABLE_FIELDS, QueueSnapshot, RenderedLine
+from waggle.taskfile.term_tags import is_same_check
 from waggle.utils.grouping import group_by
 
 _UNKNOWN_DEPENDENCY_REASON = "[depends:{}] is not a line in this file, or creates a cycle"
@@ -187,11 +188,7 @@ class _Comparison:
         self.changed.add(row.line.seq)
         # Round-trip the rendered line first, so that only real edits show up as changes.
         original = parse_line(format_line(row.line))
-        is_changed = (line.wants_answer, line.attempts) != (
-            original.wants_answer,
-            original.attempts,
-        )
-        if line.title and is_changed:
+        if line.title and not _has_same_fixed_tags(line, original):
             reason = (
                 f"{FIXED_TAGS_REASON}; to replace the task, give this line an unused [seq:N] and "
                 f"delete any other line with [seq:{row.line.seq}]"
@@ -235,11 +232,13 @@ class _Comparison:
             # Attributes that were lost along with the number were not removed on purpose.
             restored = {
                 name: getattr(row.line, name)
-                for name in ("seq", "depends", "agent", "priority", "labels")
+                for name in ("seq", "depends", "agent", "priority", "labels", "check", "schema")
                 if not getattr(new_line.line, name) and getattr(new_line.line, name) != 0
             }
             restored["wants_answer"] = new_line.line.wants_answer or row.line.wants_answer
-            if new_line.line.attempts == 1 and not new_line.line.agent:
+            restored["lead"] = new_line.line.lead or row.line.lead
+            may_have_attempts = row.line.lead or not new_line.line.agent
+            if new_line.line.attempts == 1 and may_have_attempts:
                 restored["attempts"] = row.line.attempts
             self._record_edit(
                 new_line.number,
@@ -299,6 +298,12 @@ class _Comparison:
             ancestors.append(len(linked))
             linked.append(structs.replace(new_line, line=structs.replace(new_line.line, seq=seq)))
         return linked
+
+
+def _has_same_fixed_tags(line: QueueLine, original: QueueLine) -> bool:
+    names = ("wants_answer", "attempts", "lead", "schema")
+    is_same = all(getattr(line, name) == getattr(original, name) for name in names)
+    return is_same and is_same_check(line.check, original.check)
 
 
 def _drop_unknown_dependencies(new_line: NewLine, unknown: Collection[str]) -> NewLine:

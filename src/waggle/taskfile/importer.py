@@ -34,12 +34,13 @@ from waggle.taskfile.matching import (
     match_items,
 )
 from waggle.taskfile.queue_file import QueueFile, parse_queue_file, render_queue_and_save_snapshot
-from waggle.taskfile.queue_import import QueueImporter, preview_queue_edits
+from waggle.taskfile.queue_import import QueueImporter, preview_queue_edits, resolve_new_terms
 from waggle.taskfile.rows import get_task_number
 from waggle.taskfile.snapshot import QueueSnapshot
 from waggle.taskfile.source import Source, load_source
+from waggle.taskfile.term_tags import TermResolver
 from waggle.taskfile.titles import CONTINUATION_LINE
-from waggle.taskfile.writer import EntryWriter, ImportOutcome
+from waggle.taskfile.writer import LINE_ERRORS, EntryWriter, ImportOutcome
 from waggle.utils.text import format_count
 
 
@@ -63,6 +64,7 @@ class ImportDestination(Struct, frozen=True, kw_only=True):
     has_store: bool
     open_space: Callable[[], LocalSpace]
     open_writer: Callable[[], EntryWriter]
+    resolve_terms: TermResolver
 
 
 def import_task_file(
@@ -97,6 +99,7 @@ def _import_rendered_file(
     existing = parse_queue_file(destination.open_space(), source.path, source.text)
     assert existing is not None  # noqa: S101 - it has the header of a queue
     changes = diff_against_snapshot(existing.snapshot, existing.layout)
+    changes = resolve_new_terms(changes, destination.resolve_terms)
     if writer is None:
         return preview_queue_edits(existing, changes)
     outcome = QueueImporter(writer, existing, changes).apply_edits()
@@ -140,6 +143,7 @@ def _import_foreign_file(
     if titles or (records and task_list.format == "markdown" and task_list.skipped):
         own_titles = {record.values.title for record in records}
         task_list = source.read_tasks(options.tag, own_titles, titles)
+    _resolve_item_terms(task_list, destination.resolve_terms)
     if space and not (records or options.is_new_list):
         records = _find_tasks_from_elsewhere(space, task_list, history)
     if task_list.is_export:
@@ -168,6 +172,15 @@ def _import_foreign_file(
         )
         _rewrite_file(writer.space, existing, outcome)
     return outcome
+
+
+def _resolve_item_terms(task_list: ParsedTaskList, resolve_terms: TermResolver) -> None:
+    """Give each item its check and schema as a task stores them, or else its `problem`."""
+    for item in task_list.tasks:
+        try:
+            item.check, item.schema = resolve_terms(item.check, item.schema)
+        except LINE_ERRORS as error:
+            item.problem = item.problem or error.message
 
 
 def _locate_file(path: str, work_tree: str | None) -> tuple[str, str]:

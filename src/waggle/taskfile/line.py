@@ -13,7 +13,9 @@ from urllib.parse import quote, unquote
 
 from msgspec import Struct, structs
 
-from waggle.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, State
+from waggle.errors import WaggleError
+from waggle.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, SAMPLES_MAX, State, TaskAdd
+from waggle.taskfile.term_tags import TERM_NAMES, TERM_TAG_START, format_term_tag, split_term_tag
 
 UNESCAPED_CHARS = "/@+~:"
 """Characters that are not percent-encoded in attributes, besides letters, digits and `_.-`."""
@@ -21,6 +23,7 @@ ATTRIBUTE_NAMES: Final = frozenset(
     {"seq", "depends", "agent", "priority", "label", "state", "test", "answer", "attempts",
      "conflict", "cycle"}
 )  # fmt: skip
+"""Reserved on every line. TERM_NAMES are not, because `[lead: Ann]` is common in titles."""
 _VALUE = r"((?:[^\[\]]|\[[^\[\]]*\])*)"
 """An attribute value, which may contain balanced brackets, as in `[test:pytest "a[1]"]`."""
 _ATTRIBUTE = re.compile(rf"\[\s*(?:([A-Za-z]+)\s*:(?!//)\s*{_VALUE}|(cycle|answer))\](?!\()\s*")
@@ -44,7 +47,10 @@ _MARKUP = re.compile(
 )
 _LIVE_MARKUP = re.compile(r"<(?=[A-Za-z/!?])|!(?=\[)")
 LOOKS_DONE_REASON = "it looks done: start it with [x], or with [ ] if it is not done"
-FIXED_TAGS_REASON = "[answer] and [attempts:...] cannot be changed on an existing task"
+FIXED_TAGS_REASON = (
+    "[answer], [lead:...], [check:...], [schema:...] and [attempts:...] cannot be changed on an "
+    "existing task"
+)
 NO_BULLET_REASON = "it has no bullet, so it is kept as a note; start it with `- ` to make it a task"
 
 
@@ -70,6 +76,10 @@ class QueueLine(Struct, frozen=True, kw_only=True):
     """Test commands, which only a new task can have."""
     wants_answer: bool = False
     attempts: int = 1
+    lead: int = 0
+    check: str = ""
+    schema: str = ""
+    """A JSON Schema, or on a new line also the path of one."""
     notes: tuple[str, ...] = ()
     """Read-only annotations added by waggle, such as `conflict:title`."""
 
@@ -81,7 +91,10 @@ def select_lasting_number(seq: str) -> str:
 
 def starts_with_attribute(text: str) -> bool:
     """Return whether `text` starts with a known task attribute."""
-    match = _ATTRIBUTE.match(_STATE_KEYWORD.sub("", text, count=1))
+    text = _STATE_KEYWORD.sub("", text, count=1)
+    if TERM_TAG_START.match(text):  # A note can start with `[check: the logs]`.
+        return "answer" in _split_attributes(text)[0]
+    match = _ATTRIBUTE.match(text)
     return match is not None and (match[1] or match[3]).lower() in ATTRIBUTE_NAMES
 
 
@@ -119,8 +132,14 @@ def format_line(line: QueueLine) -> str:
         parts.append(f"[agent:{quote(line.agent, UNESCAPED_CHARS)}]")
     if line.wants_answer:
         parts.append("[answer]")
-    if line.attempts > 1:
+    if line.lead:
+        parts.append(f"[lead:{line.lead}]")
+    if line.attempts > 1 or line.lead:
         parts.append(f"[attempts:{line.attempts}]")
+    if line.check:
+        parts.append(format_term_tag("check", line.check))
+    if line.schema:
+        parts.append(format_term_tag("schema", line.schema))
     if line.priority is not None:
         parts.append(f"[priority:{line.priority}]")
     parts += [f"[label:{quote(label, UNESCAPED_CHARS)}]" for label in line.labels]
@@ -158,11 +177,13 @@ def parse_line(text: str) -> QueueLine:
     if keyword := _STATE_KEYWORD.match(text):
         state = "done" if keyword[1].upper() == "DONE" else "open"
         text = text[keyword.end() :]
-    attributes: dict[str, list[str]] = {}
-    while (match := _ATTRIBUTE.match(text)) is not None:
-        value = unquote((match[2] or "").strip(), errors="replace")
-        attributes.setdefault((match[1] or match[3]).lower(), []).append(value)
-        text = text[match.end() :]
+    attributes, text = _split_attributes(text)
+    is_question = "answer" in attributes or "[answer]" in text
+    if is_question and (start := TERM_TAG_START.match(text)) and not split_term_tag(text):
+        raise LineError(
+            f"[{start[1].lower()}:...] is not closed: balance its quotes and brackets, or write "
+            "[ as %5B, ] as %5D and ' as %27"
+        )
     for match in _ATTRIBUTE.finditer(_MARKUP.sub("", text)):
         name = (match[1] or match[3]).lower()
         if name in ATTRIBUTE_NAMES and name != "answer":  # `scores[answer]` is ordinary text
@@ -172,12 +193,35 @@ def parse_line(text: str) -> QueueLine:
     return _build_line(attributes, _unescape_title(text.strip()), state)
 
 
+def _split_attributes(text: str) -> tuple[dict[str, list[str]], str]:
+    """Return the values of the attributes at the start of `text` by name, and the rest."""
+    attributes: dict[str, list[str]] = {}
+    while attribute := _split_attribute(text):
+        name, value, text = attribute
+        attributes.setdefault(name, []).append(value)
+    return attributes, text
+
+
+def _split_attribute(text: str) -> tuple[str, str, str] | None:
+    if TERM_TAG_START.match(text):
+        term = split_term_tag(text)
+        if term is None or term[2].startswith("("):  # `[schema: v2](URL)` is a link
+            return None
+        name, value, rest = term
+        return name, value, rest.lstrip()
+    match = _ATTRIBUTE.match(text)
+    if match is None:
+        return None
+    value = unquote((match[2] or "").strip(), errors="replace")
+    return (match[1] or match[3]).lower(), value, text[match.end() :]
+
+
 def _build_line(
     attributes: dict[str, list[str]], title: str, checkbox_state: State | None
 ) -> QueueLine:
-    if unknown := attributes.keys() - ATTRIBUTE_NAMES:
+    if unknown := attributes.keys() - ATTRIBUTE_NAMES - TERM_NAMES:
         raise LineError(f"unknown attribute [{min(unknown)}:...]")
-    for name in ("seq", "agent", "priority", "state", "attempts"):
+    for name in ("seq", "agent", "priority", "state", "attempts", *sorted(TERM_NAMES)):
         if len(attributes.get(name, ())) > 1:
             raise LineError(f"[{name}:...] appears twice")
     seq = attributes.get("seq", [""])[0].removeprefix("#")
@@ -195,14 +239,17 @@ def _build_line(
         raise LineError("[answer] takes no value")
     if "answer" in attributes and "test" in attributes:
         raise LineError("[test:...] applies to changes, but [answer] asks for text; remove one")
-    attempts = _parse_attempts(attributes.get("attempts", ["1"])[0])
-    if attempts > 1 and any(attributes.get("agent", ())):
+    lead, attempts = _parse_lead_and_attempts(attributes)
+    if attempts > 1 and not lead and any(attributes.get("agent", ())):  # a lead can sample one
         raise LineError(
             "[attempts:...] needs several agents, but [agent:...] names one; remove one"
         )
     return QueueLine(
         wants_answer="answer" in attributes,
         attempts=attempts,
+        lead=lead,
+        check=attributes.get("check", [""])[0],
+        schema=attributes.get("schema", [""])[0],
         seq=seq,
         title=title,
         depends=tuple(sorted(depends)),
@@ -224,15 +271,50 @@ def _parse_priority(text: str) -> int:
     return int(text)
 
 
-def _parse_attempts(text: str) -> int:
-    if not (re.fullmatch("[0-9]{1,4}", text) and 1 <= int(text) <= INDEPENDENT_ATTEMPTS_MAX):
-        raise LineError(f"[attempts:{text}] must be a number from 1 to {INDEPENDENT_ATTEMPTS_MAX}")
+def _parse_lead_and_attempts(attributes: dict[str, list[str]]) -> tuple[int, int]:
+    """Return the lead and the attempts that the line's task gets, including their defaults."""
+    if not attributes.keys() & TERM_NAMES:
+        return 0, _parse_count(attributes, "attempts", INDEPENDENT_ATTEMPTS_MAX) or 1
+    from waggle.state.question_terms import apply_terms  # slow to load
+
+    for name in sorted(TERM_NAMES):
+        if name in attributes and not attributes[name][0].strip():
+            raise LineError(f"[{name}:...] is empty")
+    try:
+        body = apply_terms(
+            TaskAdd(title="question", wants_answer="answer" in attributes),
+            lead=_parse_count(attributes, "lead", SAMPLES_MAX),
+            attempts=_parse_count(attributes, "attempts", SAMPLES_MAX),
+            schema=attributes.get("schema", [""])[0],
+            check=attributes["check"][0] if "check" in attributes else None,
+        )
+    except WaggleError as error:
+        problem = error.message.removesuffix("; nothing was done")
+        remedy = error.next_step[:1].lower() + error.next_step[1:].removesuffix(".")
+        raise LineError(_replace_options_with_tags(f"{problem}; {remedy}")) from error
+    return body.lead, body.attempts
+
+
+def _replace_options_with_tags(text: str) -> str:
+    text = text.replace("--answer", "[answer]")
+    return re.sub(r"--([a-z]+)(?: (\d+))?", lambda match: f"[{match[1]}:{match[2] or '...'}]", text)
+
+
+def _parse_count(attributes: dict[str, list[str]], name: str, maximum: int) -> int | None:
+    if name not in attributes:
+        return None
+    text = attributes[name][0]
+    if not (re.fullmatch("[0-9]{1,4}", text) and 1 <= int(text) <= maximum):
+        raise LineError(f"[{name}:{text}] must be a number from 1 to {maximum}")
     return int(text)
 
 
 def _escape_title(title: str) -> str:
     """Return `title` as one line that parses back to it, escaped only if necessary."""
-    if title.isprintable() and not _has_live_markup(title) and _try_parse_title(title) == title:
+    # An unclosed term is a valid title alone, but not after `[answer]`.
+    is_unclosed_term = TERM_TAG_START.match(title) and not split_term_tag(title)
+    is_plain = title.isprintable() and not (_has_live_markup(title) or is_unclosed_term)
+    if is_plain and _try_parse_title(title) == title:
         return title
     text = "".join(
         f"\\{char}" if char in "\\`[<" else char if char.isprintable() else f"\\u{{{ord(char):x}}}"

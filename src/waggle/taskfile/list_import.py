@@ -19,6 +19,7 @@ from waggle.taskfile.line_keys import compute_line_keys
 from waggle.taskfile.list_plan import ImportStep, ListPlan, describe_item
 from waggle.taskfile.matching import digest_item
 from waggle.taskfile.ordering import is_finished
+from waggle.taskfile.term_tags import apply_tagged_terms
 from waggle.taskfile.writer import BATCH_SIZE, EntryWriter, ImportOutcome, catch_line_errors
 
 
@@ -81,7 +82,7 @@ class ListImporter:
         template = self.writer.build_template(step.item.tests, step.item.wants_answer)
         draft = Draft(
             body=structs.replace(
-                template, attempts=step.item.attempts, file_seq=step.item.number, **settings
+                apply_tagged_terms(template, step.item), file_seq=step.item.number, **settings
             ),
             key=f"page {self.source} add {item} {self._additions[self.source, item]}",
             content=prompts.build_prompt_attachment(step.prompt),

@@ -29,6 +29,7 @@ from waggle.taskfile.history import ImportedTask, TaskValues
 from waggle.taskfile.line import FIXED_TAGS_REASON
 from waggle.taskfile.matching import digest_text, has_same_fixed_tags, match_items, shorten_title
 from waggle.taskfile.ordering import Ordering, index_references, is_finished, order_tasks
+from waggle.taskfile.term_tags import HIDDEN_CHECK, HIDDEN_CHECK_REASON
 from waggle.taskfile.writer import NOTES_SEPARATOR, ImportOutcome, PlannedChange
 from waggle.utils.grouping import group_by
 from waggle.utils.text import format_count, format_truncated_list, shorten_id
@@ -180,6 +181,9 @@ def _match_and_check_fixed_tags(
             f"{FIXED_TAGS_REASON}; to replace the task, run "
             f"`waggle task remove {shorten_id(task.id)}` and import again"
         )
+    for index, item in enumerate(task_list.tasks):
+        if item.check == HIDDEN_CHECK and index not in matches:
+            item.problem = item.problem or HIDDEN_CHECK_REASON
     return matches
 
 

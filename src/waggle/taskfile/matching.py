@@ -13,6 +13,7 @@ from waggle.state.duplicate_titles import (
 from waggle.state.task_entries import TITLE_CHARS_MAX
 from waggle.taskfile.formats.model import ParsedTaskList, SourceTask
 from waggle.taskfile.history import ImportedTask
+from waggle.taskfile.term_tags import is_same_check
 from waggle.taskfile.writer import NOTES_SEPARATOR
 from waggle.utils.text import ELLIPSIS
 
@@ -67,9 +68,11 @@ def match_items(
 
 
 def has_same_fixed_tags(item: SourceTask, record: ImportedTask) -> bool:
-    """Return whether `item` asks for the same kind of result and as many attempts as its task."""
+    """Return whether `item` asks for the same kind of result as its task, on the same terms."""
     body = record.task.body
-    return (item.wants_answer, item.attempts) == (body.wants_answer, body.attempts)
+    tagged = (item.wants_answer, item.attempts, item.lead, item.schema)
+    stored = (body.wants_answer, body.attempts, body.lead, body.schema)
+    return tagged == stored and is_same_check(item.check, body.check or "")
 
 
 def _can_match(task_list: ParsedTaskList, record: ImportedTask) -> bool:

@@ -223,9 +223,12 @@ def _reconstruct_snapshot(
         if edited:  # These never change, so a difference is an edit.
             rendered_line = structs.replace(
                 rendered_line,
-                agent="" if row.line.attempts > 1 else line.agent,
+                agent="" if row.line.attempts > 1 and not row.line.lead else line.agent,
                 wants_answer=row.line.wants_answer,
                 attempts=row.line.attempts,
+                lead=row.line.lead,
+                check=(row.line.check and task.body.check) or "",
+                schema=row.line.schema,
             )
         seen = {**row.seen, "title": (entry_id,)}  # The task may have a newer title.
         rows[line.seq] = structs.replace(row, line=rendered_line, seen=seen)

@@ -28,6 +28,13 @@ from waggle.taskfile.line import QueueLine, select_lasting_number
 from waggle.taskfile.line_keys import build_line_key
 from waggle.taskfile.matching import digest_text
 from waggle.taskfile.queue_file import QueueFile
+from waggle.taskfile.term_tags import (
+    HIDDEN_CHECK,
+    HIDDEN_CHECK_REASON,
+    TermResolver,
+    apply_tagged_terms,
+    describe_misplaced_term,
+)
 from waggle.taskfile.writer import (
     BATCH_SIZE,
     NOTES_SEPARATOR,
@@ -39,8 +46,31 @@ from waggle.taskfile.writer import (
 from waggle.utils.text import format_count, shorten_id
 
 
+def resolve_new_terms(changes: QueueEdits, resolve_terms: TermResolver) -> QueueEdits:
+    """Return `changes` with the checks and schemas of new lines resolved, or the lines refused."""
+    adds = []
+    refused = list(changes.refused)
+    for new_line in changes.adds:
+        if new_line.line.check == HIDDEN_CHECK:
+            refused.append(
+                UnimportedPart(new_line.number, new_line.source_text, HIDDEN_CHECK_REASON)
+            )
+            continue
+        with catch_line_errors(refused, new_line.number, new_line.source_text):
+            check, schema = resolve_terms(new_line.line.check, new_line.line.schema)
+            line = structs.replace(new_line.line, check=check, schema=schema)
+            adds.append(structs.replace(new_line, line=line))
+    return structs.replace(changes, adds=tuple(adds), refused=tuple(refused))
+
+
 def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
-    prose = existing.layout.prose_line_count
+    notes = []
+    if prose := existing.layout.prose_line_count:
+        notes.append(f"ignored {format_count(prose, 'line')} of text without bullets")
+    questions = [new for new in changes.adds if new.line.wants_answer]
+    notes += filter(
+        None, (describe_misplaced_term(new.number, new.line.title) for new in questions)
+    )
     return ImportOutcome(
         format="queue",
         refused=list(changes.refused),
@@ -48,7 +78,7 @@ def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
             UnimportedPart(note.number, note.item.text, NO_CHECKBOX_REASON)
             for note in changes.notes
         ],
-        notes=[f"ignored {format_count(prose, 'line')} of text without bullets"] if prose else [],
+        notes=notes,
         task_by_line=dict(changes.task_by_line),
     )
 
@@ -183,8 +213,7 @@ class QueueImporter:
             self.tasks[line.seq] = self.outcome.task_by_line[new_line.number] = task
             return
         body = structs.replace(
-            self.writer.build_template(line.tests, line.wants_answer),
-            attempts=line.attempts,
+            apply_tagged_terms(self.writer.build_template(line.tests, line.wants_answer), line),
             title=line.title,
             file_seq=select_lasting_number(line.seq),
             depends=self._resolve_dependencies(line),

@@ -5,11 +5,13 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from msgspec import structs
+
 from waggle.log.entry import format_writer
 from waggle.space import LocalSpace
 from waggle.state import claims, cycles, task_lists, tasks
 from waggle.state.fields import FieldWrite, list_current_writes
-from waggle.state.task_entries import DEFAULT_PRIORITY, INDEPENDENT_ATTEMPTS_MAX
+from waggle.state.task_entries import DEFAULT_PRIORITY, INDEPENDENT_ATTEMPTS_MAX, SAMPLES_MAX
 from waggle.state.tasks import Task
 from waggle.taskfile.document import QueueContent
 from waggle.taskfile.line import (
@@ -17,6 +19,7 @@ from waggle.taskfile.line import (
     select_lasting_number,
 )
 from waggle.taskfile.snapshot import EDITABLE_FIELDS, QueueSnapshot, RenderedLine
+from waggle.taskfile.term_tags import HIDDEN_CHECK
 from waggle.utils.grouping import group_by
 from waggle.utils.text import shorten_id
 
@@ -59,6 +62,8 @@ def build_content_and_snapshot(
             claim = None
         agent = format_writer(claim.by, own_replica) if claim and not claim.placeholder else ""
         row = _build_row(db, task, numbers, agent, may_be_in_cycle=task.id in cycle_suspects)
+        if task.body.wants_answer:
+            row = _add_terms(row, task, shows_check=task.is_from(own_replica))
         rows.append(row)
         if task.id in pinned or task.state != "open":
             others[task.id] = row.line
@@ -80,7 +85,8 @@ def build_content_and_snapshot(
 
 def build_task_row(db: sqlite3.Connection, task: Task) -> RenderedLine:
     """Return a task's current row, ignoring who has claimed it."""
-    return _build_row(db, task, _assign_numbers(db, [task]), "")
+    row = _build_row(db, task, _assign_numbers(db, [task]), "")
+    return _add_terms(row, task, shows_check=False) if task.body.wants_answer else row
 
 
 def get_task_number(task: Task) -> str:
@@ -156,6 +162,23 @@ def _build_row(
         assignee=body.assignee,
         hint=_format_blocked_hint(db, task, numbers),
     )
+
+
+def _add_terms(row: RenderedLine, task: Task, *, shows_check: bool) -> RenderedLine:
+    """Return the row of a question with its terms, within the limits that a line has."""
+    body = task.body
+    line = structs.replace(row.line, schema=body.schema.strip())
+    check = (body.check or "").strip()
+    if body.lead or check:
+        attempts = min(max(body.attempts, 1), SAMPLES_MAX)
+        line = structs.replace(
+            line,
+            agent=body.assignee if task.state == "open" else "",  # a place is no assignment
+            attempts=attempts,
+            lead=min(max(body.lead, 1), attempts),
+            check=HIDDEN_CHECK if check and not shows_check else check,
+        )
+    return structs.replace(row, line=line)
 
 
 def _format_blocked_hint(db: sqlite3.Connection, task: Task, numbers: Mapping[str, str]) -> str:

@@ -360,3 +360,13 @@ def test_dry_run_and_refusal_create_no_store(workspace: Workspace) -> None:
     assert "line 4: - no database" in ran.out
     assert "a.json is not a task list" in workspace.expect_error("import", "a.json")[1]["message"]
     assert not (workspace.repo_root / ".git" / "waggle").exists()
+
+
+def test_imported_question_is_decided_by_its_terms(workspace: Workspace) -> None:
+    workspace.json("init")
+    line = '- [answer] [check:[ "$(cat)" -gt 1023 ]] [schema:port.json] which port?\n'
+    workspace.write({"TODO.md": line, "port.json": '{"type": "integer"}'})
+    (task,) = import_file(workspace, "TODO.md")["added"]
+    for name, text, state in (("ann", "80", "open"), ("bob", "8080", "done")):
+        workspace.json("publish", task, "--text", text, "--as", name)
+        assert workspace.json("task", "done", task, "--as", name)["task"]["state"] == state

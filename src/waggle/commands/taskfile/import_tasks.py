@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
+from functools import cache, partial
 from itertools import groupby
 from typing import Annotated, cast, get_args
 
@@ -12,6 +13,7 @@ import msgspec
 from waggle.commands.context import Context, Durable
 from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import arg, operation, opt
+from waggle.commands.taskfile.list_terms import resolve_list_terms
 from waggle.commands.taskfile.render import QUEUE_FILE
 from waggle.commands.tasks.add import OntoOpt, TaskAddRequest, build_task_body
 from waggle.commands.tasks.claims import LEASE_S
@@ -204,6 +206,7 @@ def import_queue_file(
         has_store=os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE)),
         open_space=lambda: context.space,
         open_writer=open_writer,
+        resolve_terms=cache(partial(resolve_list_terms, context)),
     )
     started_ms = context.runtime.now_ms()
     outcome = import_task_file(os.path.join(context.cwd, path), destination, options)

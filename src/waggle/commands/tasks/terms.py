@@ -53,19 +53,30 @@ def add_terms(
         body,
         lead=lead,
         attempts=None if attempts is Attempts.UNSPECIFIED else attempts,
-        schema=_read_schema(context, schema),
+        schema=read_schema(context, schema),
         check=check and context.make_cwd_command_portable(check),
     )
 
 
-def _read_schema(context: Context, option: str | None) -> str:
+def is_inline_schema(option: str) -> bool:
+    """Return whether `option` is a schema itself, and not the name of its file."""
+    return option.lstrip().startswith("{")
+
+
+def read_schema(context: Context, option: str | None) -> str:
     """Return the schema that `option` holds or names, as a task stores it."""
     if option is None:
         return ""
     from waggle.ranking.answer_schemas import compact_schema  # slow to load
 
-    if option.lstrip().startswith("{"):
+    if is_inline_schema(option):
         return compact_schema(option)
+    if not context.may_name_schema_files:
+        raise WaggleError(
+            "invalid",
+            "--schema must be the text of a JSON object, and not a file name; nothing was done",
+            'Pass the schema itself as a string, such as {"type": "integer"}.',
+        )
     content = context.read_file(option, SCHEMA_FILE_BYTES_MAX)
     return compact_schema(content.decode("utf-8-sig", errors="replace"))
 
@@ -77,7 +88,7 @@ def require_same_terms(
     requested = {
         "lead": lead,
         "check": check and context.make_cwd_command_portable(check),
-        "schema": _read_schema(context, schema),
+        "schema": read_schema(context, schema),
     }
     for name, value in requested.items():
         if value and value != getattr(task.body, name):

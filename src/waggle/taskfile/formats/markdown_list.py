@@ -24,6 +24,7 @@ from waggle.taskfile.line import (
     parse_line,
     select_lasting_number,
 )
+from waggle.taskfile.term_tags import describe_misplaced_term
 from waggle.utils.text import format_count
 
 
@@ -62,6 +63,8 @@ def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) 
         task.parent = ancestors[-1][1].reference if ancestors else ""
         ancestors.append((entry.item.stop, task))
         result.tasks.append(task)
+        if task.wants_answer and (note := describe_misplaced_term(task.line, task.title)):
+            result.notes.append(note)
     _refuse_fields(result.tasks, {entry.number for entry in document.entries if entry.is_plain})
     if document.prose_line_count:
         lines = format_count(document.prose_line_count, "line")
@@ -121,5 +124,8 @@ def _read_entry(document: ParsedDocument, entry: TaskEntry) -> SourceTask:
         tests=line.tests,
         wants_answer=line.wants_answer,
         attempts=line.attempts,
+        lead=line.lead,
+        check=line.check,
+        schema=line.schema,
         problem=LOOKS_DONE_REASON if state == "open" and looks_done(line, entry.item.text) else "",
     )

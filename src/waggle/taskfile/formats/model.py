@@ -50,6 +50,9 @@ class SourceTask(Struct, kw_only=True):
     tests: tuple[str, ...] = ()
     wants_answer: bool = False
     attempts: int = 1
+    lead: int = 0
+    check: str = ""
+    schema: str = ""
     problem: str = ""
     """Why it cannot be imported, if it cannot."""
 
