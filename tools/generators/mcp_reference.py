@@ -36,6 +36,19 @@ and returns the first result, so it is safe to retry after a lost response.
 **Blind review:** `candidates`, `diff` and a task's resource hide authors, models and votes.
 `choose` shows them, so vote before you call it, and set `blind` on the vote to record that you did.
 
+**Questions:** with `answer`, `task_add` also takes the terms that decide a question.
+
+| Argument | Meaning |
+| --- | --- |
+| `lead` | How many samples a conclusion must be ahead. `attempts` is then a maximum, up to 100. |
+| `check` | A command that gets a conclusion on standard input, and exits with 0 if it is right. |
+| `schema` | The JSON Schema that a conclusion must fit, as a string. A file name is refused. |
+
+Each agent calls `task_take`, `publish` with `text`, and `task_done`, which ends only its attempt
+and says what the question still needs. If that is the check, it names the `check` call that runs
+it. As with `tests`, that tool runs only the commands of this device's tasks. `choose` shows the
+chosen answer. `prime` and `waggle://ready` list a question while it has a place for the caller.
+
 ## Tools
 
 The list of {tool_count} tools takes at most {tokens:,} tokens (o200k_base).

@@ -439,7 +439,7 @@ class _Task:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskRows:
-        """List tasks that are ready to be claimed. A task is ready if it is open, unclaimed, not waiting for another task, and not assigned to another agent."""
+        """List tasks that are ready to be claimed. A task is ready if it is open, unclaimed, not waiting for another task, and not assigned to another agent. A question is ready while it has a place for you."""
     def show(
         self,
         task: TaskLike | None = ...,

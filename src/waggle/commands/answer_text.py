@@ -89,6 +89,8 @@ class TaskAnswers(Model, frozen=True, kw_only=True):
     """The devices that have answered but are not trusted."""
     samples: int = 0
     """How many attempts have been used, including those that gave a malformed answer."""
+    next_step: str = ""
+    """How to supply the check or the samples that the count still needs, if it needs any."""
 
     @property
     def ranked(self) -> tuple[AnswerShape, ...]:
@@ -199,8 +201,11 @@ def format_text(
 
 
 def format_next_step(result: TaskAnswers) -> Iterator[str]:
-    """Yield how a person can choose an answer, unless the task's hold says so."""
+    """Yield what the count needs, or how a person can choose, unless the task's hold says so."""
     options = [answer for answer in result.others if answer.state in {"leading", "dissenting"}]
+    if result.next_step:
+        yield f"next: {result.next_step}"
+        return
     if result.hold or not options:
         return
     approve = f"`waggle approve {shorten_id(options[0].candidate)}`"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Literal
 
 from msgspec.structs import replace
@@ -17,6 +17,7 @@ from waggle.log.entry import format_writer
 from waggle.ranking import votes
 from waggle.ranking.answer_choice import AnswerDecision, is_answer
 from waggle.ranking.answer_ranking import classify_exclusion
+from waggle.ranking.answer_rule import QuestionAction
 from waggle.ranking.answer_tally import Conclusion
 from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.conclusions import (
@@ -31,6 +32,7 @@ from waggle.space import LocalSpace
 from waggle.state.tasks import Task
 from waggle.utils.grouping import group_by
 from waggle.utils.ids import get_writer_replica
+from waggle.utils.text import shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.scheduling import leaderboard
 
@@ -43,6 +45,7 @@ def build_task_answers(
     top: int | None = None,
     only: str | None = None,
     blind: bool = False,
+    render_command: Callable[[str], str] = str,
 ) -> TaskAnswers:
     """Return the `top` answers to `task` in the order of `outcome`, or `only` one candidate's."""
     outcome = outcome or leaderboard.rank_candidates(space, task.id)
@@ -72,7 +75,27 @@ def build_task_answers(
         conflict=conflict,
         untrusted=list_untrusted_devices(ranked),
         samples=len(decision.tally.authors),
+        next_step=_describe_next_step(space, task, decision, render_command),
     )
+
+
+def _describe_next_step(
+    space: LocalSpace, task: Task, decision: AnswerDecision, render_command: Callable[[str], str]
+) -> str:
+    """Return what continues the count. An agent that is told to approve would override it."""
+    is_counting = task.body.lead and task.state == "open" and not task.body.step
+    if not is_counting or decision.has_choice or decision.hold:
+        return ""
+    proposal = decision.propose()
+    if proposal.action is QuestionAction.SAMPLE:
+        take = render_command(f"waggle task take {shorten_id(task.id)}")
+        return f"it needs more answers, from `waggle work` or from other agents that run `{take}`"
+    if proposal.action is QuestionAction.CHECK and task.is_from(space.replica):
+        check = render_command(f"waggle check {shorten_id(proposal.conclusions[0].first.id)}")
+        return f"`{check}` runs the check"
+    if proposal.action is QuestionAction.CHECK:
+        return "`waggle work` runs the check, on a device that trusts the question's author"
+    return ""
 
 
 def _group_agreeing_answers(

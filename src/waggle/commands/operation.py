@@ -89,7 +89,7 @@ class Tool(Struct, frozen=True):
     """The name of the command, which is filled in by its declaration."""
 
 
-TASK = Arg("task", "task id; default the newest")
+TASK = Arg("task", "id; default the newest")
 REQUIRED_TASK = Arg("task", "task id")
 SUPERSEDES = Arg("supersedes", "values to replace: `seen` from task_show")
 CANDIDATE = Arg("candidate", "candidate id")

@@ -181,6 +181,11 @@ class ToolContext(Context):
         return self.space.config.mcp_commands
 
     @property
+    def may_name_schema_files(self) -> bool:
+        """Never: the server may be able to read files that its client keeps from the agent."""
+        return False
+
+    @property
     def may_block(self) -> bool:
         """Never: the server must keep answering, so slow work has tools of its own."""
         return False

@@ -39,12 +39,17 @@ offers the following as tools. If it is unavailable, use these commands.
    task that you cannot finish: `waggle task release TASK`.
 4. Save progress so that another agent can resume: `waggle checkpoint TASK --note TEXT`.
 5. Submit: `waggle publish TASK`, then `waggle task done TASK`. Other candidates are kept too.
+   Answer a question with `waggle publish TASK --text TEXT`, before you read other answers: write
+   `ANSWER:` and the bare conclusion, then a blank line and your evidence. On a question,
+   `waggle task done TASK` ends only your attempt, and says what is still needed.
 6. If `waggle prime` mentions `waggle sync`, others work in other clones: sync after you submit.
 
 ## Delegate
 
 1. Add tasks: `waggle task add TITLE --prompt TEXT --depends TASK`. For a question, use
-   `waggle task add TITLE --answer`. `--attempts 3` asks three different agents.
+   `waggle task add TITLE --answer`. `--attempts 3` asks three different agents. For a short
+   answer, `--lead 2` asks until one conclusion is two ahead, `--check CMD` rules out those that
+   fail the command on its standard input, and `--schema JSON` those that do not fit.
 2. `waggle prime` says whether a worker is running here. If none is, and the user agrees to the
    cost, run `waggle work --agent claude` in the background, with one `--agent` for each agent.
 3. Follow them with `waggle prime`. `waggle choose TASK` shows the whole answer and any dissent.

@@ -22,6 +22,7 @@ from waggle.membership.trust_decisions import (
     resolve_replica_id,
     sign_trust_decisions,
 )
+from waggle.ranking.question_records import COUNTER_NAME
 from waggle.state.replicas import Replica, list_replicas
 from waggle.state.retirement import get_retired_replicas
 from waggle.utils.model import Model
@@ -136,7 +137,7 @@ def _build_member_model(replica: Replica) -> MemberShape:
         future=format_timestamp(replica.future) if replica.future else None,
         last=format_timestamp(replica.at) if replica.at else None,
         last_id=replica.last or None,
-        agents=replica.agents,
+        agents=tuple(name for name in replica.agents if name != COUNTER_NAME),
         pool=replica.invited.pool if replica.invited else None,
         revoked=replica.invited is not None and replica.invited.is_revoked,
     )

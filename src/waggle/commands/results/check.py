@@ -90,11 +90,11 @@ def _find_exit_status(result: Checked) -> int:
     writes=True,
     status=_find_exit_status,
     tool=Tool(
-        "Run tests on a candidate in a clean worktree and record the result. Can be slow.",
+        "Run and record a candidate's tests or check. Can be slow.",
         arguments=(
             CANDIDATE,
-            Arg("test", "a subset of the task's tests; default all", name="tests"),
-            Arg("timeout", "seconds per command"),
+            Arg("test", "some of the task's; default all", name="tests"),
+            Arg("timeout", "seconds each"),
         ),
     ),
     race_refusal="the race tests every candidate, including yours after you exit",

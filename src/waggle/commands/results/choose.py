@@ -59,7 +59,9 @@ def build_ranking_model(
     ranked = [place.candidate for place in outcome.places]
     answers = None
     if task.body.wants_answer:
-        answers = build_task_answers(context.space, task, outcome, top=top)
+        answers = build_task_answers(
+            context.space, task, outcome, top=top, render_command=context.render_command
+        )
     return output.Choice(
         task=task.id,
         title=task.body.title,
@@ -93,7 +95,7 @@ def build_ranking_model(
     show=output.format_ranking,
     reads=True,
     tool=Tool(
-        "Show the ranking: the winner, why it won, and who disagreed.",
+        "Show the winner, why, and who disagreed.",
         arguments=(TASK, Arg("rule", "try another rule"), Arg("top", "only the top N")),
     ),
     in_race="results",

@@ -89,13 +89,13 @@ def _format_published(result: Published) -> Iterator[str]:
     status=lambda result: EXIT_FAILED if result.malformed else 0,
     writes=True,
     tool=Tool(
-        "Publish a candidate for a task: the working tree, a commit or text.",
+        "Publish a candidate: the working tree, a commit or text.",
         arguments=(
             OWN_TASK,
             Arg("commit", "instead of the working tree"),
             Arg("text", "instead of code"),
             Arg("confidence", "0 to 100"),
-            Arg("summary", "one line on what you did"),
+            Arg("summary", "one line"),
         ),
     ),
     in_race="its task",
@@ -318,7 +318,7 @@ def _format_checkpoint(result: CheckpointSaved) -> Iterator[str]:
     show=_format_checkpoint,
     writes=True,
     tool=Tool(
-        "Save the working tree so that another agent can resume the task.",
+        "Save the working tree so that others can resume.",
         arguments=(OWN_TASK, Arg("note", "progress and next steps")),
     ),
     in_race="its task",

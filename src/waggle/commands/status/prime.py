@@ -23,6 +23,7 @@ from waggle.commands.status.token_budget import (
     format_omitted_count,
     truncate_sections,
 )
+from waggle.commands.tasks.free_places import adjust_for_places
 from waggle.commands.tasks.output import list_unfinished_dependencies
 from waggle.log.entry import format_writer
 from waggle.state import overview, task_lists
@@ -30,6 +31,7 @@ from waggle.state.assignees import find_start_obstacle
 from waggle.state.claim_rules import ClaimedTask, list_claimable_tasks, list_claimed_tasks
 from waggle.state.facts import FACTS
 from waggle.state.overview import OpenCandidate
+from waggle.state.task_entries import has_places
 from waggle.state.tasks import Task
 from waggle.sync.replication_status import load_remote_statuses
 from waggle.utils.model import Model
@@ -108,6 +110,7 @@ def build_ready_section(
         lines=tuple(
             f"{shorten_id(task.id)} p{task.body.priority} "
             f"{quote_untrusted(task.body.title, _TITLE_BYTES)}"
+            f"{' (a question with a free place)' if has_places(task.body) else ''}"
             f"{' (assigned to you)' if task.body.assignee else ''}"
             f"{_format_resume_hint(db, replica, task.id)}"
             for task in tasks
@@ -343,10 +346,17 @@ def _collect_for_standalone_agent(context: Context) -> PrimeParts:
         list_claimed_tasks(context.space, context.writer),
         overview.list_unvoted_candidates(db, writer),
     )
-    ready = list_claimable_tasks(context.space, context.agent.name)[:LINES_MAX]
+    unclaimed = list_claimable_tasks(context.space, context.agent.name)
+    takeable = adjust_for_places(context, unclaimed)
+    ready = takeable[:LINES_MAX]
+    unchecked = _find_unchecked_answer(context, unclaimed)
+    # An answer counts as an independent sample, so its author is not sent to read the others first.
+    held = [claim.task for claim in claims if claim.claim_state == "held"]
+    unanswered = {task.id for task in (*takeable, *held) if has_places(task.body)}
+    unvoted = [candidate for candidate in unvoted if candidate.task not in unanswered]
     agents = {f"{agent.replica}/{agent.name}": agent for agent in list_agents(context)}
     own_agent = agents.pop(writer, None)
-    ready_count = task_lists.count_ready(db, now_ms)
+    ready_count = task_lists.count_ready(db, now_ms) + len(takeable) - len(unclaimed)
     blocked = []
     for task in task_lists.list_unstarted_assigned_tasks(db, now_ms):
         is_blocked = task.blockers > 0
@@ -371,7 +381,26 @@ def _collect_for_standalone_agent(context: Context) -> PrimeParts:
         build_agents_section(list(agents.values())),
     ]
     state = own_agent.state if own_agent else "not joined"
-    return state, sections, _suggest_next_commands(context, own_agent, claims, ready, unvoted)
+    return (
+        state,
+        sections,
+        _suggest_next_commands(context, own_agent, claims, ready, unvoted, unchecked),
+    )
+
+
+def _find_unchecked_answer(context: Context, unclaimed: Iterable[Task]) -> str | None:
+    """Return an answer that waits for a check which the caller can run, if there is one."""
+    for task in unclaimed:
+        if not (task.body.check and context.is_task_from_this_device(task)):
+            continue
+        from waggle.agents.runs.chosen_answers import AnswerReader  # these are slow to load
+        from waggle.ranking.answer_rule import QuestionAction
+
+        decision = AnswerReader(context.space).read_decision(task)
+        proposal = decision.propose()
+        if proposal.action is QuestionAction.CHECK and not decision.hold:
+            return proposal.conclusions[0].first.id
+    return None
 
 
 def _truncate_to_budget(result: Prime) -> Prime:
@@ -390,12 +419,15 @@ def _suggest_next_commands(
     claims: list[ClaimedTask],
     ready: list[Task],
     unvoted: list[OpenCandidate],
+    unchecked: str | None,
 ) -> Iterator[str]:
     """Yield the commands that the agent should run next, the most urgent first."""
     if is_behind := _needs_sync(context):
         yield "sync"
     if own_agent is None or own_agent.state not in {"alive", "suspect"}:
         yield "join"
+    if unchecked:
+        yield f"check {shorten_id(unchecked)}"
     claimed = [claim.task for claim in claims if claim.claim_state == "held"]
     if claimed:
         yield f"task show {shorten_id(claimed[0].id)}"
@@ -403,7 +435,7 @@ def _suggest_next_commands(
         yield f"task take {shorten_id(ready[0].id)}"
     if unvoted:
         yield f"show {shorten_id(unvoted[0].task)} --blind"
-    if not (claimed or ready or unvoted or is_behind):
+    if not (claimed or ready or unvoted or unchecked or is_behind):
         stuck = task_lists.list_stuck_tasks(context.space.refresh_view(), 1)
         if stuck:
             yield f"task show {shorten_id(stuck[0].id)}"

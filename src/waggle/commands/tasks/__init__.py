@@ -4,6 +4,7 @@ add            adds tasks
 edit           edits, completes and removes tasks
 claims         takes, renews and releases claims
 places         takes and ends one attempt at a question
+free_places    finds the questions that have a place for the caller
 terms          the options that say how a question is decided
 listing        lists and shows tasks
 text_edits     refreshes the queue after a new text

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from waggle.commands.context import Context, Durable
 from waggle.commands.operation import REQUIRED_TASK, Arg, RequiredTaskArg, Tool, arg, operation, opt
+from waggle.commands.tasks.free_places import adjust_for_places, explain_missing_place
 from waggle.commands.tasks.given_answers import (
     DependencyAnswer,
     format_dependency_answers,
@@ -91,9 +92,9 @@ def _format_claim(result: Taken) -> Iterator[str]:
     writes=True,
     status=lambda result: 0 if result.claimed else EXIT_TAKEN,
     tool=Tool(
-        "Claim a task or renew your claim. Continue only if `claimed`.",
+        "Claim a task, or renew. Continue only if `claimed`.",
         arguments=(
-            Arg("task", "task id; default the first ready one"),
+            Arg("task", "id; default the first ready"),
             Arg("lease", "seconds"),
             Arg("anyway", "even if it is another's"),
             Arg("exclusive", "exclude other devices; needs a ledger"),
@@ -175,22 +176,13 @@ def _find_own_place(context: Context, task: str, now_ms: int) -> Claim | None:
     return next((claim for claim in places if claim.is_active(now_ms)), None)
 
 
-def _explain_missing_place(context: Context, task: Task) -> str | None:
-    """Return why the question `task` has no place for the caller, or "". None for other tasks."""
-    if not has_places(task.body):
-        return None
-    from waggle.commands.tasks.places import explain_missing_place  # slow to load
-
-    return explain_missing_place(context, task)
-
-
 def _find_refusal(context: Context, task: Task, now_ms: int) -> Taken | None:
     """Return the outcome for a caller that may not start `task`, or None if it may."""
     holder = claims.find_working_claim(context.space.refresh_view(), task.id, now_ms)
     if (holder and holder.by == context.writer) or _find_own_place(context, task.id, now_ms):
         return None  # it has already started
     assignee = task.body.assignee
-    no_place = _explain_missing_place(context, task)
+    no_place = explain_missing_place(context, task)
     obstacle = find_start_obstacle(
         context.agent.name,
         assignee,
@@ -245,21 +237,9 @@ def _append_claim(
 def _select_task(context: Context, prefix: str | None, now_ms: int) -> Task:
     if prefix:
         return context.resolve_task(prefix)
-    claimed = claims.group_active_claims_by_task(context.space.refresh_view(), now_ms)
-    begun = [
-        task
-        for task in tasks.list_tasks_by_id(context.space.view.db, claimed)
-        if has_places(task.body) and task.visible and task.state == "open" and not task.blockers
-    ]
     ready = list_claimable_tasks(context.space, context.agent.name)
-    for task in sorted([*begun, *ready], key=lambda task: task.body.priority):
-        is_begun = task in begun
-        if is_begun and _find_own_place(context, task.id, now_ms):
-            continue
-        if is_begun and find_start_obstacle(context.agent.name, task.body.assignee):
-            continue
-        if not _explain_missing_place(context, task):
-            return task
+    if takeable := adjust_for_places(context, ready):
+        return takeable[0]
     raise _build_no_ready_task_error(context, now_ms)
 
 
@@ -348,6 +328,11 @@ def _build_claim_result(
             note += f". It asks for an answer: `{publish}`"
         if schema := current.body.schema:
             note += f". That must be JSON that fits {sanitize_line(schema, len(schema))}"
+        if current.body.lead or schema:
+            note += (
+                ". Give only your bare conclusion, or start with `ANSWER: CONCLUSION` and give "
+                "your evidence after a blank line"
+            )
     else:
         note = _explain_failed_claim(context, winner, own_claim)
     return Taken(

@@ -198,15 +198,15 @@ def _format_written_task(result: TaskWritten) -> Iterator[str]:
     show=_format_written_task,
     writes=True,
     tool=Tool(
-        "Edit a task. Others' values are kept as conflicts unless named in `supersedes`.",
+        "Edit a task. Others' values stay as conflicts unless in `supersedes`.",
         arguments=(
             REQUIRED_TASK,
             Arg("title", "one line"),
             Arg("prompt", "full instructions"),
-            Arg("note", "a note for others"),
+            Arg("note", "for others"),
             Arg("priority", "0 most urgent"),
             Arg("label", "all its labels", name="labels"),
-            Arg("depends", "ids of all its dependencies"),
+            Arg("depends", "all its dependencies"),
             Arg("state"),
             Arg("assignee", "an agent"),
             SUPERSEDES,
@@ -326,11 +326,11 @@ def _append_text_edit(
     show=_format_written_task,
     writes=True,
     tool=Tool(
-        "Finish a task and release your claim.",
+        "Finish a task, or your attempt at a question.",
         arguments=(
             REQUIRED_TASK,
-            Arg("result", "id of the candidate that did it"),
-            Arg("note", "a note for others"),
+            Arg("result", "candidate id"),
+            Arg("note", "for others"),
             SUPERSEDES,
         ),
     ),

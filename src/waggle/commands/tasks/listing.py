@@ -12,6 +12,7 @@ from waggle.commands.context import Context
 from waggle.commands.forge_links import format_links
 from waggle.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
 from waggle.commands.tasks import output
+from waggle.commands.tasks.free_places import adjust_for_places, explain_missing_place
 from waggle.commands.tasks.given_answers import (
     DependencyAnswer,
     format_dependency_answers,
@@ -144,12 +145,15 @@ def task_ready(context: Context, *, label: LabelOpt = (), limit: LimitOpt = 20) 
     """List tasks that are ready to be claimed.
 
     A task is ready if it is open, unclaimed, not waiting for another task, and not assigned to
-    another agent.
+    another agent. A question is ready while it has a place for you.
     """
     now_ms = context.runtime.now_ms()
-    matches = task_lists.list_ready_tasks(
-        context.space.refresh_view(), now_ms, limit + 1 if limit else -1, label, context.agent.name
-    )
+    db, agent = context.space.refresh_view(), context.agent.name
+    ready = task_lists.list_ready_tasks(db, now_ms, limit + 1 if limit else -1, label, agent)
+    if limit and any(explain_missing_place(context, task) for task in ready):
+        ready = task_lists.list_ready_tasks(db, now_ms, -1, label, agent)  # to fill the gaps
+    takeable = adjust_for_places(context, ready)
+    matches = [task for task in takeable if set(label) <= set(task.body.labels)]
     return _build_task_rows(context, matches, limit)
 
 
@@ -284,7 +288,9 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         if queue_task:
             cached = {resolved_task.id: queue_task}
             queue_task = update_cached_tasks(context.space, cached, resolved_task)[resolved_task.id]
-        answers = build_task_answers(context.space, resolved_task)
+        answers = build_task_answers(
+            context.space, resolved_task, render_command=context.render_command
+        )
         preferred = answers.ranked[0].candidate if answers.ranked else None
     best = _find_best_candidate(context, resolved_task.id, preferred)
     return TaskDetail(

@@ -339,7 +339,9 @@ def _list_annotations(task: TaskRow) -> list[str]:
         annotations.append(f"onto {sanitize_line(task.onto, 40)}")
     if task.review:
         annotations.append("needs approval")
-    if task.holder:
+    if task.mine == "held" and task.answer and task.attempts > 1:
+        annotations.append("you have a place")  # The holder may have another one.
+    elif task.holder:
         annotations.append(_describe_holder(task.holder, task.until))
     if task.mine == "lost":
         annotations.append("you lost your claim")
