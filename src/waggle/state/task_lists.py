@@ -99,6 +99,7 @@ def list_tasks(
     labels: Sequence[str] = (),
     conflicts: bool = False,
     removed: bool = False,
+    steps: bool = True,
     ids: Iterable[str] | None = None,
 ) -> list[Task]:
     """Return up to `limit` (-1 for all) tasks that match every filter, by priority and age."""
@@ -108,6 +109,8 @@ def list_tasks(
         conditions, values = [*conditions, "state = ?"], [state, *labels]
     if conflicts:
         conditions.append("conflicts > 0")
+    if not steps:
+        conditions.append(f"NOT {IS_STEP}")
     condition = " AND ".join(conditions or ["1"]) + _LABEL_FILTER * len(labels)
     has_id, id_list = build_filter_sql("id", ids)
     query = f"SELECT {COLUMNS} FROM task WHERE {condition} AND {has_id} {_ORDER} LIMIT ?"

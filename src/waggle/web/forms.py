@@ -22,6 +22,7 @@ from waggle.commands.context import Context
 from waggle.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.commands.parameters import list_request_parameters
 from waggle.errors import WaggleError, wrap_unexpected_error
+from waggle.ranking.answer_schemas import compact_schema
 from waggle.store import operator_key
 from waggle.utils.text import describe_validation_error
 
@@ -41,6 +42,8 @@ FORM_COMMANDS = frozenset(
 """The commands that the web UI has forms for."""
 STOP_TRIAL_FORM = "try/stop"
 """The form that does for a running `try` what Ctrl-C does in a terminal."""
+TASK_FORM_FIELDS = ("title", "prompt", "answer", "attempts", "lead", "check", "schema")
+"""The options of `task add` that the form on the task board has."""
 RESPONSE_WAIT_S = 1.5
 HISTORY_MAX = 100
 """How many actions are remembered, so that a form that is submitted twice runs once."""
@@ -67,6 +70,8 @@ class FormAction(Struct, kw_only=True):
     """For `try`: its warnings, and the latest event of each candidate."""
     stop: Callable[[], object] = lambda: None
     """Asks the command to stop."""
+    typed: Mapping[str, str] = {}
+    """For `task add`: the fields as they were submitted, to fill the form again if it fails."""
 
 
 class ActionRunner:
@@ -124,12 +129,14 @@ class ActionRunner:
 
         def run_command(context: Context) -> Sequence[str]:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)
-            rows = tuple(operation.show(context.execute(operation, request)))
+            rows = tuple(operation.show(context.execute(operation, _inline_schema(request))))
             if passphrase:
                 self._failed_attempts = 0
             return rows
 
         action = self.start_action(key, name, run_command, writes=operation.writes)
+        if name == "task add":
+            action.typed = {field: fields.get(field, [""])[0] for field in TASK_FORM_FIELDS}
         action.ended.wait(RESPONSE_WAIT_S)
         return action
 
@@ -224,7 +231,11 @@ def needs_passphrase(environ: Mapping[str, str]) -> bool:
 
 def explain_options(next_step: str, command: str) -> str:
     """Return `next_step`, and where to pass an option that it names without its command."""
-    if re.search(r"(?<![\w-])--[a-z]", re.sub(r"`[^`]+ [^`]+`", "", next_step)):
+    without_commands = re.sub(r"`[^`]+ [^`]+`", "", next_step)
+    options = set(re.findall(r"(?<![\w-])--([a-z][\w-]*)", without_commands))
+    if command == "task add":
+        options.difference_update(TASK_FORM_FIELDS)
+    if options:
         return f"{next_step} To pass an option, run `waggle {command}` in a terminal."
     return next_step
 
@@ -257,6 +268,18 @@ def parse_form(operation: AnyOperation, fields: Mapping[str, Sequence[str]]) -> 
             message = f"{field.name.replace('_', ' ')}: a value is required"
             raise WaggleError("invalid", message, "Fill it in; nothing was done.")
     return operation.request_type(**request_fields)
+
+
+def _inline_schema(request: Struct) -> Struct:
+    """Return `request` with its schema as a JSON object. Raise `invalid` if it is not one.
+
+    The command would take any other text for the name of a file, and read it.
+    """
+    schema = getattr(request, "schema", None)
+    if schema is None:
+        return request
+    inline = compact_schema(schema) if schema.strip() else None
+    return msgspec.structs.replace(request, schema=inline)
 
 
 def _map_decision_fields(

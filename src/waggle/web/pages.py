@@ -11,25 +11,29 @@ from msgspec import Struct
 from waggle.agents.races import race_status
 from waggle.agents.races.running import list_running_agents
 from waggle.commands.answer_status import list_latest_answers, update_cached_tasks
+from waggle.commands.chain_status import ChainSummary, list_chains
 from waggle.commands.context import Context
 from waggle.commands.facts.facts import fact_conflicts, fact_search
 from waggle.commands.forge_links import LinkedTask, list_active_linked_tasks
 from waggle.commands.landing.land import next_
 from waggle.commands.landing.output import QueuedTaskState, list_unfinished_tasks
-from waggle.commands.log.log import format_entry_fields, log
+from waggle.commands.log.log import EntryShape, format_entry_fields, log
 from waggle.commands.members.trust import members
 from waggle.commands.status.attention import Needs
-from waggle.commands.tasks.listing import task_list
+from waggle.commands.tasks.output import TaskRow, build_task_rows
 from waggle.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
 from waggle.decisions.review_diffs import read_review_diff
 from waggle.log.entry import format_writer
+from waggle.ranking.question_records import COUNTER_NAME
 from waggle.ranking.track_records import JudgedCandidate, list_recent_candidate_outcomes
-from waggle.state import runs
+from waggle.state import runs, task_lists
 from waggle.state.overview import RECENT_CANDIDATES
+from waggle.state.question_terms import COUNTER_ELECTORATE
+from waggle.state.task_entries import SAMPLES_MAX
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.grouping import group_by
-from waggle.utils.text import format_count, format_local_time
+from waggle.utils.text import format_count, format_local_time, truncate_at_word
 from waggle.view.trust import get_trusted_replicas
 from waggle.web.activity_chart import summarize_activity
 from waggle.web.running_page import describe_running_tasks
@@ -42,6 +46,7 @@ BOARD_STATES = (
 )  # fmt: skip
 CARDS_MAX = 100
 """The maximum number of tasks shown for each state. The rest are only counted."""
+CARD_NOTE_CHARS_MAX = 100
 ROWS_MAX = 200
 DIFFS_MAX = 50
 """The overview shows the test diffs of this many candidates in review."""
@@ -81,6 +86,7 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
             "pull_requests": [task for task in pull_requests if task.task not in to_land],
             "needs": request.needs,
             "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),
+            "chains": list_chains(context.space),
             "pending": [
                 need
                 for need in request.needs.waits
@@ -203,19 +209,20 @@ def _iter_task_states(
     cached_tasks = update_cached_tasks(
         context.space, status_cache.load_tasks(context.space.store_dir)
     )
-    rows = task_list(context, all_=True, limit=5 * CARDS_MAX).tasks
+    rows = _list_task_rows(context, request.needs)
     titles = {row.id: row.title for row in rows}
     awaiting_decision = {
         row.task for row in request.needs.waits if row.kind not in {"review", "answers"}
     }
     questions = {need.task: need.why for need in request.needs.waits if need.kind == "input"}
+    holds = {need.task: need.why for need in request.needs.waits if need.kind == "on hold"}
     running = describe_running_tasks(list_running_agents(context.space))
     unjudged = runs.filter_unjudged_tasks(context.space.refresh_view(), titles)
     for row in (row for row in rows if not row.removed):
         if row.id in questions:
             state, detail = "needs_input", questions[row.id]
         elif row.id in awaiting_decision:
-            state, detail = "review", format_count(row.candidates, "candidate")
+            state, detail = "review", _describe_pending_decision(row, holds.get(row.id, ""))
         elif row.id in cached_tasks:
             state, detail = cached_tasks[row.id].state, cached_tasks[row.id].why
             detail = format_writer(detail, context.space.replica) if state == "running" else detail
@@ -236,6 +243,21 @@ def _iter_task_states(
         yield state, row.id, row.title, (state == "running" and running.get(row.id)) or detail
 
 
+def _list_task_rows(context: Context, needs: Needs) -> list[TaskRow]:
+    """Return the tasks to list. A chain has thousands of steps, so only those in `needs` are."""
+    db = context.space.refresh_view()
+    tasks = task_lists.list_tasks(db, 5 * CARDS_MAX, removed=True, steps=False)
+    waiting = {need.task for need in needs.waits if need.task}
+    tasks += [task for task in task_lists.list_tasks(db, -1, ids=waiting) if task.body.step]
+    return build_task_rows(context, tasks)
+
+
+def _describe_pending_decision(row: TaskRow, hold: str) -> str:
+    if row.answer and hold:
+        return truncate_at_word(hold, CARD_NOTE_CHARS_MAX)
+    return format_count(row.candidates, "candidate")
+
+
 def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[str, str]:
     if race_status.was_race_interrupted(context.space, task):
         return "waiting", "race stopped"
@@ -250,10 +272,18 @@ def build_task_board_page(context: Context, request: PageRequest) -> PageView:
         nav="tasks",
         values={
             "columns": _group_tasks_by_state(context, request, request.get_query_param("find")),
+            "chains": _find_chains(context, request.get_query_param("find")),
             "cards_max": CARDS_MAX,
+            "samples_max": SAMPLES_MAX,
             "find": request.get_query_param("find"),
         },
     )
+
+
+def _find_chains(context: Context, query: str) -> list[ChainSummary]:
+    """Return the latest chains whose newest step has `query` in its title."""
+    chains = list_chains(context.space)
+    return [chain for chain in chains if query.casefold() in chain.title.casefold()]
 
 
 # --- integration branch --------------------------------------------------------------------------
@@ -333,6 +363,7 @@ def build_agents_page(context: Context, _request: PageRequest) -> PageView:
         nav="agents",
         values={
             "membership": members(context),
+            "counter_name": COUNTER_NAME,
             "records": records,
             "reliable_min": RELIABLE_SAMPLE_MIN,
         },
@@ -369,7 +400,8 @@ def build_facts_page(context: Context, request: PageRequest) -> PageView:
 def build_log_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of the newest log entries, filtered by the search text."""
     query = request.get_query_param("find").casefold()
-    entries = log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
+    newest = log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
+    entries = map(_hide_counter, newest)
     shown = [
         entry for entry in entries if query in f"{entry.by} {entry.kind} {entry.line}".casefold()
     ]
@@ -382,3 +414,16 @@ def build_log_page(context: Context, request: PageRequest) -> PageView:
             "entries": [(entry, format_entry_fields(entry)) for entry in shown[:ROWS_MAX]],
         },
     )
+
+
+def _hide_counter(entry: EntryShape) -> EntryShape:
+    """Return `entry` without the voter that stands for the count. Only older versions need it."""
+    if COUNTER_NAME not in entry.line:
+        return entry
+    fields = msgspec.json.decode(entry.line)
+    if fields.get("electorate") == list(COUNTER_ELECTORATE):
+        del fields["electorate"]
+    if entry.by == COUNTER_NAME:
+        fields.pop("by", None)
+        entry = msgspec.structs.replace(entry, by="(the count)")
+    return msgspec.structs.replace(entry, line=msgspec.json.encode(fields).decode())
