@@ -26,6 +26,7 @@ from waggle.ranking.checks import CheckResult
 from waggle.ranking.outcome import Outcome, Place
 from waggle.ranking.verdicts import Verdict
 from waggle.sandbox.network.hosts import filter_valid_entries
+from waggle.state.question_terms import read_terms
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task, list_tasks_by_id
 from waggle.testrunner.runs import case_store
@@ -36,6 +37,7 @@ from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_size
 from waggle.view.trust import get_trusted_replicas
 from waggle.web import diff_view, result_matrix
+from waggle.web.answer_count import read_answer_count
 from waggle.web.briefing_cards import build_briefing_cards, list_opinions
 from waggle.web.diff_view import SideBySide
 from waggle.web.result_matrix import Column, CommandOutcomes
@@ -111,7 +113,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     if task.body.wants_answer and names_hidden:
         return _build_blind_answers_page(context, task)
     if task.body.wants_answer or not outcome.places:
-        return _build_details_page(context, task, agent_question)
+        return _build_details_page(context, task, outcome, agent_question)
     groups = _group_identical_candidates(outcome)
     if names_hidden:
         groups.sort(key=lambda group: _compute_shuffle_key(task.id, group[0].candidate.result))
@@ -541,7 +543,7 @@ def _build_blind_answers_page(context: Context, task: Task) -> PageView:
     )
 
 
-def _build_details_page(context: Context, task: Task, question: str) -> PageView:
+def _build_details_page(context: Context, task: Task, outcome: Outcome, question: str) -> PageView:
     attempts = [
         FailedAttempt(
             agent=item["agent"],
@@ -556,12 +558,18 @@ def _build_details_page(context: Context, task: Task, question: str) -> PageView
     dependencies = list_tasks_by_id(
         context.space.refresh_view(), [item.id for item in details.needs]
     )
+    count = None
+    if details.answers:
+        count = read_answer_count(context.space, task, outcome, details.answers)
     return PageView(
         template="task_details.html",
         title=task.body.title,
         nav="tasks",
         values={
             "details": details,
+            "terms": read_terms(task.body),
+            "is_step": bool(task.body.step),
+            "count": count,
             "titles": {item.id: item.body.title for item in dependencies},
             "attempts": attempts,
             "agent_question": question,

@@ -52,7 +52,7 @@ class ConclusionChecker(Struct, frozen=True, kw_only=True):
     async def check(self, answer: BallotCandidate) -> CheckRun:
         """Run the check on `answer`. Raise `environment`, and record nothing, without a verdict."""
         command = self.task.body.check or ""
-        log = self.space.get_run_path(self.task.id, f"check-{answer.id[:16]}.log")
+        log = get_check_log_path(self.space, self.task.id, answer.id)
         text = read_answer_text(self.space, answer)
         try:
             conclusion = format_conclusion(self.task, answer, text)
@@ -100,6 +100,11 @@ class ConclusionChecker(Struct, frozen=True, kw_only=True):
             last_line = output.rpartition("\n")[2] or format_exit_status(ended.exit)
             return f"it could not start ({sanitize_line(last_line, 200)})"
         return ""
+
+
+def get_check_log_path(space: LocalSpace, task: str, answer: str) -> str:
+    """Return where this device writes the output of the check of `task` on `answer`."""
+    return space.get_run_path(task, f"check-{answer[:16]}.log")
 
 
 def _reports_missing_argument(command: str, output: str) -> bool:
