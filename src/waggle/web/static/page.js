@@ -144,6 +144,22 @@ async function addCards(update) {
   subscribe();
 }
 
+// A race with a lead plans its runs in rounds, so its timeline gains lanes.
+const hasLane = (slot) => document.querySelector(`[data-lane="${CSS.escape(slot)}"]`);
+let isAddingLanes = false;
+async function addLanes(update) {
+  const lanes = document.querySelector(".lanes tbody");
+  const slots = Object.keys(update).flatMap((key) => key.match(/^\d+(?=-state$)/) ?? []);
+  if (!lanes || isAddingLanes || slots.every(hasLane)) return;
+  isAddingLanes = true;
+  const text = await fetch(location.pathname).then((response) => response.text()).catch(() => "");
+  isAddingLanes = false;
+  const fresh = queryAll("[data-lane]", new DOMParser().parseFromString(text, "text/html")).filter((row) => !hasLane(row.dataset.lane));
+  lanes.append(...fresh);
+  // An update that arrived meanwhile has missed these lanes. A new subscription repeats it.
+  if (fresh.length) subscribe();
+}
+
 // Only a visible page subscribes, because a browser allows just six connections for each host.
 const live = document.getElementById("live");
 let source = null;
@@ -161,6 +177,7 @@ function applyUpdate(update) {
     if ("seen" in element.dataset && element.textContent !== text) element.textContent = text;
   }
   addCards(update);
+  addLanes(update);
   for (const element of queryAll("[data-set]")) {
     const [attribute, name] = element.dataset.set.split(" "); // for example, an SVG path
     if (name in update) element.setAttribute(attribute, update[name]);
