@@ -1,0 +1,114 @@
+"""Questions with a lead, a check or a schema, and chains of `decide`, in the web UI."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Page, expect
+from tests.support.web.fixtures import WebProject, expect_action_result
+
+from waggle.ranking.question_records import COUNTER_NAME
+
+CHECK = "grep -qv 41 # <b id=injected>"
+CHAIN = """
+import asyncio, waggle
+
+def agree(prompt):
+    return "7"
+
+def differ(prompt, sample):
+    return str(sample)
+
+async def main():
+    async with waggle.open(".") as space:
+        after = []
+        for n in range(3):
+            after = [await space.decide(f"sum {n}", agents=agree, after=after)]
+        try:
+            await space.decide("contested", agents=differ, after=after, attempts=2)
+        except waggle.OpenQuestionError:
+            pass
+
+asyncio.run(main())
+"""
+
+
+def test_terms_are_corrected_in_the_form_and_decide_the_question(
+    web_project: WebProject, page: Page
+) -> None:
+    web_project.write({"schema.json": '{"type": "integer"}'})
+    url = web_project.start_web_ui()
+    page.goto(f"{url}tasks")
+    page.get_by_text("Add a task").click()
+    typed = {"Title": 'Which "number"?', "Prompt": "\na\n</textarea>", "--check": CHECK}
+    for label, text in {**typed, "--lead": "2", "--attempts": "1"}.items():
+        page.locator(".new-task").get_by_label(label).fill(text)
+    page.get_by_label("--answer").check()
+    for schema, error in (
+        ("schema.json", "the schema is invalid"),  # the file is not read
+        ('{"type": "integer"}', "a lead of 2 is out of reach"),
+    ):
+        page.get_by_label("--schema").fill(schema)
+        page.get_by_role("button", name="Add task").click()
+        expect(page.locator(".notice.failed")).to_contain_text(error)
+        expect(page.locator(".notice.failed")).not_to_contain_text("terminal")
+        for label, text in {**typed, "--schema": schema}.items():
+            expect(page.locator(".new-task").get_by_label(label)).to_have_value(text)
+    page.get_by_label("--attempts").fill("")
+    page.get_by_role("button", name="Add task").click()
+    expect_action_result(page, "Which")
+    (task,) = web_project.json("task", "list")["tasks"]
+    assert (task["lead"], task["attempts"], task["check"]) == (2, 8, CHECK)
+
+    replies = ("ANSWER: 42\n\nI counted.", "ANSWER: 41", "ANSWER: many", "ANSWER: 42\n\nI looked.")
+    arguments = []
+    for name, reply in zip(("ann", "ben", "cem", "dora"), replies, strict=True):
+        wait = web_project.wait_script("first round") if name == "ann" else ""
+        script = f"{wait}print({reply!r})\n"
+        arguments += ["--agent", web_project.write_agent(name, script)]
+    race = web_project.start("race", "--task", task["id"], *arguments)
+    race.ensure_event("started", "ann")
+    page.goto(f"{url}race/{task['id']}")
+    expect(page.locator(".lanes tbody tr")).to_have_count(2)
+    web_project.unblock("first round")
+    assert race.finish().status == 0
+    expect(page.locator(".lanes tbody .state")).to_have_text(["done"] * 4)
+
+    page.goto(f"{url}task/{task['id']}")
+    cells = page.locator(".count tbody").locator("th, td")
+    expect(cells).to_have_text(["42", "2", "passed", "chosen", "41", "1", "failed", "failed check"])
+    expect(page.locator(".terms")).to_contain_text(CHECK)
+    page.get_by_text("1 more answer reaches this conclusion").click()
+    expect(page.locator(".reply").get_by_text("I counted.")).to_be_visible()
+    expect(page.locator(".reply").get_by_text("I looked.")).to_be_visible()
+    malformed = page.locator(".reply", has_text="malformed")
+    expect(malformed).to_contain_text("is not of type 'integer'")
+    expect(malformed.locator("form")).to_have_count(0)
+    assert Axe().run(page).violations_count == 0
+
+
+def test_a_chain_is_one_row_and_only_a_step_on_hold_is_listed(web_project: WebProject) -> None:
+    subprocess.run(
+        [sys.executable, "-c", CHAIN], cwd=web_project.repo_root, env=web_project.env, check=True
+    )
+    web_project.start_web_ui()
+    for path in ("", "tasks"):
+        text = web_project.get(path).text
+        assert text.count("3 steps decided") == 1
+        assert "no answer can lead by 2" in text
+        assert "sum 1" not in text
+    for path in ("agents", "log"):
+        response = web_project.get(path)
+        assert response.status == 200
+        assert COUNTER_NAME not in response.text
+
+
+def test_a_check_that_cannot_start_is_explained(web_project: WebProject) -> None:
+    task = web_project.json("task", "add", "?", "--answer", "--check", "sh gone.sh")["task"]["id"]
+    agent = web_project.write_agent("ann", "print('ANSWER: 42')")
+    web_project.waggle("race", "--task", task, "--agent", agent)
+    web_project.start_web_ui()
+    notice = web_project.get(f"task/{task}").text.partition("has given no verdict")[2]
+    assert "No such file" in notice.partition("</div>")[0]
