@@ -16,7 +16,7 @@ from waggle.view.mentions import MentionCursor, get_mention_cursor
 
 SCHEMA = """
 CREATE TABLE chosen_digest(task TEXT PRIMARY KEY, digest TEXT NOT NULL,
-  is_volatile INTEGER NOT NULL) WITHOUT ROWID;
+  is_volatile INTEGER NOT NULL, depends TEXT NOT NULL) WITHOUT ROWID;
 CREATE INDEX chosen_digest_volatile ON chosen_digest(task) WHERE is_volatile;
 CREATE TABLE chosen_digest_state(premises TEXT NOT NULL, batch INTEGER NOT NULL,
   token INTEGER NOT NULL);
@@ -30,6 +30,8 @@ class CachedDigest(Struct, frozen=True, gc=False):
     """That of its chosen answer, or "" if it has none."""
     is_volatile: bool = False
     """Whether it can change without an entry that names the question or one of its answers."""
+    depends: str = ""
+    """The ids of its dependencies that had arrived, separated by spaces."""
 
 
 class CacheState(Struct, frozen=True):
@@ -46,20 +48,23 @@ def read_state(db: sqlite3.Connection) -> CacheState | None:
 
 
 def find_digest(db: sqlite3.Connection, task: str) -> CachedDigest | None:
-    query = "SELECT digest, is_volatile FROM chosen_digest WHERE task = ?"
+    query = "SELECT digest, is_volatile, depends FROM chosen_digest WHERE task = ?"
     row = db.execute(query, (task,)).fetchone()
-    return CachedDigest(row[0], bool(row[1])) if row else None
+    return CachedDigest(row[0], bool(row[1]), row[2]) if row else None
 
 
 def read_suspects(db: sqlite3.Connection, tasks_json: str) -> dict[str, CachedDigest]:
     """Return the rows of the tasks in the JSON array `tasks_json`, and all volatile ones."""
     rows = db.execute(
-        """SELECT task, digest, is_volatile FROM json_each(?)
+        """SELECT task, digest, is_volatile, depends FROM json_each(?)
         CROSS JOIN chosen_digest ON task = value
-        UNION ALL SELECT task, digest, 1 FROM chosen_digest WHERE is_volatile""",
+        UNION ALL SELECT task, digest, 1, depends FROM chosen_digest WHERE is_volatile""",
         (tasks_json,),
     )
-    return {task: CachedDigest(digest, bool(volatile)) for task, digest, volatile in rows}
+    return {
+        task: CachedDigest(digest, bool(volatile), depends)
+        for task, digest, volatile, depends in rows
+    }
 
 
 def save_digests(
@@ -80,8 +85,10 @@ def save_digests(
         db.execute("DELETE FROM chosen_digest")
     else:
         db.executemany("DELETE FROM chosen_digest WHERE task = ?", [(task,) for task in outdated])
-    rows = [(task, item.digest, int(item.is_volatile)) for task, item in digests.items()]
-    db.executemany("INSERT OR REPLACE INTO chosen_digest VALUES(?,?,?)", rows)
+    rows = [
+        (task, item.digest, int(item.is_volatile), item.depends) for task, item in digests.items()
+    ]
+    db.executemany("INSERT OR REPLACE INTO chosen_digest VALUES(?,?,?,?)", rows)
     db.execute("DELETE FROM chosen_digest_state")
     db.execute("INSERT INTO chosen_digest_state VALUES(?,?,?)", (after.premises, *after.cursor))
     return True

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from waggle.agents.runs import prompts
-from waggle.agents.runs.chosen_digests import ChosenDigests
+from waggle.agents.runs.chosen_digests import ChosenDigests, group_by_cycle
 from waggle.agents.runs.text_versions import TextVersion
 from waggle.errors import WaggleError
 from waggle.ranking import answer_choice, candidates, checks, outcome, question_records, votes
@@ -66,6 +66,8 @@ class AnswerReader:
         self._decisions: dict[str, AnswerDecision] = {}
         self._contested: set[str] = set()
         """The questions for which different answers were chosen."""
+        self._circular: dict[str, frozenset[str]] = {}
+        """For a question, its dependencies that also depend on it."""
         self._digests: ChosenDigests | None = None
 
     @cached_property
@@ -112,7 +114,7 @@ class AnswerReader:
         if self._digests is None:
             return TextVersion(self._space, task, ())
         for question in questions:
-            self._compute_digests(self._digests, question, dependent=task)
+            self._compute_digests(self._digests, question)
         version = self._build_text_version(self._digests, task)
         self._digests.save()
         return version
@@ -138,37 +140,41 @@ class AnswerReader:
         unknown = [item for item in task.body.depends if digests.find(item) is None]
         return [item for item in list_tasks_by_id(self._db, unknown) if item.body.wants_answer]
 
-    def _compute_digests(
-        self, digests: ChosenDigests, task: Task, dependent: Task | None = None
-    ) -> CachedDigest:
-        """Read the question `task` after the unknown ones before it, apart from `dependent`."""
+    def _compute_digests(self, digests: ChosenDigests, task: Task) -> CachedDigest:
+        """Read the question `task` after the unknown ones before it."""
 
         def is_unknown(item: Task) -> bool:
-            is_question = item.body.wants_answer and item.id != (dependent and dependent.id)
-            return is_question and digests.find(item.id) is None
+            return item.body.wants_answer and digests.find(item.id) is None
 
-        for question in self._list_in_dependency_order(task, is_unknown):
-            version = self._build_text_version(digests, question)
-            decision = self._decisions.get(question.id) or self._decide(question, version)
-            missing = [item for item in question.body.depends if digests.find(item) is None]
-            found = list_tasks_by_id(self._db, missing)
-            # In a cycle, the result depends on where reading starts.
-            if any(item.body.wants_answer for item in found):
-                digests.may_save = False
-            # No entry names a question when its dependency or its prompt's file arrives, or when
-            # a change lands that relied on one of its choices.
-            is_volatile = (
-                len(found) < len(missing)
-                or question.id in self._contested
-                or prompts.is_cut_short(prompts.load_full_prompt(self._space, question))
-            )
-            digest = decision.chosen.result if decision.chosen else ""
-            digests.put(question.id, CachedDigest(digest, is_volatile))
+        for group in group_by_cycle(self._list_in_dependency_order(task, is_unknown)):
+            members = frozenset(question.id for question in group)
+            for question in group:
+                self._circular[question.id] = members.intersection(question.body.depends)
+                digests.put(question.id, self._compute_digest(digests, question))
         return digests.find(task.id) or CachedDigest("")
 
+    def _compute_digest(self, digests: ChosenDigests, question: Task) -> CachedDigest:
+        version = self._build_text_version(digests, question)
+        decision = self._decisions.get(question.id) or self._decide(question, version)
+        depends = question.body.depends
+        unknown = {item for item in depends if digests.find(item) is None}
+        absent = unknown - {item.id for item in list_tasks_by_id(self._db, sorted(unknown))}
+        # No entry names a question when its dependency or its prompt's file arrives, when an edit
+        # elsewhere ends its cycle, or when a change lands that relied on one of its choices.
+        is_volatile = (
+            bool(absent or self._circular[question.id])
+            or question.id in self._contested
+            or prompts.is_cut_short(prompts.load_full_prompt(self._space, question))
+        )
+        arrived = " ".join(item for item in depends if item not in absent)
+        return CachedDigest(decision.chosen.result if decision.chosen else "", is_volatile, arrived)
+
     def _build_text_version(self, digests: ChosenDigests, task: Task) -> TextVersion:
-        known = filter(None, map(digests.find, task.body.depends))
-        return TextVersion(self._space, task, tuple(item.digest for item in known if item.digest))
+        # If answers were passed around a cycle, the result would depend on where reading starts.
+        circular = self._circular.get(task.id, ())
+        known = [digests.find(item) for item in task.body.depends if item not in circular]
+        answers = tuple(item.digest for item in known if item and item.digest)
+        return TextVersion(self._space, task, answers)
 
     def _list_in_dependency_order(self, task: Task, follows: Callable[[Task], bool]) -> list[Task]:
         """Return `task` after its dependencies, leaving out what `follows` refuses.

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import sqlite3
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from hashlib import blake2b
 from typing import TYPE_CHECKING
 
 from waggle.errors import WaggleError
 from waggle.ranking import candidates
 from waggle.state.task_lists import add_dependent_answer_tasks
+from waggle.utils.grouping import group_pairs
 from waggle.view import digest_cache
 from waggle.view.digest_cache import CachedDigest, CacheState
 from waggle.view.mentions import get_mention_cursor, read_mentions_since
@@ -18,9 +19,33 @@ from waggle.view.view import encode_json_array
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
+    from waggle.state.tasks import Task
 
 LAG_BATCHES_MAX = 64
 """A reader with nothing new to store still advances a cursor that is this far behind."""
+
+
+def group_by_cycle(tasks: Sequence[Task]) -> list[list[Task]]:
+    """Return `tasks` in groups that depend on each other, each after the groups that it needs.
+
+    `tasks` must be in the order in which a depth-first search of their dependencies leaves them.
+    This is the second pass of Kosaraju's algorithm for strongly connected components.
+    """
+    dependents = group_pairs((needed, task) for task in tasks for needed in task.body.depends)
+    grouped: set[str] = set()
+    groups = []
+    for start in reversed(tasks):
+        group = []
+        pending = [start]
+        while pending:
+            task = pending.pop()
+            if task.id not in grouped:
+                grouped.add(task.id)
+                group.append(task)
+                pending += dependents.get(task.id, ())
+        if group:
+            groups.append(group)
+    return groups[::-1]
 
 
 class ChosenDigests:
@@ -40,10 +65,10 @@ class ChosenDigests:
         self.suspects: dict[str, CachedDigest] = {}
         """The stored rows that new entries may have changed, which the reader must read again."""
         # A sandboxed agent reads through a filter, and must neither see nor store other results.
-        self.may_save = db is space.view.db
+        self._may_save = db is space.view.db
         premises = blake2b(repr([sorted(devices) for devices in trust]).encode(), digest_size=16)
         self._state = CacheState(premises.hexdigest(), get_mention_cursor(db))
-        self._stored_state = digest_cache.read_state(db) if self.may_save else None
+        self._stored_state = digest_cache.read_state(db) if self._may_save else None
         self._find_suspects()
 
     def _find_suspects(self) -> None:
@@ -76,12 +101,13 @@ class ChosenDigests:
         self._has_news = self._has_news or self.suspects.get(task) != digest
 
     def discard_changed(self) -> bool:
-        """Forget what follows the suspects whose digests have changed, and return if any has."""
-        changed = [
-            task
-            for task, stored in self.suspects.items()
-            if task not in self._computed or self._computed[task].digest != stored.digest
-        ]
+        """Forget the suspects that have changed and what follows them, and return if any has."""
+        changed = []
+        for task, stored in self.suspects.items():
+            now = self._computed.get(task)
+            # A new dependency may close a cycle, which the stored rows of its other members hide.
+            if now is None or (now.digest, now.depends) != (stored.digest, stored.depends):
+                changed.append(task)
         if not changed or self._outdated is None:
             return False
         affected = add_dependent_answer_tasks(self._db, changed)
@@ -94,7 +120,7 @@ class ChosenDigests:
 
     def save(self) -> None:
         """Store what is new, unless the view has changed meanwhile or cannot be written."""
-        if not (self._has_news and self.may_save) or self._db.in_transaction:
+        if not (self._has_news and self._may_save) or self._db.in_transaction:
             return
         self._has_news = False
         # It is only a cache, so reading goes on if the disk is full or another process is folding.
