@@ -78,7 +78,7 @@ def _propose_by_ranking(tally: Tally) -> RuleProposal:
         return RuleProposal(QuestionAction.ASK_PERSON, "every answer was voted down")
     if tally.request is None:
         return RuleProposal(QuestionAction.CHOOSE, "", tuple(viable))
-    judged = tuple(filter(tally.is_on_ballot, viable))
+    judged = tuple(filter(tally.is_judged, viable))
     if not judged:
         return RuleProposal(
             QuestionAction.ASK_JUDGE, "the remaining answers arrived after the judge had voted"
@@ -129,7 +129,7 @@ def _propose_after_failed_count(
         return RuleProposal(QuestionAction.ASK_PERSON, "every answer was voted down")
     limit = format_count(terms.attempts, "sample")
     reason = f"no answer can lead by {terms.lead} within {limit} ({score})"
-    if not all(map(tally.is_on_ballot, tally.viable)):
+    if not all(map(tally.is_judged, tally.viable)):
         return RuleProposal(QuestionAction.ASK_JUDGE, reason)
     return RuleProposal(
         QuestionAction.ASK_PERSON, f"{reason}, and the judge approved {approved or 'none'}"
@@ -143,7 +143,5 @@ def _count_first_two(conclusions: Sequence[Conclusion]) -> tuple[int, int]:
 
 def _is_approved_by_judge(tally: Tally, conclusion: Conclusion) -> bool:
     """Return whether a judge approves `conclusion`, and the votes on it are in its favor."""
-    if not tally.is_on_ballot(conclusion):
-        return False
     has_judge = not conclusion.approvers.isdisjoint(tally.judges)
     return has_judge and len(conclusion.approvers) > len(conclusion.objectors)

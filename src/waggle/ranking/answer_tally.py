@@ -79,6 +79,10 @@ class Tally(Struct, frozen=True, kw_only=True):
         requested = self.request.candidates if self.request else ()
         return any(answer.id in requested for answer in conclusion.answers)
 
+    def is_judged(self, conclusion: Conclusion) -> bool:
+        """Return whether a judge has voted on `conclusion`, in any of the requested ballots."""
+        return not conclusion.voters.isdisjoint(self.judges)
+
     def has_heard(self, voter: str) -> bool:
         """Return whether `voter`, given as `replica/name`, has voted on all that judges see."""
         return all(voter in item.voters for item in self.standing)

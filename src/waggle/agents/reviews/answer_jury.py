@@ -67,6 +67,9 @@ class Judges(Struct, frozen=True, kw_only=True):
         }
         # A count needs no judge. Without one, only agreement makes an unnamed judge unnecessary.
         is_wanted = not decision.terms.lead and (self.named or len(tally.standing) > 1)
+        if action is QuestionAction.ASK_JUDGE and tally.owing_judges and not unheard:
+            # Their request replaces that of a device which may never give the votes that it owes.
+            return self.list_specs()
         if action is QuestionAction.ASK_JUDGE or (action is QuestionAction.CHOOSE and is_wanted):
             return unheard
         return {
@@ -180,6 +183,7 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
             jobs = [
                 group.create_task(collector.collect_votes(name, spec, shown))
                 for name, spec in judges.items()
+                if not decision.tally.has_heard(f"{self.space.replica}/{name}")
             ]
         if failures := [failure for job in jobs if (failure := job.result())]:
             raise self._build_stalled_error(failures)
