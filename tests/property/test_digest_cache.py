@@ -21,7 +21,8 @@ from waggle.view import digest_cache
 SEEDS_PER_TEST = 6
 STEPS = 40
 ACTIONS: dict[Action, int] = {
-    Simulation.work: 30,
+    Simulation.work: 20,
+    Simulation.choose_without_state: 10,
     Simulation.end_attempt: 6,
     Simulation.run_chain: 2,
     Simulation.add_question: 2,
@@ -33,7 +34,7 @@ ACTIONS: dict[Action, int] = {
     Simulation.edit_text: 5,
     Simulation.edit_dependencies: 7,
     Simulation.remove: 2,
-    Simulation.change_trust: 3,
+    Simulation.change_trust: 6,
 }
 SITUATIONS = {"cycle", "missing dependency", "removed", "row outdated", "row valid", "row volatile"}
 
@@ -73,7 +74,7 @@ def _compare_reads(simulation: Simulation, device: Device) -> None:
 
 
 def _run_history(world: World, seed: int, patch: pytest.MonkeyPatch) -> Counter[str]:
-    simulation = Simulation(world, seed, patch)
+    simulation = Simulation(world, seed, patch, trusted=1 + seed % 3)
     simulation.has_oracle = False
     first = simulation.devices[0]
     for terms in ({}, {"lead": 1}, {}):  # these are decided quickly, so that chains have answers

@@ -29,7 +29,11 @@ from waggle.agents.reviews import answer_vote
 from waggle.agents.reviews.answer_check import ConclusionChecker
 from waggle.agents.reviews.answer_jury import Judges, QuestionStalledError
 from waggle.agents.runs import samples
-from waggle.agents.runs.answer_states import record_answer_states, record_states_after_write
+from waggle.agents.runs.answer_states import (
+    record_answer_states,
+    record_choice,
+    record_states_after_write,
+)
 from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.agents.runs.query import ClientAnswer
 from waggle.api.step_result import DecidedStep, OpenQuestionError
@@ -75,7 +79,10 @@ Action = Callable[["QuestionSimulation", Device], object]
 class QuestionSimulation:
     """Three devices, and the things that agents, workers and people do on them."""
 
-    def __init__(self, world: World, seed: int, patch: pytest.MonkeyPatch) -> None:
+    def __init__(
+        self, world: World, seed: int, patch: pytest.MonkeyPatch, *, trusted: int = 3
+    ) -> None:
+        """Set up the devices, of which the operator trusts the first `trusted`."""
         self.random = Random(seed)
         # Each seed has its own space and hour, so that it does not depend on the seeds before it.
         world.clock.now = world.START_MS + seed * 3_600_000
@@ -101,7 +108,7 @@ class QuestionSimulation:
         patch.setattr(ConclusionChecker, "_run_command", self._run_check)
         for device in self.devices:
             device.after_write = self._remember
-        trust_each_other(self.devices)
+        trust_each_other(self.devices[:trusted])
         self.sync_all()
 
     def run_step(self, actions: Mapping[Action, int]) -> Device:
@@ -300,8 +307,21 @@ class QuestionSimulation:
             self.reached["decide raises"] += 1
         except WaggleError as error:
             # An earlier answer can change while the judge runs.
-            if "an answer that it builds on has changed" not in error.message:
+            is_outdated = "an answer that it builds on has changed" in error.message
+            # A distrusted device does not accept the task that it has just added.
+            is_distrusted = error.code == "not_found" and not self.has_oracle
+            if not (is_outdated or is_distrusted):
                 raise
+
+    def choose_without_state(self, device: Device) -> None:
+        """Read a question, and record a choice that names only the answer, as a kill leaves it."""
+        task = self._pick_task(device)
+        self.add_sample(device, task)
+        reader = AnswerReader(device.space)
+        reader.read_digest(task)
+        proposal = reader.read_decision(task).propose()
+        if proposal.action is QuestionAction.CHOOSE:
+            record_choice(device.space, task, proposal, Agent(name="jury"))
 
     def record_states(self, device: Device) -> None:
         """Bring the stored states up to date, as a worker does in each round."""

@@ -41,3 +41,15 @@ def test_no_answer_is_passed_within_a_cycle(start: int, world: World) -> None:
 
     space.append(Draft(body=TaskEdit(task=first, over=(closing.id,), depends=())), ANN)
     assert _find_answered(space, order) == {first, second, third}
+
+
+def test_a_cycle_is_found_although_no_cached_digest_has_changed(world: World) -> None:
+    space = world.open_memory_space()
+    first = _add_answered_question(space)
+    second = _add_answered_question(space, first)
+    unanswered = TaskAdd(title="Sum", wants_answer=True, depends=(second,))
+    third = space.append(Draft(body=unanswered), ANN).id
+    AnswerReader(space).read_digest(find_task(space.refresh_view(), third))
+
+    space.append(Draft(body=TaskEdit(task=first, over=(first,), depends=(third,))), ANN)
+    assert _find_answered(space, [first, second, third]) == {first}
