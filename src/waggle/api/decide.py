@@ -18,7 +18,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.runs import prompts, samples
-from waggle.agents.runs.answer_states import choose_answer_of_step, record_states_after_write
+from waggle.agents.runs.answer_states import choose_answer_of_step, record_state_after_evidence
 from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader, read_answer_text
 from waggle.agents.runs.publish import require_answer_size
 from waggle.agents.runs.steps import describe_step_conflict
@@ -287,7 +287,7 @@ class StepDecider:
         conflict = decision.conflict or describe_step_conflict(reader, self._tasks)
         if conflict:
             _LOG.warning("step %s: %s", shorten_id(task.id), conflict)
-        record_states_after_write(space, [task.id], reader)
+        record_state_after_evidence(space, task.id, reader)
         reader.read_digest(task)  # stores it, so that the next step need not read this one
         text = read_answer_text(space, chosen)
         try:

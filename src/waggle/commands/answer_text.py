@@ -149,9 +149,7 @@ def format_answered_task(result: TaskAnswers, limits: AnswerLimits) -> Iterator[
         yield f"  {line}"
 
 
-def _format_answer(
-    answer: AnswerShape, lines_max: int | None, limits: AnswerLimits
-) -> Iterator[str]:
+def _format_answer_heading(answer: AnswerShape) -> str:
     name = shorten_id(answer.candidate)
     heading = f"answer {name}" if answer.state == "hidden" else f"{answer.state}: {name}"
     if answer.authors:
@@ -160,7 +158,15 @@ def _format_answer(
         heading += f" (confidence {answer.confidence}%)"
     if answer.passed_check:
         heading += " (passed the check)"
-    yield heading
+    elif answer.passed_check is False and answer.state != "failed check":
+        heading += " (although it failed the check)"
+    return heading
+
+
+def _format_answer(
+    answer: AnswerShape, lines_max: int | None, limits: AnswerLimits
+) -> Iterator[str]:
+    yield _format_answer_heading(answer)
     yield from format_text(answer.candidate, answer.text, lines_max, blind=not answer.authors)
     if answer.note:
         yield f"  ! {sanitize_line(answer.note, 1000)}"

@@ -49,6 +49,8 @@ class Tally(Struct, frozen=True, kw_only=True):
     """Everyone who has used an attempt, even for a malformed or rejected answer."""
     request: RequestedBallot | None = None
     """The latest request for votes on the current answers. It replaces the earlier ones."""
+    named_request: RequestedBallot | None = None
+    """The latest one for a judge that a user has named, which no unnamed judge replaces."""
     judges: frozenset[str] = frozenset()
     """Everyone whom any of those requests has named."""
 
@@ -65,19 +67,20 @@ class Tally(Struct, frozen=True, kw_only=True):
     @property
     def owing_judges(self) -> list[str]:
         """The judges that were asked and have not voted on every answer that they were to see."""
-        if self.request is None:
-            return []
-        shown = [item for item in self.standing if self.is_on_ballot(item)]
-        return [
-            judge
-            for judge in self.request.judges
-            if any(judge not in item.voters for item in shown)
-        ]
+        return self.list_owing(self.named_request) or self.list_owing(self.request)
 
-    def is_on_ballot(self, conclusion: Conclusion) -> bool:
-        """Return whether `conclusion` is among those on which votes were requested."""
-        requested = self.request.candidates if self.request else ()
-        return any(answer.id in requested for answer in conclusion.answers)
+    def list_owing(self, request: RequestedBallot | None) -> list[str]:
+        """Return the judges that owe a vote on `request`."""
+        if request is None:
+            return []
+        shown = [
+            item
+            for item in self.standing
+            if any(answer.id in request.candidates for answer in item.answers)
+        ]
+        return [
+            judge for judge in request.judges if any(judge not in item.voters for item in shown)
+        ]
 
     def is_judged(self, conclusion: Conclusion) -> bool:
         """Return whether a judge has voted on `conclusion`, in any of the requested ballots."""
@@ -121,7 +124,13 @@ def count_answers(
         conclusions.append(_add_votes(conclusion, cast) if cast else conclusion)
     conclusions.sort(key=lambda conclusion: -conclusion.samples)
     judges = frozenset(judge for item in requests for judge in item.judges)
-    return Tally(conclusions=tuple(conclusions), authors=authors, request=request, judges=judges)
+    return Tally(
+        conclusions=tuple(conclusions),
+        authors=authors,
+        request=request,
+        named_request=next((item for item in requests if item.is_named), None),
+        judges=judges,
+    )
 
 
 def adopt_conclusions(answers: Sequence[BallotCandidate]) -> list[BallotCandidate]:

@@ -32,11 +32,13 @@ class BallotRequest(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The answers that the judges see, one for each conclusion."""
     judges: Annotated[tuple[Name, ...], Meta(min_length=1, max_length=JUDGES_MAX)]
     """The names under which they vote."""
+    is_named: bool = False
+    """Whether a user has named the judge. Then only another named judge can vote in its place."""
 
 
 SCHEMA = """
 CREATE TABLE ballot_request(task TEXT, at INTEGER, replica TEXT, candidates TEXT NOT NULL,
-  judges TEXT NOT NULL, PRIMARY KEY(task, at, replica)) WITHOUT ROWID;
+  judges TEXT NOT NULL, is_named INTEGER NOT NULL, PRIMARY KEY(task, at, replica)) WITHOUT ROWID;
 CREATE TABLE counted_choice(candidate TEXT, at INTEGER, replica TEXT, reason TEXT NOT NULL,
   PRIMARY KEY(candidate, at, replica)) WITHOUT ROWID;
 """
@@ -59,8 +61,8 @@ def fold_counted_choices(db: sqlite3.Connection, entries: Iterable[tuple[Entry, 
 def fold_requests(db: sqlite3.Connection, entries: Iterable[tuple[Entry, BallotRequest]]) -> None:
     for entry, body in entries:
         lists = encode_json_array(body.candidates), encode_json_array(body.judges)
-        row = (body.task, entry.at, entry.replica, *lists)
-        db.execute("INSERT OR IGNORE INTO ballot_request VALUES(?,?,?,?,?)", row)
+        row = (body.task, entry.at, entry.replica, *lists, int(body.is_named))
+        db.execute("INSERT OR IGNORE INTO ballot_request VALUES(?,?,?,?,?,?)", row)
 
 
 # --- reading -------------------------------------------------------------------------------------
@@ -72,6 +74,7 @@ class RequestedBallot(Struct, frozen=True):
     candidates: tuple[str, ...]
     judges: tuple[str, ...]
     """As `replica/name`."""
+    is_named: bool = False
 
 
 def list_requests(
@@ -79,15 +82,17 @@ def list_requests(
 ) -> list[RequestedBallot]:
     """Return the ballots that `trusted` devices have requested for `task`, latest first."""
     rows = db.execute(
-        "SELECT replica, candidates, judges FROM ballot_request WHERE task = ?"
+        "SELECT replica, candidates, judges, is_named FROM ballot_request WHERE task = ?"
         " ORDER BY at DESC, replica DESC",
         (task,),
     )
     requests = []
-    for replica, candidates, names in rows:
+    for replica, candidates, names, is_named in rows:
         if replica in trusted:
             judges = tuple(f"{replica}/{name}" for name in decode_json_strings(names))
-            requests.append(RequestedBallot(decode_json_strings(candidates), judges))
+            requests.append(
+                RequestedBallot(decode_json_strings(candidates), judges, bool(is_named))
+            )
     return requests
 
 

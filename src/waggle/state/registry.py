@@ -13,7 +13,7 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold(
         "choice",
         22,
-        "844ecf64",
+        "e546a46a",
         "ballot candidate check question ruling vote",
         "ranking.projection:RANKING_FOLD",
     ),

@@ -8,6 +8,7 @@
   pages           turns command results into template values
   activity_chart  when each agent worked
   compare_page    compares a task's candidates
+  answer_count    the count of a question's answers
   briefing_cards  the review, the report and the follow-ups of each candidate
   result_matrix   per-test results as a grid
   diff_view       two candidates' changes side by side

@@ -17,18 +17,16 @@ from waggle.commands.facts.facts import fact_conflicts, fact_search
 from waggle.commands.forge_links import LinkedTask, list_active_linked_tasks
 from waggle.commands.landing.land import next_
 from waggle.commands.landing.output import QueuedTaskState, list_unfinished_tasks
-from waggle.commands.log.log import EntryShape, format_entry_fields, log
+from waggle.commands.log.log import format_entry_fields, hide_counter, log
 from waggle.commands.members.trust import members
 from waggle.commands.status.attention import Needs
 from waggle.commands.tasks.output import TaskRow, build_task_rows
 from waggle.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
 from waggle.decisions.review_diffs import read_review_diff
 from waggle.log.entry import format_writer
-from waggle.ranking.question_records import COUNTER_NAME
 from waggle.ranking.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.state import runs, task_lists
 from waggle.state.overview import RECENT_CANDIDATES
-from waggle.state.question_terms import COUNTER_ELECTORATE
 from waggle.state.task_entries import SAMPLES_MAX
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.files import read_cache_file, write_cache_file
@@ -363,7 +361,6 @@ def build_agents_page(context: Context, _request: PageRequest) -> PageView:
         nav="agents",
         values={
             "membership": members(context),
-            "counter_name": COUNTER_NAME,
             "records": records,
             "reliable_min": RELIABLE_SAMPLE_MIN,
         },
@@ -401,7 +398,7 @@ def build_log_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of the newest log entries, filtered by the search text."""
     query = request.get_query_param("find").casefold()
     newest = log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
-    entries = map(_hide_counter, newest)
+    entries = map(hide_counter, newest)
     shown = [
         entry for entry in entries if query in f"{entry.by} {entry.kind} {entry.line}".casefold()
     ]
@@ -414,16 +411,3 @@ def build_log_page(context: Context, request: PageRequest) -> PageView:
             "entries": [(entry, format_entry_fields(entry)) for entry in shown[:ROWS_MAX]],
         },
     )
-
-
-def _hide_counter(entry: EntryShape) -> EntryShape:
-    """Return `entry` without the voter that stands for the count. Only older versions need it."""
-    if COUNTER_NAME not in entry.line:
-        return entry
-    fields = msgspec.json.decode(entry.line)
-    if fields.get("electorate") == list(COUNTER_ELECTORATE):
-        del fields["electorate"]
-    if entry.by == COUNTER_NAME:
-        fields.pop("by", None)
-        entry = msgspec.structs.replace(entry, by="(the count)")
-    return msgspec.structs.replace(entry, line=msgspec.json.encode(fields).decode())

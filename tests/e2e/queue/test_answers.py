@@ -118,19 +118,23 @@ def test_a_judge_votes_blind_and_also_on_the_answer_of_its_own_name(team):
     task = run(team, "race", "--answer", "Which?", *agents, "-n2", "--judge", judge).result["task"]
     assert read_winner(team, task) == "Right"
     shown = (team.marks / "judged").read_text()
-    assert (shown.count("Right"), shown.count("Wrong"), shown.count("annika")) == (1, 1, 0)
+    assert (shown.count("Right"), shown.count("Wrong"), shown.count("annika")) == (2, 2, 0)
     votes = team.entries("vote.cast")
     assert [vote["by"]["name"] for vote in votes] == ["annika-judge"] * 4
     assert TOKEN not in str(votes)
 
 
 @pytest.mark.parametrize("judge", ["echo VOTE 1: UP", "sh -c 'echo VOTE 1: UP; exit 1'"])
-def test_an_unreadable_vote_is_reported_and_counts_for_nothing(team, judge):
+def test_an_unreadable_vote_leaves_the_question_open_until_a_judge_votes(team, judge):
     agents = [say("ann", "Amber", 10), say("bob", "Blue", 90)]
-    raced = run(team, "race", "--answer", "Which?", *agents, f"--judge=judy={judge}")
-    assert "judy-judge did not vote" in raced.out
+    raced = team.waggle("race", "--answer", "Which?", *agents, f"--judge=judy={judge}")
+    assert raced.status != 0
+    assert "judy-judge did not vote" in raced.out + raced.err
     assert not team.entries("vote.cast")
-    assert read_winner(team, raced.result["task"]) == "Blue"
+    task = team.json("choose")["task"]
+    assert read_state(team, task) == "open"
+    run(team, "race", "--resume", "--judge", write_judge(team, "Amber"))
+    assert (read_state(team, task), read_winner(team, task)) == ("done", "Amber")
 
 
 def test_answers_that_are_all_voted_down_wait_until_one_is_voted_up(team):
@@ -142,7 +146,7 @@ def test_answers_that_are_all_voted_down_wait_until_one_is_voted_up(team):
     team.json("vote", "ann", "--up")
     assert run(team, *work).result["started"] == 0
     assert (read_state(team, task), read_winner(team, task)) == ("done", "Amber")
-    assert len(team.entries("ask.end")) == 1
+    assert len(team.entries("ask.end")) == 2, "one ballot, in both orders"
 
 
 def test_review_holds_an_answer_and_its_dependents(team):

@@ -14,7 +14,7 @@ from waggle.agents import command_lines
 from waggle.agents.events import EventName
 from waggle.agents.reviews.answer_check import ConclusionChecker
 from waggle.agents.reviews.answer_vote import BallotCollector, JudgeFailure
-from waggle.agents.runs.answer_states import choose_answer, record_states_after_write
+from waggle.agents.runs.answer_states import choose_answer, record_state_after_evidence
 from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
@@ -59,6 +59,8 @@ class Judges(Struct, frozen=True, kw_only=True):
         tally = decision.tally
         action = decision.propose(is_sampling_over=True).action
         if decision.chosen or action in {QuestionAction.SAMPLE, QuestionAction.CHECK}:
+            return {}
+        if not self.named and tally.list_owing(tally.named_request):
             return {}
         unheard = {
             name: spec
@@ -127,7 +129,7 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
         if proposal.action is QuestionAction.CHOOSE and may_decide(self.space, task):
             self._choose(task, proposal)
         else:
-            record_states_after_write(self.space, [task.id])  # named voters may have decided
+            record_state_after_evidence(self.space, task.id)  # named voters may have decided
         return proposal
 
     def _read_question(self) -> tuple[Task, AnswerDecision]:
@@ -166,7 +168,10 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
         shown = decision.tally.standing[:BALLOT_ANSWERS_MAX]
         # Without this record, the next worker would decide as if nobody had wanted a judge.
         request = BallotRequest(
-            task=self.task, candidates=tuple(item.first.id for item in shown), judges=tuple(judges)
+            task=self.task,
+            candidates=tuple(item.first.id for item in shown),
+            judges=tuple(judges),
+            is_named=bool(self.judges.named),
         )
         self.space.append(Draft(body=request), self.by)
         collector = BallotCollector(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable
+from collections.abc import Collection, Container, Iterable
 
 from msgspec.structs import replace
 
@@ -34,29 +34,30 @@ def choose_answer(
     space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
 ) -> BallotCandidate:
     """Record the choice that the rule has made in `proposal`, and return the answer."""
-    answer = _record_choice(space, task, proposal, by)
-    record_states_after_write(space, [task.id])
+    answer = record_choice(space, task, proposal, by)
+    record_state_after_evidence(space, task.id)
     return answer
 
 
 def choose_answer_of_step(space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent) -> None:
     """Do as `choose_answer` for a question with a lead, without reading it again in between.
 
-    The caller must read it afterwards and call `record_states_after_write`, because another choice
-    may have come first.
+    The caller must read it afterwards and call `record_state_after_evidence`, because another
+    choice may have come first.
     """
     edit = None
     if not task.body.review:  # nothing else can hold the count's choice
         edit = _build_state_edit(space, task, proposal.conclusions[0].first.id)
-    _record_choice(space, task, proposal, by)
+    record_choice(space, task, proposal, by)
     if edit:
         space.append(Draft(body=edit), _BOOKKEEPER)
         update_fences(space, [task.id])
 
 
-def _record_choice(
+def record_choice(
     space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
 ) -> BallotCandidate:
+    """Write only the choice, and return its answer."""
     answer = proposal.conclusions[0].first if task.body.lead else _rank_first(space, task, proposal)
     if is_counted(task.body):
         vote = Vote(candidate=answer.id, score=100, reason=proposal.reason or None, raced=True)
@@ -82,14 +83,27 @@ def _rank_first(space: LocalSpace, task: Task, proposal: RuleProposal) -> Ballot
     return ranked.places[0].candidate
 
 
-def record_states_after_write(
-    space: LocalSpace, tasks: Iterable[str], reader: AnswerReader | None = None
-) -> None:
-    """Mark `tasks` as done or open again, and the questions after them as far as those change.
+def record_states_after_write(space: LocalSpace, tasks: Collection[str]) -> None:
+    """Mark `tasks` as done or open again, and the questions after them as far as those change."""
+    with space.lift_view_filter():
+        # The caller may have stored a state itself, so an unchanged one proves nothing.
+        dependents = list_dependent_questions(space.refresh_view(), tasks)
+    _record_changed_states(space, {*tasks, *dependents})
 
-    A `reader` that is current saves reading its decisions again.
+
+def record_state_after_evidence(
+    space: LocalSpace, task: str, reader: AnswerReader | None = None
+) -> None:
+    """Do as `record_states_after_write` after a vote, a check or a choice on the question `task`.
+
+    No other question is read unless its answer changes. A current `reader` saves reading it again.
     """
-    pending = set(tasks)
+    _record_changed_states(space, {task}, reader)
+
+
+def _record_changed_states(
+    space: LocalSpace, pending: set[str], reader: AnswerReader | None = None
+) -> None:
     visited = set(pending)
     edits: list[TaskEdit] = []
     with space.lift_view_filter():

@@ -13,6 +13,8 @@ from waggle.commands.operation import LimitOpt, arg, operation, opt
 from waggle.errors import ERROR_KINDS
 from waggle.log.entry import format_writer
 from waggle.logstore.commit import format_log_ref
+from waggle.ranking.question_records import COUNTER_NAME
+from waggle.state.question_terms import COUNTER_ELECTORATE
 from waggle.state.replicas import list_replicas
 from waggle.store import operator_key
 from waggle.store.quarantine import list_quarantined
@@ -50,11 +52,25 @@ def format_entry_fields(entry: EntryShape) -> str:
     )
 
 
+def hide_counter(entry: EntryShape) -> EntryShape:
+    """Return `entry` without the voter that stands for the count. Only older versions need it."""
+    if COUNTER_NAME not in entry.line:
+        return entry
+    fields = msgspec.json.decode(entry.line)
+    if fields.get("electorate") == list(COUNTER_ELECTORATE):
+        del fields["electorate"]
+    if entry.by == COUNTER_NAME:
+        fields.pop("by", None)
+        entry = msgspec.structs.replace(entry, by="(the count)")
+    return msgspec.structs.replace(entry, line=msgspec.json.encode(fields).decode())
+
+
 def _format_log(result: EntryList) -> Iterator[str]:
-    for entry in result.entries:
+    for stored in result.entries:
         if result.raw:
-            yield sanitize_line(entry.line, 1 << 20)
+            yield sanitize_line(stored.line, 1 << 20)
             continue
+        entry = hide_counter(stored)
         writer = sanitize_line(format_writer(f"{entry.replica}/{entry.by}"))
         yield (
             f"{shorten_id(entry.id)}  {entry.at}  {writer:<26} {entry.kind:<18} "

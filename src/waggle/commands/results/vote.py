@@ -89,7 +89,7 @@ def vote(
     db = context.space.refresh_view()
     task = get_task_id(db, body.candidate)
     if any(item.body.wants_answer for item in list_tasks_by_id(db, [task])):
-        from waggle.agents.runs.answer_states import record_states_after_write  # slow to import
+        from waggle.agents.runs.answer_states import record_state_after_evidence  # slow to import
 
-        record_states_after_write(context.space, [task])
+        record_state_after_evidence(context.space, task)
     return Voted(vote=written.id, candidate=body.candidate, score=body.score)

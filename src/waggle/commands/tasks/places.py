@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from waggle.agents.runs.answer_states import choose_answer, record_states_after_write
+from waggle.agents.runs.answer_states import choose_answer, record_state_after_evidence
 from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.commands.context import Context
 from waggle.commands.tasks.output import list_own_claims
@@ -87,7 +87,7 @@ def let_rule_decide(context: Context, task_id: str) -> RuleProposal | None:
     if proposal.action is QuestionAction.CHOOSE and not task.body.has_check_function:
         choose_answer(space, task, proposal, context.agent)
         return None
-    record_states_after_write(space, [task.id])
+    record_state_after_evidence(space, task.id)
     return None if decision.has_choice else proposal
 
 
