@@ -108,6 +108,15 @@ def check_store() -> None:
             operator_key.load_private_key({"HOME": home}, lambda _prompt: "passphrase")
 
 
+def check_schema() -> None:
+    """Use jsonschema and referencing."""
+    schema = '{"$ref": "#/$defs/count", "$defs": {"count": {"type": "integer"}}}'
+    added = run_waggle("task", "add", "How many?", "--answer", "--schema", schema, "--json")
+    task = json.loads(added)["task"]["id"]
+    require_text("malformed", run_waggle("publish", task, "--text", "many", status=10))
+    run_waggle("publish", task, "--text", "7")
+
+
 def check_race() -> str:
     """Use psutil, pytest and, on a terminal, rich. Return the task's id."""
     agent = "fixer=sh -c 'sed s/-/+/ calc.py > new && mv new calc.py'"
@@ -209,6 +218,7 @@ def main() -> None:
                 return
             check_command_line()
             check_store()
+            check_schema()
             check_allow_list()
             check_mcp()
             check_web(check_race())

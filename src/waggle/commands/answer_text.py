@@ -186,7 +186,7 @@ def _format_answer(
         yield line
     if is_shortened:
         count = format_count(len(answer.votes), "vote")
-        yield f"  … `waggle show {name}` prints its {count} in full"
+        yield f"  … `waggle show {shorten_id(answer.candidate)}` prints its {count} in full"
 
 
 def format_text(

@@ -13,7 +13,7 @@ from waggle.ranking import conclusions
 if TYPE_CHECKING:
     from jsonschema.protocols import Validator
 
-SCHEMA_CHARS_MAX = 12 * 1024
+SCHEMA_BYTES_MAX = 12 * 1024
 """A schema of this size fits into a task's entry beside the longest prompt."""
 PROBLEM_CHARS_MAX = 300
 
@@ -36,10 +36,10 @@ def encode_schema(schema: object) -> str:
     """Return a valid `schema` as a task stores it. Raise `limit` if it is too large."""
     # Models tend to answer in the order of the properties, so that order is kept.
     text = json.dumps(schema, separators=(",", ":"), ensure_ascii=False)
-    if len(text.encode(errors="replace")) > SCHEMA_CHARS_MAX:
+    if len(text.encode(errors="replace")) > SCHEMA_BYTES_MAX:
         raise WaggleError(
             "limit",
-            f"the schema is larger than {SCHEMA_CHARS_MAX // 1024} KiB",
+            f"the schema is larger than {SCHEMA_BYTES_MAX // 1024} KiB",
             "Nothing was asked. Move its descriptions into the prompt.",
         )
     return text

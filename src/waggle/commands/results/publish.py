@@ -27,7 +27,7 @@ from waggle.commands.tasks.output import list_own_claims
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.log.line import make_key_reused_error
-from waggle.ranking.answer_schemas import SCHEMA_CHARS_MAX
+from waggle.ranking.answer_schemas import SCHEMA_BYTES_MAX
 from waggle.ranking.candidates import Candidate, get_task_id
 from waggle.state.runs import Checkpoint
 from waggle.state.tasks import Task
@@ -226,7 +226,7 @@ def _publish_answer(
         command = context.format_follow_up_command(f"publish {shorten_id(task.id)} --text TEXT")
         next_step = f"`{command}` replaces it"
         if task.body.schema:
-            next_step += f"; it must fit {sanitize_line(task.body.schema, SCHEMA_CHARS_MAX)}"
+            next_step += f"; it must fit {sanitize_line(task.body.schema, SCHEMA_BYTES_MAX)}"
     return Published(
         candidate=build_candidate_model(candidate),
         task=task.id,

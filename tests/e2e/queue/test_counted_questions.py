@@ -1,0 +1,102 @@
+"""Questions with a lead or a check: one real run for each kind of participant."""
+
+import asyncio
+
+import pytest
+
+import waggle
+from waggle.ranking.question_records import COUNTER_NAME
+
+IS_42 = 'test "$(cat)" = 42'
+
+
+def run(team, *args, cwd=None):
+    outcome = team.waggle(*args, "--json", cwd=cwd)
+    assert outcome.status == 0, outcome
+    return outcome.result
+
+
+def read_answers(team, task, cwd=None):
+    return team.json("choose", task, cwd=cwd)["answers"]
+
+
+def test_a_race_samples_in_turn_until_a_checked_answer_leads(team):
+    agents = ["--agent=wrong=echo 41", "--agent=crash=false", "--agent=right=echo ANSWER: 42"]
+    result = run(team, "race", "--answer", "Which?", *agents, "--check", IS_42)
+    assert [item["agent"] for item in result["runs"]] == ["wrong", "crash", "right"]
+    answers = result["answers"]
+    assert (answers["chosen"]["text"], answers["chosen"]["passed_check"]) == ("42", True)
+    assert [item["state"] for item in answers["others"]] == ["failed check", "malformed"]
+    for command in ("choose", "status", "show", "members", "log", "prime"):
+        assert COUNTER_NAME not in team.waggle(command).out
+
+
+def test_a_check_that_cannot_start_decides_nothing(team):
+    raced = team.waggle("race", "--answer", "Which?", "--agent=echo 42", "--check", "sh gone.sh")
+    assert raced.status != 0
+    assert "the check decided nothing" in raced.out + raced.err
+    assert not team.entries("check.record")
+    answers = team.json("choose")["answers"]
+    assert (answers["chosen"], answers["samples"]) == (None, 1)
+
+
+def test_workers_on_two_devices_add_what_the_lead_lacks(team):
+    other = team.add_device()
+    task = team.add_task("Which?", "--answer", "--lead=2", "--attempts=5")
+    team.json("publish", task, "--text", "41", "--as", "ann")
+    team.sync_all()
+    run(team, "work", "--agent=echo 42", cwd=other)
+    team.sync_all()
+    answers = read_answers(team, task)
+    assert (answers["chosen"]["text"], answers["samples"]) == ("42", 4)
+
+
+def test_agents_that_a_user_has_started_take_places(team):
+    task = team.add_task("Which?", "--answer", "--lead=2", "--check", IS_42)
+
+    def take(agent):
+        return team.waggle("task", "take", task, "--as", agent, "--json").result["claimed"]
+
+    assert [take(agent) for agent in ("ann", "bob", "cay")] == [True, True, False]
+    assert team.expect_error("task", "done", task, "--as", "ann")[1]["code"] == "invalid"
+    for agent, text, state in (("ann", 42, "open"), ("bob", 41, "open"), ("cay", 42, "done")):
+        assert take(agent)
+        team.json("publish", task, "--text", str(text), "--as", agent)
+        assert team.json("task", "done", task, "--as", agent)["task"]["state"] == state
+    assert read_answers(team, task)["chosen"]["authors"] == ["ann", "cay"]
+
+
+def decide(path, agents, **options):
+    with waggle.open(path) as space:
+        return asyncio.run(space.decide("Which?", agents=agents, **options))
+
+
+def test_decide_mixes_functions_with_programs_and_a_command(team):
+    step = decide(team.repo_root, [lambda _: 41, "right=echo 42"], check=IS_42, type=int)
+    assert (step.value, step.samples) == (42, 2)
+
+
+def test_a_step_resumes_on_another_device_and_a_conflict_is_reported(team):
+    other = team.add_device()
+    shared = decide(team.repo_root, lambda _: "old", key="shared")
+    team.sync_all()
+    assert decide(other, lambda _: "new", key="shared") == shared
+
+    decide(team.repo_root, lambda _: "first", key="apart")
+    decide(other, lambda _: "second", key="apart")
+    team.json("sync")
+    assert "conflicting choices" in team.waggle("sync", cwd=other).out
+    step = decide(other, lambda _: "third", key="apart")
+    assert (step.value, bool(step.conflict)) == ("first", True)
+
+
+def test_workers_take_a_step_only_if_it_is_shared(team):
+    def fail(_prompt):
+        raise ConnectionError
+
+    for is_shared in (False, True):
+        with pytest.raises(ConnectionError):
+            decide(team.repo_root, fail, key=str(is_shared), shared=is_shared)
+    run(team, "work", "--agent=echo 42")
+    assert len(team.entries("candidate.publish")) == 2
+    assert decide(team.repo_root, fail, key="True", shared=True).value == "42"
