@@ -104,7 +104,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "The excerpt of one that does not fit": "agents.runs.answer_budget:EXCERPT_CHARS_MAX",
             "A prompt that is passed as an argument": "agents.command_lines:ARGUMENT_BYTES_MAX",
             "Independent attempts at a task": "state.task_entries:INDEPENDENT_ATTEMPTS_MAX",
-            "Samples of a question with a lead": "state.task_entries:SAMPLES_MAX",
+            "Samples of a question with a lead": "utils.clock:SAMPLES_MAX",
             "The schema of its answers": "ranking.answer_schemas:SCHEMA_BYTES_MAX",
             "The log of an agent or a test run": "utils.clock:OUTPUT_BYTES_MAX",
             "One file in a candidate, by default": "utils.clock:CONTENT_BYTES_MAX",

@@ -38,8 +38,9 @@ from waggle.state import claims
 from waggle.state.edit_rules import require_task_text
 from waggle.state.fences import update_fences
 from waggle.state.question_terms import apply_terms
-from waggle.state.task_entries import SAMPLES_MAX, TaskAdd
+from waggle.state.task_entries import TaskAdd
 from waggle.state.tasks import Task, find_task
+from waggle.utils.clock import SAMPLES_MAX
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.polling import iter_poll_intervals
 from waggle.utils.text import quote_untrusted, shorten_id

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from waggle.ranking.answer_rule import QuestionAction, RuleProposal, Terms, propose_next_step
 from waggle.ranking.answer_tally import Tally, adopt_conclusions
 from waggle.ranking.ballot import Ballot, BallotCandidate
-from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.clock import SAMPLES_MAX, timestamp_to_millis
 from waggle.utils.text import shorten_id
 
 ANSWER_FILE = "waggle-answer.md"
@@ -29,6 +29,7 @@ class AnswerEvidence(Struct, frozen=True, kw_only=True):
 
     answers: tuple[BallotCandidate, ...]
     """Those that can win."""
+    task: str = ""
     approved: str | None = None
     """The one that a person has chosen."""
     approved_ms: int = 0
@@ -61,6 +62,7 @@ class AnswerDecision(Struct, frozen=True):
     """How devices have acted on different answers, with the next step."""
     in_review: BallotCandidate | None = None
     """The answer that would be chosen if the task needed no approval."""
+    task: str = ""
     has_choice: bool = False
     """Whether a choice is recorded, even if it waits for an approval or for named voters."""
     reason: str = ""
@@ -116,6 +118,7 @@ def decide_answer(evidence: AnswerEvidence) -> AnswerDecision:
     """Apply this module's rules to `evidence`."""
     undecided = AnswerDecision(
         evidence.answers,
+        task=evidence.task,
         electorate=evidence.electorate,
         terms=evidence.terms,
         tally=evidence.tally,
@@ -170,8 +173,12 @@ def _add_hold(decision: AnswerDecision) -> AnswerDecision:
     if proposal.action not in {QuestionAction.ASK_JUDGE, QuestionAction.ASK_PERSON}:
         return replace(decision, hold="")
     steps = []
+    race = f"waggle race --resume --task {shorten_id(decision.task)}"
     if proposal.action is QuestionAction.ASK_JUDGE:
-        steps.append("`waggle work --reviewer CMD` has a judge vote")
+        steps.append(f"`{race} --judge CMD` has a judge vote")
+    elif decision.terms.lead and len(tally.authors) < SAMPLES_MAX:
+        attempts = min(len(tally.authors) + decision.terms.attempts, SAMPLES_MAX)
+        steps.append(f"`{race} --attempts {attempts} --agent CMD` takes more samples")
     if options := tally.viable or tally.conclusions:
         steps.append(f"`waggle approve {shorten_id(options[0].first.id)}` accepts one anyway")
     steps.append("editing the task asks again")

@@ -10,7 +10,8 @@ from waggle.errors import WaggleError
 from waggle.ranking.answer_rule import Terms
 from waggle.ranking.question_records import COUNTER_NAME
 from waggle.ranking.votes import ANY_DEVICE
-from waggle.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, SAMPLES_MAX, TaskAdd
+from waggle.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, TaskAdd
+from waggle.utils.clock import SAMPLES_MAX
 
 COUNTER_ELECTORATE = (f"{ANY_DEVICE}/{COUNTER_NAME}",)
 _AHEAD_RULE = re.compile(r"\s*ahead\(([0-9]{1,6})\)\s*")

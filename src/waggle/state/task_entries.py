@@ -29,8 +29,6 @@ LABELS_MAX = 32
 DEPENDS_MAX = 64
 GLOBS_MAX = 64
 INDEPENDENT_ATTEMPTS_MAX = 16
-SAMPLES_MAX = 100
-"""The most attempts at a question with a lead."""
 SUPERSEDED_MAX = 256
 """How many writes one entry can supersede. A second entry supersedes the rest."""
 DEFAULT_PRIORITY = 5

@@ -14,8 +14,9 @@ from urllib.parse import quote, unquote
 from msgspec import Struct, structs
 
 from waggle.errors import WaggleError
-from waggle.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, SAMPLES_MAX, State, TaskAdd
+from waggle.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, State, TaskAdd
 from waggle.taskfile.term_tags import TERM_NAMES, TERM_TAG_START, format_term_tag, split_term_tag
+from waggle.utils.clock import SAMPLES_MAX
 
 UNESCAPED_CHARS = "/@+~:"
 """Characters that are not percent-encoded in attributes, besides letters, digits and `_.-`."""

@@ -11,7 +11,7 @@ from waggle.log.entry import format_writer
 from waggle.space import LocalSpace
 from waggle.state import claims, cycles, task_lists, tasks
 from waggle.state.fields import FieldWrite, list_current_writes
-from waggle.state.task_entries import DEFAULT_PRIORITY, INDEPENDENT_ATTEMPTS_MAX, SAMPLES_MAX
+from waggle.state.task_entries import DEFAULT_PRIORITY, INDEPENDENT_ATTEMPTS_MAX
 from waggle.state.tasks import Task
 from waggle.taskfile.document import QueueContent
 from waggle.taskfile.line import (
@@ -20,6 +20,7 @@ from waggle.taskfile.line import (
 )
 from waggle.taskfile.snapshot import EDITABLE_FIELDS, QueueSnapshot, RenderedLine
 from waggle.taskfile.term_tags import HIDDEN_CHECK
+from waggle.utils.clock import SAMPLES_MAX
 from waggle.utils.grouping import group_by
 from waggle.utils.text import shorten_id
 

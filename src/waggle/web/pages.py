@@ -27,8 +27,7 @@ from waggle.log.entry import format_writer
 from waggle.ranking.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.state import runs, task_lists
 from waggle.state.overview import RECENT_CANDIDATES
-from waggle.state.task_entries import SAMPLES_MAX
-from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.clock import SAMPLES_MAX, timestamp_to_millis
 from waggle.utils.files import read_cache_file, write_cache_file
 from waggle.utils.grouping import group_by
 from waggle.utils.text import format_count, format_local_time, truncate_at_word

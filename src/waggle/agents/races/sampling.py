@@ -12,8 +12,8 @@ from waggle.log.entry import Agent
 from waggle.ranking import candidates
 from waggle.space import LocalSpace
 from waggle.state.runs import Run
-from waggle.state.task_entries import SAMPLES_MAX
 from waggle.state.tasks import Task
+from waggle.utils.clock import SAMPLES_MAX
 
 
 def take_turns(agents: Sequence[str], earlier: Iterable[str], count: int) -> list[str]:

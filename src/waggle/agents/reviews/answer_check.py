@@ -38,6 +38,14 @@ class CheckRun(Struct, frozen=True):
     body: Check
     log: str
 
+    def describe_outcome(self) -> str:
+        """Return its verdict, and for a failure its last line, which reveals a broken check."""
+        if not self.body.exit:
+            return "passed the check"
+        output = read_last_lines(self.log, 1) if os.path.exists(self.log) else ""
+        last_line = sanitize_line(output.strip(), 200)
+        return f"failed the check: {last_line}" if last_line else "failed the check"
+
 
 class ConclusionChecker(Struct, frozen=True, kw_only=True):
     """Where the check of one question runs: as a test does, in a clean checkout without network."""
@@ -61,7 +69,7 @@ class ConclusionChecker(Struct, frozen=True, kw_only=True):
         else:
             ended = await self._run_command(command, conclusion, log)
             if problem := self._explain_missing_verdict(command, ended, log):
-                raise _build_error(answer, problem, log)
+                raise self._build_error(answer, problem, log)
         body = Check(
             candidate=answer.id,
             command=command,
@@ -101,6 +109,17 @@ class ConclusionChecker(Struct, frozen=True, kw_only=True):
             return f"it could not start ({sanitize_line(last_line, 200)})"
         return ""
 
+    def _build_error(self, answer: BallotCandidate, problem: str, log: str) -> WaggleError:
+        name = shorten_id(answer.id)
+        return WaggleError(
+            "environment",
+            f"the check decided nothing about answer {name}: {problem}",
+            f"Its output is in {log}. It runs in the sandbox, with only the files of commit "
+            f"{shorten_id(self.base)}. To correct it, run `waggle task remove "
+            f"{shorten_id(self.task.id)}` and ask again. If the answer is the cause, run "
+            f"`waggle reject {name} --reason TEXT`.",
+        )
+
 
 def get_check_log_path(space: LocalSpace, task: str, answer: str) -> str:
     """Return where this device writes the output of the check of `task` on `answer`."""
@@ -119,13 +138,3 @@ def _reports_missing_argument(command: str, output: str) -> bool:
             if name and re.search(missing, output):
                 return True
     return False
-
-
-def _build_error(answer: BallotCandidate, problem: str, log: str) -> WaggleError:
-    name = shorten_id(answer.id)
-    return WaggleError(
-        "environment",
-        f"the check decided nothing about answer {name}: {problem}",
-        f"Its output is in {log}. It runs in the sandbox, with committed files only. If the answer "
-        f"is the cause, run `waggle reject {name} --reason TEXT`.",
-    )

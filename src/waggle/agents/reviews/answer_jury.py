@@ -160,8 +160,7 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
             except WaggleError as error:  # another conclusion may still pass
                 errors.append(error)
                 continue
-            outcome = "failed" if run.body.exit else "passed"
-            self.report("tested", f"{answer.name}'s answer {outcome} the check")
+            self.report("tested", f"{answer.name}'s answer {run.describe_outcome()}")
         return next(iter(errors), None)
 
     async def _hold_ballot(self, decision: AnswerDecision, judges: dict[str, str]) -> None:

@@ -201,6 +201,7 @@ class AnswerReader:
     def _decide(self, task: Task, version: TextVersion) -> AnswerDecision:
         evidence = AnswerEvidence(
             answers=(),
+            task=task.id,
             needs_approval=task.body.review,
             electorate=question_terms.list_named_voters(task.body),
             terms=question_terms.read_terms(task.body),

@@ -42,11 +42,11 @@ from waggle.space import Draft
 from waggle.state.edit_rules import require_task_text
 from waggle.state.question_terms import require_reachable_lead
 from waggle.state.runs import list_planned_tasks, list_runs
-from waggle.state.task_entries import SAMPLES_MAX
 from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task, TaskAdd, list_tasks_by_id, read_allowed_and_denied_globs
 from waggle.state.voters import get_task_rule
 from waggle.testrunner.suites import baselines
+from waggle.utils.clock import SAMPLES_MAX
 from waggle.utils.files import read_saved_file, write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.workqueue.scheduling import leaderboard

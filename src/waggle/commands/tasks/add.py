@@ -23,14 +23,12 @@ from waggle.log.line import validate_name
 from waggle.state.duplicate_titles import Similar, find_similar_tasks
 from waggle.state.edit_rules import require_task_text
 from waggle.state.fences import update_fences
-from waggle.state.task_entries import (
-    DEFAULT_PRIORITY,
-    SAMPLES_MAX,
-)
+from waggle.state.task_entries import DEFAULT_PRIORITY
 from waggle.state.tasks import (
     TaskAdd,
 )
 from waggle.store.identity import is_race_agent
+from waggle.utils.clock import SAMPLES_MAX
 from waggle.utils.model import Model
 from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue.integration.task_targets import find_task_target

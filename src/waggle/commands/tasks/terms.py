@@ -8,8 +8,9 @@ from typing import Annotated
 from waggle.commands.context import Context
 from waggle.commands.operation import opt
 from waggle.errors import WaggleError
-from waggle.state.task_entries import SAMPLES_MAX, TaskAdd
+from waggle.state.task_entries import TaskAdd
 from waggle.state.tasks import Task
+from waggle.utils.clock import SAMPLES_MAX
 from waggle.utils.text import shorten_id
 
 SCHEMA_FILE_BYTES_MAX = 1024 * 1024
