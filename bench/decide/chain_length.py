@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 from statistics import fmean, median
 
-from bench.decide.processes import create_project, run_chain
+import msgspec
+
+from bench.decide.paired_chain import PairedRun
+from bench.decide.processes import create_project, run_measured
 from bench.decide.tables import format_goal_cells, format_table
 from bench.decide.workload import EARLY_STEP
 from bench.speed.timing import format_quantity, report_progress
@@ -16,23 +20,22 @@ MIB = 1024 * 1024
 
 
 def measure_chain_length(work_dir: Path, steps: int, window: int) -> str:
-    """Run one chain of `steps` steps, and compare its first and last `window` steps."""
+    """Run one chain of `steps` steps, and compare its last `window` steps with early ones."""
     report_progress(f"Running a chain of {steps:,} steps...")
-    run = run_chain("waggle", create_project(work_dir), steps)
+    arguments = (create_project(work_dir), create_project(work_dir), steps, window)
+    argv = [sys.executable, "-m", "bench.decide.paired_chain", *map(str, arguments)]
+    run = msgspec.json.decode(run_measured(argv)[1], type=PairedRun)
     early_steps = slice(EARLY_STEP - 1, EARLY_STEP - 1 + window)
-    # The windows are minutes apart, so a new chain shows whether the machine's speed has changed.
-    control = run_chain("waggle", create_project(work_dir), early_steps.stop)
 
-    early = run.step_cpu_s[early_steps]
-    late = run.step_cpu_s[-window:]
-    warm = run.step_cpu_s[early_steps.start :]
+    early = run.new_cpu_s[early_steps]
+    late = run.long_cpu_s[-window:]
+    warm = run.long_cpu_s[early_steps.start :]
     tenths = [warm[len(warm) * n // 10 : len(warm) * (n + 1) // 10] for n in range(10)]
-    whole_mean = (sum(run.step_cpu_s) + run.closing_cpu_s) / steps
+    whole_mean = (sum(run.long_cpu_s) + run.closing_cpu_s) / steps
     comparisons = {
         "CPU, median of the window": (median(early), median(late)),
         "CPU, mean of the window": (fmean(early), fmean(late)),
         "CPU, mean of the first and the last tenth": (fmean(tenths[0]), fmean(tenths[-1])),
-        "CPU, mean of the first window and of the whole chain": (fmean(early), whole_mean),
     }
     rows = []
     for name, (first, last) in comparisons.items():
@@ -49,10 +52,7 @@ def measure_chain_length(work_dir: Path, steps: int, window: int) -> str:
             f"The slowest step was number {EARLY_STEP + warm.index(slowest):,}, with "
             f"{_format_time(slowest)}. The last commit took {_format_time(run.closing_cpu_s)}."
         ),
-        (
-            "The first window of a new chain afterwards had a median of "
-            f"{_format_time(median(control.step_cpu_s[early_steps]))}."
-        ),
+        f"The mean of the whole chain, with that commit, is {_format_time(whole_mean)}.",
     ]
     parts = [
         (

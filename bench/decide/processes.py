@@ -28,11 +28,6 @@ class ChainRun(Struct, frozen=True):
     value: int
     samples: int
     last_task: str = ""
-    step_cpu_s: tuple[float, ...] = ()
-    closing_cpu_s: float = 0
-    """The last commit of the journal, and closing the space."""
-    early_peak_bytes: int = 0
-    peak_bytes: int = 0
     total_cpu_s: float = 0
     """The whole process with its descendants, as its parent measures it."""
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import sys
-from array import array
 from collections.abc import AsyncIterator
 from functools import partial
 from typing import Any
@@ -49,27 +48,11 @@ async def iter_steps(
 async def run_chain(directory: str, steps: int) -> dict[str, Any]:
     """Run the chain in the repository `directory`, and return the fields of a `ChainRun`."""
     model = ScriptedModel()
-    step_cpu_s = array("d")  # a list of floats would add to the memory that is measured
-    early_peak_bytes = 0
     with waggle.open(directory, init=True) as space:
-        previous = workload.read_cpu_s()
         async for decided in iter_steps(space, model, steps):
-            now = workload.read_cpu_s()
-            step_cpu_s.append(now - previous)
-            previous = now
             last = decided
-            if len(step_cpu_s) == workload.EARLY_STEP:
-                early_peak_bytes = workload.read_peak_memory_bytes()
         space.seal()  # the commit to git is owed for these steps, so it counts
-    return {
-        "closing_cpu_s": workload.read_cpu_s() - previous,
-        "early_peak_bytes": early_peak_bytes,
-        "peak_bytes": workload.read_peak_memory_bytes(),
-        "step_cpu_s": step_cpu_s.tolist(),
-        "value": last.value,
-        "samples": model.samples,
-        "last_task": last.task,
-    }
+    return {"value": last.value, "samples": model.samples, "last_task": last.task}
 
 
 if __name__ == "__main__":
