@@ -56,7 +56,8 @@ class ForkGuard:
         finally:
             with self._condition:
                 self._active_calls[thread_id] -= 1
-                self._active_calls += Counter()  # drop threads whose count is zero
+                if not self._active_calls[thread_id]:
+                    del self._active_calls[thread_id]
                 self._condition.notify_all()
 
     def _prepare_fork(self) -> None:

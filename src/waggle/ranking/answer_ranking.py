@@ -55,7 +55,7 @@ def rank_answers(
     places = _place_by_count(ranked.places, tally) if is_counted else list(ranked.places)
     if chosen and places and places[0].candidate.id != chosen.id:
         places = [place for place in places if place.candidate.id != chosen.id]
-        places.insert(0, _build_place(chosen, "chosen", "it was chosen"))
+        places.insert(0, _build_place(ballot.get_candidate(chosen.id), "chosen", "it was chosen"))
     places += _place_the_rest(ballot, decision, eligible - viable)
     line = _explain_count(decision) if is_counted else _explain_ranking(ranked.places, decision)
     line = line if places else ""

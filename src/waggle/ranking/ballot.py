@@ -189,11 +189,13 @@ def read_ballot(
     local_replica: str | None = None,
     *,
     with_track_records: bool = True,
+    with_tests: bool = True,
 ) -> Ballot:
     """Read a task's ballot from an up-to-date view. The same entries give the same ballot.
 
     Only test runs by `trusted_replicas` are used as evidence. `local_replica` is the reader's own.
     Without track records, which take a candidate of each device to compute, all are newcomers.
+    Without tests, candidates have only their votes and the operator's decisions.
     """
     # Use one transaction, since another process may update or rebuild the view between queries.
     db.execute("SAVEPOINT ballot")
@@ -204,7 +206,11 @@ def read_ballot(
             if with_track_records
             else replace(EMPTY_TRACK_RECORDS, trusted_replicas=trusted)
         )
-        entries = _read_candidates(db, task, trusted, track_records, local_replica)
+        rows = candidates.list_for_task(db, task, trusted)
+        entries = _read_candidates(db, task, rows, track_records, local_replica)
+        if with_tests:
+            numbered = list(zip(rows, entries, strict=True))
+            entries = _add_tests_and_reviews(db, task, numbered, trusted, track_records)
         return Ballot(task, entries, tuple(rulings.list_for_task(db, task)), track_records)
     finally:
         if db.in_transaction:  # some errors end it
@@ -214,11 +220,42 @@ def read_ballot(
 def _read_candidates(
     db: sqlite3.Connection,
     task: str,
-    trusted_replicas: frozenset[str],
+    rows: Sequence[candidates.NumberedCandidate],
     track_records: TrackRecords,
     local_replica: str | None,
 ) -> tuple[BallotCandidate, ...]:
-    rows = candidates.list_for_task(db, task, trusted_replicas)
+    rejections = rulings.get_rejections(db, task)
+    tallies_by_number = _read_vote_tallies(db, [row.number for row in rows], track_records)
+    entries = []
+    for row in rows:
+        tallies = tuple(tallies_by_number.get(row.number, ()))
+        fields: tuple[Any, ...] = (*row.fields, track_records.get_group(row.family), tallies)
+        rejection = rejections.get(row.fields[0])
+        entries.append(
+            replace(
+                BallotCandidate(*fields),
+                rejected=rejection.reason if rejection else None,
+                local_replica=local_replica,
+                conclusion=row.conclusion,
+                malformed=row.malformed,
+            )
+        )
+    if any(item.raced and item.group.key != UNTRUSTED_GROUP for item in entries):
+        return tuple(entries)
+    return tuple(
+        item if item.group.key == UNTRUSTED_GROUP else replace(item, claimed_family=row.family)
+        for item, row in zip(entries, rows, strict=True)
+    )
+
+
+def _add_tests_and_reviews(
+    db: sqlite3.Connection,
+    task: str,
+    numbered: Sequence[tuple[candidates.NumberedCandidate, BallotCandidate]],
+    trusted_replicas: frozenset[str],
+    track_records: TrackRecords,
+) -> tuple[BallotCandidate, ...]:
+    rows = [row for row, _ in numbered]
     runs = checks.read_non_author_checks(db, {row.number: row.author for row in rows})
     for number, answers in _read_tie_break_checks(
         db, {row.number: task for row in rows}, trusted_replicas
@@ -239,48 +276,32 @@ def _read_candidates(
             for item in test_runs
         ]
     )
-    entries, rejections = [], rulings.get_rejections(db, task)
     ids = [row.fields[0] for row in rows]
     verdicts = read_verdicts(db, ids, trusted_replicas)
     briefings = read_briefings(db, ids, trusted_replicas)
     sides = comparisons.split_into_sides(
         comparisons.read_comparisons(db, ids, trusted_replicas).values()
     )
-    tallies_by_number = _read_vote_tallies(db, [row.number for row in rows], track_records)
-    for row in rows:
+    entries = []
+    for row, item in numbered:
         test_runs = test_runs_by_number.get(row.number, ())
-        other_runs = [item for item in runs.get(row.number, ()) if item not in test_runs]
-        tallies = tuple(tallies_by_number.get(row.number, ()))
-        voted = {tally.group.key for tally in tallies}
+        other_runs = [run for run in runs.get(row.number, ()) if run not in test_runs]
+        voted = {tally.group.key for tally in item.votes}
         opinions = _derive_implicit_votes(other_runs, track_records)
-        extra_fields: tuple[Any, ...] = (
-            track_records.get_group(row.family),
-            tallies,
-            tuple(opinion for opinion in opinions if opinion.group.key not in voted),
-            summarize_checks(test_runs, expected_checks, verdicts.get(row.fields[0]))
-            if test_runs
-            else UNTESTED,
-        )
-        item = BallotCandidate(*row.fields, *extra_fields)
-        rejection = rejections.get(item.id)
+        verdict = verdicts.get(item.id)
         entries.append(
             replace(
                 item,
-                rejected=rejection.reason if rejection else None,
-                local_replica=local_replica,
-                verdict=verdicts.get(item.id),
+                opinions=tuple(opinion for opinion in opinions if opinion.group.key not in voted),
+                checks=summarize_checks(test_runs, expected_checks, verdict)
+                if test_runs
+                else UNTESTED,
+                verdict=verdict,
                 briefing=briefings[item.id],
                 comparisons=tuple(sides.get(item.id, ())),
-                conclusion=row.conclusion,
-                malformed=row.malformed,
             )
         )
-    if any(item.raced and item.group.key != UNTRUSTED_GROUP for item in entries):
-        return tuple(entries)
-    return tuple(
-        item if item.group.key == UNTRUSTED_GROUP else replace(item, claimed_family=row.family)
-        for item, row in zip(entries, rows, strict=True)
-    )
+    return tuple(entries)
 
 
 def _read_vote_tallies(

@@ -64,6 +64,7 @@ class AnswerReader:
         self._db = space.refresh_view()
         self._trusted = get_trusted_replicas(self._db, space.replica)
         self._decisions: dict[str, AnswerDecision] = {}
+        self._versions: dict[str, TextVersion] = {}
         self._contested: set[str] = set()
         """The questions for which different answers were chosen."""
         self._circular: dict[str, frozenset[str]] = {}
@@ -110,6 +111,12 @@ class AnswerReader:
 
     def read_text_version(self, task: Task) -> TextVersion:
         """Return the current version of the text of `task`."""
+        known = self._versions.get(task.id)
+        if known is None or known.task != task:
+            known = self._versions[task.id] = self._read_text_version(task)
+        return known
+
+    def _read_text_version(self, task: Task) -> TextVersion:
         questions = self._list_unknown_questions(task)
         if self._digests is None:
             return TextVersion(self._space, task, ())
@@ -212,8 +219,15 @@ class AnswerReader:
         return decision
 
     def _read_ballot(self, task: Task) -> Ballot:
+        # Named voters decide by the task's rule, which may refer to tests.
+        has_voters = bool(question_terms.list_named_voters(task.body))
         return read_ballot(
-            self._db, task.id, self._trusted, self._space.replica, with_track_records=False
+            self._db,
+            task.id,
+            self._trusted,
+            self._space.replica,
+            with_track_records=False,
+            with_tests=has_voters,
         )
 
     def _add_evidence(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import cached_property
 from hashlib import blake2b
 from typing import TYPE_CHECKING
 
@@ -32,7 +33,7 @@ def hash_text(prompt: str, note: str, *answers: str) -> str:
     return blake2b(joined.encode(errors="replace"), digest_size=16).hexdigest()
 
 
-class TextVersion(Struct, frozen=True):
+class TextVersion(Struct, frozen=True, dict=True):
     """The current version of a task's text."""
 
     space: LocalSpace
@@ -42,6 +43,10 @@ class TextVersion(Struct, frozen=True):
 
     def hash_with_note(self) -> str:
         """Return the hash of the text that an agent would get."""
+        return self._hash_with_note
+
+    @cached_property
+    def _hash_with_note(self) -> str:
         note = prompts.load_trusted_note(self.space, self.task)
         return hash_text(prompts.load_full_prompt(self.space, self.task), note, *self.answers)
 
