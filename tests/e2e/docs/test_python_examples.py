@@ -18,6 +18,7 @@ PREAMBLE = """
 import waggle
 
 def my_function(prompt: str) -> None: ...
+async def ask_model(prompt: str) -> str: return prompt
 """
 FUNCTION_HEADER = (
     "\nasync def example_{}(space: waggle.Space, result: waggle.RaceResult) -> None:\n"

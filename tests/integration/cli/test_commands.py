@@ -56,6 +56,9 @@ def test_full_manual_workflow(subprocess_workspace: Workspace) -> None:
         "candidates",
         "answer",
         "attempts",
+        "lead",
+        "check",
+        "schema",
     }
 
     subprocess_workspace.write({"calc.py": FIX})
