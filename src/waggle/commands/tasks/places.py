@@ -38,8 +38,8 @@ def explain_missing_place(context: Context, task: Task) -> str:
 def is_ending_attempt(context: Context, task: Task, result: str | None) -> bool:
     """Return whether the caller's `task done` on the question `task` ends only its own attempt.
 
-    Otherwise it closes the question, or chooses `result`. Raise `invalid` for an agent that has a
-    place but no answer, because closing the question would discard the work of the others.
+    Otherwise it closes the question, or chooses `result`. Raise `invalid` for an agent that has
+    taken a counted question but has no answer, because closing it would discard the others' work.
     """
     space, now_ms = context.space, context.runtime.now_ms()
     own = [
@@ -49,7 +49,7 @@ def is_ending_attempt(context: Context, task: Task, result: str | None) -> bool:
     has_place = is_working and has_places(task.body)
     if result is not None:
         return has_place or (result in own and is_counted(task.body))
-    if not own and (has_place or (is_working and is_counted(task.body))):
+    if not own and is_working and is_counted(task.body):
         name = shorten_id(task.id)
         publish = context.format_follow_up_command(f"publish {name} --text TEXT")
         release = context.format_follow_up_command(f"task release {name}")
