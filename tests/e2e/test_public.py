@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 from tests.conftest import git
-from tests.support.race.workspace import TEST, Workspace
+from tests.support.race.workspace import Workspace
 
 import waggle
 from waggle.demo.contestants import AGENTS, ROGUES
@@ -49,23 +49,21 @@ def test_package_docstring_example_works(tmp_path: Path) -> None:
 
 
 def test_python_in_the_readme_runs(workspace: Workspace, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Run the example on an event loop, as in a notebook, with scripted agents and tests."""
+    """Run the example on an event loop, as in a notebook, with scripted agents."""
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     (code,) = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
-    for name, command in (
-        ("claude", workspace.write_fixer("claude")),
-        ("codex", workspace.write_agent("codex", "pass")),
-    ):
-        code = code.replace(f'"{name}"', repr(command))
-    code = code.replace('"pytest -q"', repr(TEST))
+    adder = "print(sum(map(int, input().partition('=')[0].split('+'))))"
+    for name in ("claude", "codex"):
+        code = code.replace(f'"{name}"', repr(workspace.write_agent(name, adder)))
+    workspace.json("init")
     monkeypatch.chdir(workspace.repo_root)
     for name, value in workspace.env.items():
         monkeypatch.setenv(name, value)
     lines = "".join(f"    {row}\n" for row in code.splitlines())
     names: dict[str, Any] = {}
-    exec(f"async def example():\n{lines}    return result, space", names)  # noqa: S102 - our README
-    result, _ = asyncio.run(names["example"]())
-    assert result.winner.author == "claude"
+    exec(f"async def example():\n{lines}    return step", names)  # noqa: S102 - our README
+    step = asyncio.run(names["example"]())
+    assert (step.value, step.samples) == (84, 2)
 
 
 def test_publishing_a_path_includes_only_that_path(workspace: Workspace) -> None:
