@@ -12,6 +12,7 @@ clients; see bench/clients/README.md.
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
 import shlex
@@ -58,7 +59,7 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     """The display name, such as "claude:opus" or the program's name without its directory."""
     argv: tuple[str, ...]
-    """The program and its arguments; for a preset, only the program. Never empty."""
+    """The program and its arguments; for a preset, only the user's options follow. Never empty."""
     client: str | None
     """The known client that this runs, under whatever name. It selects the output parser."""
     preset: bool
@@ -99,29 +100,45 @@ _LAUNCHERS = frozenset(
 def resolve_agent_spec(spec: str) -> AgentCommand:
     """Return the command for an agent as the user specified it.
 
-    `spec` is a client's name ("claude"), a client's name and a model ("claude:opus"), or a command
-    line, which is split as a POSIX shell would split it but without expansion. A client's name
-    followed by arguments ("claude --version") is a command line and runs as given. `NAME=COMMAND`
+    `spec` is a client's name ("claude"), `[NAME=]CLIENT:MODEL [OPTIONS]`, or a command line, which
+    is split as a POSIX shell would split it but without expansion. A client's name followed by
+    arguments but no colon ("claude --version") is a command line and runs as given. `NAME=COMMAND`
     names a command line; otherwise it is named after its program or script. The name does not
     affect the agent's family.
 
-    Raises `invalid` for an empty command, unclosed quotes, a NUL, an empty model, or a model that
+    Raises `invalid` for an empty command, unclosed quotes, a NUL, a missing model, or a model that
     looks like an option.
     """
-    name, colon, model = spec.strip().partition(":")
-    client = CLIENTS_BY_NAME.get(name)
-    if client is None or any(map(str.isspace, model)):
-        return _parse_command_line(spec)
-    if colon and not model:
-        raise _build_invalid_agent_error(
-            spec, f"the model is missing; write {name}:MODEL or just {name}"
-        )
+    word = spec.strip()
+    # Only here can a model contain "=" or a quote: with arguments, "claude:a=sh b" names a command.
+    if word.partition(":")[0] in CLIENTS_BY_NAME and len(word.split()) == 1:
+        if word.endswith(":") and word.count(":") == 1:
+            reason = f"the model is missing; write {word}MODEL or just {word[:-1]}"
+            raise _build_invalid_agent_error(spec, reason)
+        return _build_preset(spec, "", (word,))
+    name, is_acp, line = split_agent_spec(spec)
+    argv = _split_command_line(spec, line)
+    prefix, colon, _ = argv[0].partition(":")
+    if colon and not is_acp and prefix in CLIENTS_BY_NAME:
+        return _build_preset(spec, name, argv)
+    return _build_plain_command(name, argv, is_acp=is_acp)
+
+
+def _build_preset(spec: str, name: str, argv: tuple[str, ...]) -> AgentCommand:
+    """Return the command for `argv`, which is `CLIENT[:MODEL]` and its options."""
+    client_name, _, model = argv[0].partition(":")
+    client = CLIENTS_BY_NAME[client_name]
+    options = argv[1:]
     if model.startswith("-"):
         raise _build_invalid_agent_error(spec, f"{model} is an option, not a model name")
+    if other_model := _find_model_argument(client, options):
+        # Track records and `agents` in .waggle.toml go by the model after the colon.
+        reason = f"name the model after the colon, as in {client_name}:{other_model}"
+        raise _build_invalid_agent_error(spec, reason)
     return AgentCommand(
-        name=f"{name}:{model}" if model else name,
-        argv=(client.program,),
-        client=name,
+        name=name or argv[0].removesuffix(":"),
+        argv=(client.program, *options),
+        client=client_name,
         preset=True,
         model=model or None,
         vendor=client.vendor,
@@ -191,9 +208,7 @@ def build_launch(
     elif not command.preset:
         args, env = command.argv[1:], {}
     else:
-        args = _build_client_args(
-            client, command.model, sandboxed=sandboxed, tests=tests, session=session
-        )
+        args = _build_client_args(command, sandboxed=sandboxed, tests=tests, session=session)
         args += () if can_nest else client.no_nesting_args
         env = {**client.environ, **sandbox_env}
         if prompt[:1] and prompt[0] in client.command_prefixes:
@@ -237,16 +252,18 @@ def build_preset_argv(client: Client) -> tuple[str, ...]:
 
 
 def _build_client_args(
-    client: Client, model: str | None, *, sandboxed: bool, tests: Sequence[str], session: str | None
+    command: AgentCommand, *, sandboxed: bool, tests: Sequence[str], session: str | None
 ) -> tuple[str, ...]:
+    client = get_client(command.client)
     args = [
         *client.base_args,
         *(client.sandboxed_args if sandboxed else client.unsandboxed_args(tests)),
     ]
     if tests:
         args += client.auto_test_args(tests[0])
-    if model is not None:
-        args += [client.model_flag, model]
+    if command.model is not None:
+        args += [client.model_flag, command.model]
+    args += command.argv[1:]  # before the arguments that resume, which may be a subcommand
     if session is not None:
         args += [arg.replace(SESSION_PLACEHOLDER, session) for arg in client.resume_args]
     return (*args, *client.trailing_args)
@@ -283,8 +300,7 @@ def split_agent_spec(spec: str) -> tuple[str, bool, str]:
     return name, line.startswith(acp.PREFIX), line.removeprefix(acp.PREFIX)
 
 
-def _parse_command_line(spec: str) -> AgentCommand:
-    name, is_acp, line = split_agent_spec(spec)
+def _split_command_line(spec: str, line: str) -> tuple[str, ...]:
     if "\0" in line:
         raise _build_invalid_agent_error(
             spec, "a command cannot contain a NUL character; remove it"
@@ -301,6 +317,10 @@ def _parse_command_line(spec: str) -> AgentCommand:
         raise _build_invalid_agent_error(
             spec, f"the command is empty; name a client ({client_names}) or give a command line"
         )
+    return argv
+
+
+def _build_plain_command(name: str, argv: tuple[str, ...], *, is_acp: bool) -> AgentCommand:
     program = (is_acp and acp.get_package_name(argv)) or _get_display_name(argv)
     client = (_BY_ACP_PROGRAM if is_acp else _BY_PROGRAM).get(program)
     return AgentCommand(
@@ -316,7 +336,7 @@ def _parse_command_line(spec: str) -> AgentCommand:
 
 def _find_model_argument(client: Client, argv: tuple[str, ...]) -> str | None:
     """Return the model that a client's command line selects, if any."""
-    for arg, following in zip(argv, (*argv[1:], ""), strict=True):
+    for arg, following in itertools.pairwise((*argv, "")):
         if arg in {client.model_flag, "-m"}:
             return following[:128] or None
         if arg.startswith(f"{client.model_flag}="):

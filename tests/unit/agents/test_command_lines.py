@@ -271,8 +271,8 @@ def test_family_does_not_depend_on_the_agent_name(
     ("spec", "name", "argv"),
     [
         ("claude --version", "claude", ("claude", "--version")),
-        ("claude:opus --x", "claude:opus", ("claude:opus", "--x")),
-        ("claude: opus", "claude:", ("claude:", "opus")),
+        ("mine=claude", "mine", ("claude",)),
+        ("claude:opus=sh a.sh", "claude:opus", ("sh", "a.sh")),
         ("my-agent:x", "my-agent:x", ("my-agent:x",)),
         ("/opt/bin/agent.sh -x 'a b'", "agent", ("/opt/bin/agent.sh", "-x", "a b")),
         ("'C:\\Tools\\agent.exe' run", "agent", ("C:\\Tools\\agent.exe", "run")),
@@ -316,6 +316,25 @@ def test_acp_agent_gets_its_clients_keys_and_settings(
     assert launched.stdin == b"Task: /init"
 
 
+@pytest.mark.parametrize("client", CLIENTS, ids=lambda client: client.name)
+def test_name_and_options_leave_the_rest_of_a_preset_as_it_is(client: Client) -> None:
+    plain = resolve_agent_spec(f"{client.name}:m-1")
+    named = resolve_agent_spec(f"deep={client.name}:m-1 --effort 'very high'")
+    assert (named.name, named.model, named.vendor) == ("deep", "m-1", plain.vendor)
+    expected = build_launch(plain, "go", sandboxed=True, session="s-1")
+    launch = build_launch(named, "go", sandboxed=True, session="s-1")
+    end_of_model = expected.argv.index("m-1") + 1
+    before, after = expected.argv[:end_of_model], expected.argv[end_of_model:]
+    assert launch.argv == (*before, "--effort", "very high", *after)
+    assert (launch.stdin, launch.env) == (expected.stdin, expected.env)
+
+
+@pytest.mark.parametrize(("spec", "name"), [("deep=claude:", "deep"), ("claude: --x", "claude")])
+def test_colon_without_a_model_selects_the_default_model(spec: str, name: str) -> None:
+    command = resolve_agent_spec(spec)
+    assert (command.name, command.preset, command.model) == (name, True, None)
+
+
 def test_command_line_can_take_the_prompt_as_an_argument() -> None:
     command = resolve_agent_spec("agent --do={prompt} -v")
     launched = build_launch(command, "a b", sandboxed=False)
@@ -338,6 +357,7 @@ def test_command_line_can_take_the_prompt_as_an_argument() -> None:
         ("agent\0", "NUL"),
         ("claude:", "the model is missing"),
         ("claude:--resume", "option"),
+        ("claude:haiku --model opus", "as in claude:opus"),
     ],
 )
 def test_invalid_spec_is_rejected_with_a_hint(spec: str, expected_message: str) -> None:

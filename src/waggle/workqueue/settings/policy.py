@@ -394,9 +394,12 @@ def _find_invalid_value(policy: WorkPolicy) -> str | None:
 def _is_known_client(agent: str) -> bool:
     try:
         command = command_lines.resolve_agent_spec(agent)
-        return command.preset or (command.acp and shlex.join(command.argv) in acp.COMMANDS)
     except WaggleError:  # not a valid command
         return False
+    if command.acp:
+        return shlex.join(command.argv) in acp.COMMANDS
+    # An option could run a program or send a key elsewhere, which no committed file may decide.
+    return command.preset and len(command.argv) == 1
 
 
 def _list_unknown_settings(document: Mapping[str, Any]) -> list[str]:

@@ -120,6 +120,7 @@ def test_unknown_settings_produce_warnings(world: World) -> None:
         ('review = ["a", "/"]', 1, "empty glob"),
         ('agents = ["claude", "sh -c evil"]', 1, "'sh -c evil' is not a known client"),
         ('agents = ["acp:gemini --acp -x"]', 1, "'acp:gemini --acp -x' is not a known client"),
+        ('agents = ["claude:opus --settings x"]', 1, "is not a known client"),
         ("budget = 3", 1, "budget: expected a table"),
         ("[budget]\nnight = 1\ntask = -1\n", 3, "budget.task: expected"),
         ("[budget]\n\nnight = inf\n", 3, "budget.night: inf is not a valid amount"),
