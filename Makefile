@@ -19,7 +19,7 @@ PYTEST = $(BIN)/python -m pytest $(PLUGINS) -n $(WORKERS) --dist worksteal $(PYT
 # Tests and the demo start thousands of processes, which must not compile waggle each time.
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: help install install-npm describe-gitlab bytecode demo test test-slow test-all lower-bounds lint format generate soak lock clean
+.PHONY: help install install-npm describe-gitlab download-model bytecode demo test test-slow test-all lower-bounds lint format generate soak lock clean
 .DEFAULT_GOAL := help
 
 help: ## Show this list
@@ -34,7 +34,7 @@ demo: .venv/installed ## Race agents on real bugs, then vote and deploy on three
 test: bytecode ## Run the quick unit and property tests
 	$(PYTEST) -m "not slow" tests/unit tests/property
 
-test-slow: bytecode install-npm describe-gitlab ## Run the other tests, which take longer or need sandboxes, servers or other toolchains
+test-slow: bytecode install-npm describe-gitlab download-model ## Run the other tests, which take longer or need sandboxes, servers or other toolchains
 	$(PYTEST) -m "slow or integration or e2e" tests/e2e tests/integration \
 		$$(grep -rl --include='*.py' 'mark[._]slow' tests/unit tests/property)
 
@@ -56,7 +56,7 @@ format: .venv/installed ## Sort imports and format the code
 generate: .venv/installed ## Regenerate registries, stubs, reference pages and the compatibility records
 	$(BIN)/python -m tools.generate
 
-soak: bytecode install-npm describe-gitlab ## Run the tests with thousands of examples and every crash point
+soak: bytecode install-npm describe-gitlab download-model ## Run the tests with thousands of examples and every crash point
 	WAGGLE_TESTS=soak FLEET_LIVES=400 $(PYTEST)
 
 lock: .venv/installed ## Resolve the dependencies again into requirements.lock
@@ -64,7 +64,7 @@ lock: .venv/installed ## Resolve the dependencies again into requirements.lock
 		--no-emit-find-links --all-extras --group dev --custom-compile-command "make lock" pyproject.toml -o requirements.lock
 
 clean: ## Remove everything that was installed or built
-	rm -rf .venv $(NODE)/node_modules $(DESCRIPTIONS)/node_modules $(GITLAB_DESCRIPTION) $(LINTERS)/node_modules $(INSPECTOR)/node_modules build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis
+	rm -rf .venv $(NODE)/node_modules $(DESCRIPTIONS)/node_modules $(GITLAB_DESCRIPTION) $(LINTERS)/node_modules $(INSPECTOR)/node_modules .models build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis
 
 # While the stamp file is up to date, nothing is installed and no network is needed.
 .venv/installed: requirements.lock pyproject.toml
@@ -94,3 +94,8 @@ describe-gitlab: $(GITLAB_DESCRIPTION)
 $(GITLAB_DESCRIPTION): $(addprefix $(DESCRIPTIONS)/gitlab/,main.go go.mod go.sum)
 	@if command -v go >/dev/null; then go -C $(@D) run . > $@.tmp && mv $@.tmp $@; \
 	else echo "Go is not installed, so the tests of the GitLab driver are skipped"; fi
+
+# The language model that the tests run in a real Ollama.
+download-model: .venv/installed
+	@if command -v ollama >/dev/null; then $(BIN)/python -m tools.download_model HuggingFaceTB/SmolLM2-135M-Instruct; \
+	else echo "Ollama is not installed, so the test with a real model is skipped"; fi
