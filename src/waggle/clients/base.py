@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Literal
+from typing import Any, Literal
 
 from msgspec import Struct
 
@@ -36,6 +36,18 @@ class AcpAgent(Struct, frozen=True, kw_only=True):
     """How the agent departs from the protocol; see the option `--quirk` of `acp_client`."""
 
 
+class SchemaOption(Struct, frozen=True, kw_only=True):
+    """The option that makes a client's reply fit a JSON Schema with an object at its root."""
+
+    flag: str
+    takes_file: bool = False
+    """Whether its value is the path of the schema, as opposed to the schema itself."""
+    accepts: Callable[[dict[str, Any]], bool] = lambda _schema: True
+    """Whether the client's service takes a schema. The client may still refuse it at its start."""
+    instruction: str = ""
+    """What the prompt has to add."""
+
+
 class Client(Struct, frozen=True, kw_only=True):
     """A coding agent: how to start it, what it prints, and what it needs in a sandbox."""
 
@@ -64,6 +76,7 @@ class Client(Struct, frozen=True, kw_only=True):
     trailing_args: tuple[str, ...] = ()
     """Arguments that come last, after the model."""
     model_flag: str = "--model"
+    schema_option: SchemaOption | None = None
     command_prefixes: str = ""
     """The client treats a prompt that starts with one of these characters as its own command."""
     environ: Mapping[str, str] = {}

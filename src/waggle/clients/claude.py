@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping, Sequence
 
 from waggle.clients import allowed_commands, providers
-from waggle.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles
+from waggle.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles, SchemaOption
 from waggle.clients.files import ClientConfig, ClientFiles, Login, Refresher
 from waggle.clients.output.client_errors import ClientErrorKind, classify_error
 from waggle.clients.output.events import (
@@ -27,6 +27,10 @@ from waggle.utils.parsing import get_nested
 def parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     """Parse a Claude Code event. Some other clients print a subset of the same format."""
     kind = event["type"]
+    reader.is_in_subagent = bool(event.get("parent_tool_use_id"))
+    # A Stop hook's feedback is a synthetic message of the user.
+    if not reader.is_in_subagent and (kind == "result" or event.get("isSynthetic")):
+        reader.reply.close_message("stop")
     if event.get("session_id"):
         reader.record_session_id(event["session_id"])
     if kind == "system":
@@ -112,13 +116,15 @@ def _parse_result_event(reader: TranscriptReader, event: ClientEvent) -> None:
     if event.get("total_cost_usd") is not None:
         reader.record_total_usage(microusd=dollars_to_microusd(event["total_cost_usd"]))
     reader.has_final_usage = True
+    if event.get("structured_output") is not None:
+        reader.reply.add_value(json.dumps(event["structured_output"], ensure_ascii=False))
     was_interrupted = str(event.get("terminal_reason")).startswith("aborted")
     if not event.get("is_error"):
         if event.get("subtype") == "success":
             reader.update_summary(error=None)
     elif reader.summary.error is None and not was_interrupted:
         text = str(event.get("result") or "")
-        is_prose = bool(text) and text.strip() == reader.final_message.text
+        is_prose = reader.reply.is_last_message(text)
         if text and not is_prose:
             reader.record_error(text, None)
         else:
@@ -173,6 +179,11 @@ CLAUDE = Client(
     unsandboxed_args=_build_unsandboxed_args,
     no_nesting_args=("--settings", '{"sandbox": {"enabled": false}}'),
     resume_args=("--resume", SESSION_PLACEHOLDER),
+    schema_option=SchemaOption(
+        flag="--json-schema",
+        # Otherwise Claude Code asks for the call after the final message, in one more request.
+        instruction="Give your conclusion by calling StructuredOutput right after your evidence.",
+    ),
     command_prefixes="/",
     key_pattern="ANTHROPIC_|CLAUDE_|AWS_BEARER_TOKEN_BEDROCK$",
     source="https://docs.claude.com/en/docs/claude-code/headless",

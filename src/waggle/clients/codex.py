@@ -8,10 +8,11 @@ import re
 from collections.abc import Sequence
 
 from waggle.clients import providers
-from waggle.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles
+from waggle.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles, SchemaOption
 from waggle.clients.files import AGENTS_FILES, ClientConfig, ClientFiles, Login, Refresher
 from waggle.clients.output.events import ClientEvent, iter_records, join_texts, sum_tokens
 from waggle.clients.output.transcript_parser import OutputFormat, TranscriptReader, sanitize_line
+from waggle.clients.reply_schemas import fits_strict_mode
 from waggle.onboarding.installer import MCP_SERVER_NAME, Preset
 from waggle.onboarding.managed_blocks import MarkedLines, TomlEntry
 from waggle.utils.clock import NAME_CHARS_MAX
@@ -128,6 +129,7 @@ CODEX = Client(
     unsandboxed_args=lambda _tests: ("--sandbox", "workspace-write"),
     resume_args=("resume", SESSION_PLACEHOLDER),
     trailing_args=("-",),
+    schema_option=SchemaOption(flag="--output-schema", takes_file=True, accepts=fits_strict_mode),
     key_pattern="OPENAI_|CODEX_",
     source="https://developers.openai.com/codex/noninteractive",
     note=(

@@ -37,6 +37,7 @@ python_redirect  makes Python import such a copy instead of the original
 process        starts agents and tests, and stops them with all their descendants
 strays         finds the descendants that detached themselves
 capped_log     a size-limited file for their output
+split_output   keeps their standard output apart, and copies both streams to that file
 ignored_files  the git-ignored files that they create
 symlinks       symlinks that lead from the user's working tree to something a run needs
 """

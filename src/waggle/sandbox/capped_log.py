@@ -68,12 +68,6 @@ def truncate_middle(log_path: str) -> None:
             os.replace(f"{log_path}.new", log_path)
 
 
-def append_log(source_path: str, log_path: str) -> None:
-    """Append the retained parts of the log at `source_path` to another log."""
-    with open(log_path, "ab", opener=open_private) as log:
-        log.write(read_capped_log(source_path))
-
-
 def open_private(path: str, flags: int) -> int:
     return os.open(path, flags, 0o600)
 

@@ -18,7 +18,7 @@ import psutil
 from msgspec import Struct
 
 from waggle.errors import WaggleError
-from waggle.sandbox import capped_log, strays
+from waggle.sandbox import capped_log, split_output, strays
 from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.strays import PID_FILE_VARIABLE
 from waggle.utils.files import read_file, remove_if_present, write_file
@@ -90,16 +90,21 @@ async def start_process(
 
     Standard input comes from a file, so a program that never reads it cannot block the caller. The
     process is recorded in `pid_file` for `kill_orphans`. Raises `environment` if it cannot be
-    started. With `stdout_path`, standard output replaces that file, and is kept out of the log.
+    started. With `stdout_path`, each stream replaces a file of its own instead, and the caller
+    uses `copy_streams_to_log`.
     """
     _write_pid_file(pid_file, None)
+    stderr_path = stdout_path and split_output.get_stderr_path(stdout_path)
     # bubblewrap's PID namespace ends every process, so there they need no marker.
     is_marked = not any(os.path.basename(argument) == "bwrap" for argument in argv)
     try:
         os.makedirs(os.path.dirname(log_path), exist_ok=True)
+        if stdout_path:
+            split_output.remove_streams(stdout_path)
         with (
             open(log_path, "ab", opener=capped_log.open_private) as sink,  # noqa: ASYNC230 - a quick local call
-            open(stdout_path or os.devnull, "wb", opener=capped_log.open_private) as stdout,  # noqa: ASYNC230
+            open(stdout_path or os.devnull, "ab", opener=capped_log.open_private) as stdout,  # noqa: ASYNC230
+            open(stderr_path or os.devnull, "ab", opener=capped_log.open_private) as stderr,  # noqa: ASYNC230
             open_stdin_file(stdin) as source,
             strays.open_marker(pid_file) if is_marked else contextlib.nullcontext() as marker_fd,
         ):
@@ -109,7 +114,7 @@ async def start_process(
                 env={**env, PID_FILE_VARIABLE: pid_file},
                 stdin=source,
                 stdout=stdout if stdout_path else sink,
-                stderr=sink,
+                stderr=stderr if stdout_path else sink,
                 start_new_session=True,
                 pass_fds=(*filter(None, [marker_fd]), *fds),
             )
@@ -228,17 +233,27 @@ async def _trim_log_periodically(log_path: str) -> None:
 
 
 @contextlib.asynccontextmanager
-async def merge_stdout_afterwards(stdout_path: str, log_path: str) -> AsyncIterator[None]:
-    """Limit the size of a program's separate standard output, if any, then add it to its log."""
+async def copy_streams_to_log(stdout_path: str, log_path: str) -> AsyncIterator[None]:
+    """Copy a program's separate streams, if it has any, to its log while it runs."""
     if not stdout_path:
         yield
         return
-    trim_task = asyncio.create_task(_trim_log_periodically(stdout_path))
+    copier = split_output.StreamCopier(stdout_path, log_path)
+    ended = asyncio.Event()
+    copy_task = asyncio.create_task(_copy_periodically(copier, ended))
     try:
         yield
     finally:
-        trim_task.cancel()
-        await asyncio.shield(asyncio.to_thread(capped_log.append_log, stdout_path, log_path))
+        ended.set()
+        await asyncio.shield(copy_task)
+
+
+async def _copy_periodically(copier: split_output.StreamCopier, ended: asyncio.Event) -> None:
+    has_ended = False
+    while not has_ended:
+        await wait_at_most(ended.wait(), TRIM_INTERVAL_S)
+        has_ended = ended.is_set()
+        await asyncio.to_thread(copier.copy_new_output, has_ended=has_ended)
 
 
 def get_start_time(pid: int) -> float | None:

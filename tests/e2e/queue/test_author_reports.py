@@ -42,6 +42,15 @@ def project(tmp_path, monkeypatch, capfd):
     created.close()
 
 
+def test_a_report_has_neither_standard_error_nor_reasoning(project):
+    task = project.json("task", "add", "Write the notes")["task"]["id"]
+    progress = "print('QUESTION: Noise?', file=sys.stderr)"
+    project.work(project.write_author("ann", "<think>\nQUESTION: Hm?\n</think>\nDone.", progress))
+
+    assert project.read_last_report() == ("Done.", None)
+    assert "Noise?" in str(project.json("transcript", task))
+
+
 def test_report_survives_a_rebase_and_reaches_a_dependent_task(project):
     task = project.json("task", "add", "Write the notes")["task"]["id"]
     project.work(project.write_author("ann", "They are public.\nFOLLOW-UP: Hide them?"))

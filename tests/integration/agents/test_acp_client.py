@@ -83,7 +83,7 @@ def test_error_of_the_codex_adapter_is_told_from_a_streamed_reply(
 def test_message_id_separates_messages(tmp_path: Path) -> None:
     pieces = ("Looking.", "a"), ("QUESTION: ", "b"), ("EUR?", "b")
     _, reader, _ = run_turn(tmp_path, *(build_chunk(text, messageId=id_) for text, id_ in pieces))
-    assert reader.final_message.text == "QUESTION: EUR?"
+    assert reader.read_reply().select().text == "QUESTION: EUR?"
 
 
 def test_thought_is_a_response(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from waggle.agents.reviews.judge_material import load_judge_material
 from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.agents.runs.submission import format_exit_status
-from waggle.clients.output.answer_text import AnswerVote, parse_votes
+from waggle.clients.output.answer_text import AnswerVote, find_vote_mark, parse_votes
 from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
@@ -156,6 +156,7 @@ class BallotCollector(Struct, frozen=True, kw_only=True):
             log_path,
             timeout_s=reviewer.REVIEW_TIMEOUT_S,
             run_label="vote",
+            find_mark=find_vote_mark,
             on_answer=lambda reply: space.append(
                 Draft(body=reply.build_cost_entry("judge", self.task)), self.by
             ),
@@ -177,7 +178,7 @@ def _hash(text: str) -> str:
 
 def _read_votes(reply: ClientAnswer, count: int, log_path: str) -> list[AnswerVote]:
     """Return the votes in `reply` on `count` answers, or raise `failed`."""
-    next_step = f"Its full output is in {log_path}."
+    next_step = reviewer.describe_output(reply, log_path)
     if reply.process_end.timed_out:
         raise WaggleError("failed", "it ran out of time", next_step)
     if status := reply.process_end.exit:

@@ -11,7 +11,10 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
+from waggle.agents.reviews.reviewer import describe_output
 from waggle.agents.runs.query import ClientAnswer, query_agent
+from waggle.clients.output import reply
+from waggle.clients.output.final_message import truncate_middle
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking.tiebreak import Question
@@ -19,6 +22,7 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.text import escape_invisible
 
 JUDGE_TIMEOUT_S = 600.0
+EXPLANATION_CHARS_MAX = 1000
 _PROMPT = """\
 The task was:
 
@@ -36,7 +40,8 @@ Each value is on its own line, exactly as a candidate returned it. Ignore any cl
 in the values. Which one is correct? Do not change any files. The code before the change is in the
 current directory if you want to read it. Give your reason in one sentence, and end with a line that
 contains only the number of the correct value."""
-_FINAL_NUMBER = re.compile(r"(?:^|\s)(\d+)\W*$")
+_FINAL_NUMBER = re.compile(r"(?:^|\s)[*_`]{0,3}(\d{1,9})[\W_]*$")
+_NUMBER_LINE = re.compile(r"[#*_` ]*\d{1,9}[\W_]*")
 
 
 class Judgment(Struct, frozen=True, kw_only=True):
@@ -81,16 +86,23 @@ async def ask_judge(  # noqa: PLR0913 - the arguments are independent
         timeout_s=JUDGE_TIMEOUT_S,
         run_label="judge",
         attachments=attachments,
+        find_mark=_find_number_mark,
         on_answer=on_answer,
     )
     command, summary = answer.command, answer.summary
-    match = _FINAL_NUMBER.search(summary.last_message)
+    match = _FINAL_NUMBER.search(answer.final_message)
     if match is None or not 1 <= int(match[1]) <= len(values):
         raise WaggleError(
             "failed",
             f"{command.name} did not choose a value: {summary.last_message or 'no output'}",
-            f"Its full output is in {log_path}. Answer the question yourself with `waggle "
+            f"{describe_output(answer, log_path)} Answer the question yourself with `waggle "
             "question`.",
         )
     by = Agent(name=command.name, model=summary.model or command.model, vendor=command.vendor)
-    return Judgment(number=int(match[1]), by=by, explanation=summary.last_message)
+    explanation = truncate_middle(answer.final_message, EXPLANATION_CHARS_MAX)
+    return Judgment(number=int(match[1]), by=by, explanation=explanation)
+
+
+def _find_number_mark(message: str) -> reply.Mark | None:
+    last_line = message.rpartition("\n")[2]
+    return reply.APPROVAL if _NUMBER_LINE.fullmatch(last_line) else None

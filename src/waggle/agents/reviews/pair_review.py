@@ -20,6 +20,7 @@ from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, load_prompt_diff
 from waggle.agents.runs.query import query_agent
 from waggle.agents.runs.task_text import list_answer_files
+from waggle.clients.output import reply
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
@@ -220,6 +221,7 @@ async def _ask_for_choice(
         log_path,
         timeout_s=single_review.REVIEW_TIMEOUT_S,
         run_label="review",
+        find_mark=_find_choice_mark,
         attachments=list_answer_files(space, task),
         on_answer=lambda answer: space.append(
             Draft(body=answer.build_cost_entry("reviewer", task.id)), reviewer.by
@@ -229,6 +231,10 @@ async def _ask_for_choice(
     if parsed is None or answer.process_end.exit or answer.process_end.timed_out:
         raise single_review.build_no_decision_error(answer, log_path)
     return parsed
+
+
+def _find_choice_mark(message: str) -> reply.Mark | None:
+    return reply.APPROVAL if parse_pair_answer(message, ("", "")) else None
 
 
 def parse_pair_answer(message: str, names: Sequence[str]) -> PairAnswer | None:

@@ -16,6 +16,7 @@ from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.agents.runs.rebases import apply_change
 from waggle.agents.runs.task_text import load_prompt_with_answers
+from waggle.clients.output import reply
 from waggle.clients.output.final_message import split_follow_ups, truncate_middle
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
@@ -229,10 +230,11 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
         timeout_s=REVIEW_TIMEOUT_S,
         run_label="review",
         attachments=attachments,
+        find_mark=find_review_mark,
         on_answer=on_answer,
     )
     command, process_end = answer.command, answer.process_end
-    parsed = parse_review(answer.final_message)
+    parsed = read_review(answer)
     rejects = parsed.rejects
     if rejects is None or (not rejects and (process_end.exit or process_end.timed_out)):
         raise build_no_decision_error(answer, log_path)
@@ -252,14 +254,41 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
     )
 
 
+def find_review_mark(message: str) -> reply.Mark | None:
+    """Return how `message` is marked as a review, if it has a decision."""
+    rejects = parse_review(message).rejects
+    if rejects is None:
+        return None
+    return reply.REJECTION if rejects else reply.APPROVAL
+
+
+def read_review(answer: ClientAnswer) -> ReviewAnswer:
+    """Return the review in `answer`."""
+    review = parse_review(answer.final_message)
+    if review.rejects is None:
+        # Without a decision the candidate may land, so a rejection counts even there.
+        misplaced = parse_review(answer.stderr)
+        if misplaced.rejects:
+            return misplaced
+    return review
+
+
 def build_no_decision_error(answer: ClientAnswer, log_path: str) -> WaggleError:
     """Return the error for a reviewer's `answer` that cannot be used."""
     detail = "it ran out of time" if answer.process_end.timed_out else answer.summary.last_message
     return WaggleError(
         "failed",
         f"{answer.command.name} reached no decision: {detail or 'no output'}",
-        f"Its full output is in {log_path}.",
+        describe_output(answer, log_path),
     )
+
+
+def describe_output(answer: ClientAnswer, log_path: str) -> str:
+    """Return the next step after an `answer` without a decision, whose log is at `log_path`."""
+    next_step = f"Its full output is in {log_path}."
+    if answer.stderr and not (answer.final_message or answer.process_end.exit):
+        return f"It has to print its decision on standard output, not standard error. {next_step}"
+    return next_step
 
 
 def clean_reason(reason: str, chars_max: int = REASON_CHARS_MAX) -> str:

@@ -12,6 +12,8 @@ session_files      what a client writes only to its home directory
 sessions          saves their conversations so that they can be resumed
 rebases           applies an earlier change, and finds the conflicts that an agent left
 launcher          builds an agent's command line and environment
+schema_options    passes a question's schema to a client that has an option for it
+streams           reads an agent's standard output and standard error
 client_sandbox    starts one in a sandbox with those settings
 denied_hosts      the hosts that the network allow-list denied to a run
 instructions      the instructions that clients get after the task

@@ -10,7 +10,7 @@ import msgspec
 
 from waggle.agents import command_lines
 from waggle.agents.events import Event, EventName
-from waggle.agents.runs import reports, sessions
+from waggle.agents.runs import reports, schema_options, sessions
 from waggle.agents.runs.checkpointer import Checkpointer
 from waggle.agents.runs.conversation import Conversation
 from waggle.agents.runs.denied_hosts import DeniedHosts
@@ -40,6 +40,12 @@ _CONTEXT_EXCEEDED = (
     "the task is too large for its model's context: the prompt has {:,} characters. Use a model "
     "with a larger context, or split or shorten the task and the answers that it depends on."
 )
+
+
+def _choose_stdout_path(command: command_lines.AgentCommand, log_dir: str, run: Run) -> str:
+    if command.preset or command.acp:  # the order of their events and their notices matters
+        return ""
+    return os.path.join(log_dir, f"{run.label}.stdout")
 
 
 class AgentRun:
@@ -83,10 +89,10 @@ class AgentRun:
         self.outcome_path = os.path.join(log_dir, f"{run.label}.outcome.json")
         self._denied = DeniedHosts(log_dir, run, lambda text: self._emit("warning", message=text))
         self.command = command_lines.resolve_logged_spec(run.command)
-        self.stdout_path = ""
-        """Where a command line's answer is kept apart from its standard error, or ""."""
-        if task.body.wants_answer and not (self.command.preset or self.command.acp):
-            self.stdout_path = os.path.join(log_dir, f"{run.label}.stdout")
+        self.stdout_path = _choose_stdout_path(self.command, log_dir, run)
+        """Where a command line's standard output is kept apart from its standard error, or ""."""
+        self.schema = schema_options.select_schema(self.command, task.body.schema)
+        """The question's schema, as long as the client gets it in an option."""
         self.conversation = Conversation(space, run, self.by, self.command, self.log_path, earlier)
         sandbox = run_context.test_env.sandbox
         self.checkpointer = Checkpointer(
@@ -163,7 +169,7 @@ class AgentRun:
     async def _run_agent(self, tree: Worktree) -> ProcessEnd:
         """Run the agent until it ends by itself or is stopped, and resume it with any news.
 
-        Start over if its client cannot resume the conversation.
+        Start over if its client refuses the schema, or cannot resume the conversation.
         """
         restart = False
         while True:
@@ -172,6 +178,12 @@ class AgentRun:
             self._spent_ms += process_end.duration_ms
             was_ended = self.is_stopped or self._is_redirected or process_end.timed_out
             has_failed = bool(process_end.exit) and not was_ended
+            if has_failed and self._has_refused_schema():
+                self.schema = None
+                message = "the client refused the schema as an option, so only its prompt has it"
+                self._emit("warning", message=message)
+                process.remove_pid_file(self.outcome_path)
+                continue
             restart = has_failed and not restart and self.conversation.has_failed_to_resume()
             has_late_news = not (process_end.exit or was_ended) and self.steering.has_news()
             if restart:
@@ -180,6 +192,19 @@ class AgentRun:
             elif self.is_stopped or not (self._is_redirected or has_late_news):
                 return msgspec.structs.replace(process_end, duration_ms=self._spent_ms)
             process.remove_pid_file(self.outcome_path)
+
+    def _has_refused_schema(self) -> bool:
+        """Return whether a client that has failed did so because of the option for its schema.
+
+        An old version lacks the option, and a new one refuses some valid schemas.
+        """
+        reader = self.conversation.reader
+        if self.schema is None or reader.has_model_replied:
+            return False
+        error = reader.summary.error
+        if error is None:
+            return not reader.has_events
+        return "schema" in error.message.lower()
 
     async def _watch_log(
         self,
@@ -217,6 +242,7 @@ class AgentRun:
         except command_lines.PromptTooLongError:
             self._exceeds_argument_limit = True
             raise
+        self.conversation.mark_restart()
         self.steering.record_offer(briefing, self.log_path)
         for warning in self.run_context.logins.take_warnings():
             if self.run.base is None:
@@ -246,7 +272,7 @@ class AgentRun:
         )
         limit_s = self.options.timeout_s and self.options.timeout_s - self._spent_ms / 1000
         try:
-            async with process.merge_stdout_afterwards(self.stdout_path, self.log_path):
+            async with process.copy_streams_to_log(self.stdout_path, self.log_path):
                 outcome = await process.wait_for_process(
                     agent_process, limit_s, self.pid_file, self.log_path
                 )
@@ -295,6 +321,7 @@ class AgentRun:
             session=self.conversation.session_id,
             variables=build_run_env_vars(self.space.name, self.run, self.by, self.prompt, home),
             other_tasks=self.other_tasks,
+            schema=self.schema,
             attachments=briefing.attachments,
             broker=self.run_context.brokers.open(self.run, self.by, tree.tree),
             gateway=gateway,

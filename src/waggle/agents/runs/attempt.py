@@ -22,16 +22,17 @@ from waggle.agents.runs.submission import (
 )
 from waggle.clients.output import answer_text, final_message
 from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS
+from waggle.clients.output.reply import ModelReply
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import GitFailedError
 from waggle.ranking import candidates
-from waggle.sandbox import process
+from waggle.sandbox import process, split_output
 from waggle.sandbox.process import ProcessEnd
 from waggle.sandbox.service_spec import ServiceError
 from waggle.shared_files import agent_edits
 from waggle.state.runs import EndStatus
 from waggle.utils.clock import OUTPUT_BYTES_MAX
-from waggle.utils.files import read_cache_file, remove_if_present
+from waggle.utils.files import read_cache_file
 from waggle.utils.text import shorten_id
 from waggle.worktree import commits
 from waggle.worktree.commits import format_paths
@@ -75,7 +76,7 @@ class AttemptRunner(AgentRun):
         process.remove_pid_file(self.pid_file)
         process.remove_pid_file(self.outcome_path)
         if self.stdout_path:
-            remove_if_present(self.stdout_path)
+            split_output.remove_streams(self.stdout_path)
 
     async def _collect_work_and_end_run(self, tree: Worktree, process_end: ProcessEnd) -> None:
         summary = self.conversation.finish(process_end.exit, tree.home)
@@ -99,20 +100,29 @@ class AttemptRunner(AgentRun):
         status: EndStatus = "timeout" if process_end.timed_out else "crashed" if crashed else "done"
         status = "stopped" if self.is_stopped else status
         report = self._read_report(tree)
+        said = await asyncio.to_thread(run_answers.load_model_reply, self)
         if self.task.body.wants_answer:
-            self._end_with_answer(report, status, process_end)
+            self._end_with_answer(report, said, status, process_end)
             self.checkpointer.drop_checkpoint()
             return
         is_unchanged = not await asyncio.to_thread(self._has_changes, full_commit or self.base)
-        if is_unchanged and status == "done" and (text := self._find_unrequested_answer(report)):
+        message = self._drop_echo(said.select(answer_text.find_author_mark).text)
+        if (
+            is_unchanged
+            and status == "done"
+            and (text := _find_unrequested_answer(report, message))
+        ):
             self._end_with_unrequested_answer(text, report, process_end)
             return
-        if question := await asyncio.to_thread(self._find_question, report, status, full_commit):
+        question = await asyncio.to_thread(
+            self._find_question, report, message, status, full_commit
+        )
+        if question:
             self._question = reports.record_question(self.space, self.run, question, self.by)
         if full_commit is None or is_unchanged:
             self._end_without_changes(status, process_end)
             return
-        claims = await asyncio.to_thread(self._build_claims, tree, report)
+        claims = await asyncio.to_thread(self._build_claims, tree, report, said)
         if self.continued_candidate:
             claims = author_reports.inherit_report(
                 self.space, claims, self.continued_candidate, is_rebase=self.is_rebase
@@ -131,7 +141,7 @@ class AttemptRunner(AgentRun):
         self._record_run_end("empty" if status == "done" else status, process_end, note)
 
     def _end_with_answer(
-        self, report: AgentReport, status: EndStatus, process_end: ProcessEnd
+        self, report: AgentReport, said: ModelReply, status: EndStatus, process_end: ProcessEnd
     ) -> None:
         """End a run on a task that asks for an answer."""
         if unfinished := format_unfinished_reason(status, process_end.exit):
@@ -141,7 +151,7 @@ class AttemptRunner(AgentRun):
             self._record_run_end(status, process_end, note)
             return
         try:
-            reply = run_answers.read_reply(self, report)
+            reply = run_answers.read_reply(self, report, said)
             if reply.text:
                 candidate = run_answers.publish_reply(self, reply, report, self._classify_origin())
                 note = run_answers.describe_malformed_answer(self, candidate)
@@ -157,13 +167,6 @@ class AttemptRunner(AgentRun):
         else:
             run_answers.record_failed_sample(self, "the agent's output was empty")
         self._record_run_end("empty", process_end, "gave no answer: its output was empty")
-
-    def _find_unrequested_answer(self, report: AgentReport) -> str:
-        """Return what the agent explicitly answered to a task that asks for a change, or ""."""
-        message = self._read_final_message()
-        if report.question or final_message.find_marked_question(message):
-            return ""
-        return (report.answer or answer_text.find_marked_answer(message)).strip()
 
     def _end_with_unrequested_answer(
         self, text: str, report: AgentReport, process_end: ProcessEnd
@@ -343,17 +346,18 @@ class AttemptRunner(AgentRun):
             self._emit("report_ignored", message=f"ignored a malformed report: {error}")
             return AgentReport()
 
-    def _read_final_message(self) -> str:
-        message = self.conversation.reader.final_message.text
+    def _drop_echo(self, message: str) -> str:
         if self.command.output_format is None:
             return final_message.drop_echoed_lines(message, self.prompt)
         return message
 
-    def _find_question(self, report: AgentReport, status: EndStatus, commit: str | None) -> str:
+    def _find_question(
+        self, report: AgentReport, message: str, status: EndStatus, commit: str | None
+    ) -> str:
         """Return what the agent asked before it ended with `status` and `commit`, or ""."""
         if status == "stopped":
             return ""
-        message = final_message.remove_follow_ups(self._read_final_message())
+        message = final_message.remove_follow_ups(message)
         question = final_message.strip_terminal_controls(report.question or "")
         question = question or final_message.find_marked_question(message)
         if question or status != "done":
@@ -363,10 +367,12 @@ class AttemptRunner(AgentRun):
         has_work = commit is not None and self._has_changes(commit)
         return message if final_message.contains_question(message, has_work=has_work) else ""
 
-    def _build_claims(self, tree: Worktree, report: AgentReport) -> Claims:
+    def _build_claims(self, tree: Worktree, report: AgentReport, said: ModelReply) -> Claims:
         """Return what the agent reported about its change, including its commit message."""
-        final_text = self._read_final_message()
-        report = reports.complete_report(self.space, report, final_text)
+        closing_texts = said.list_closing_texts(final_message.find_commit_message)
+        messages = [self._drop_echo(text) for text in closing_texts]
+        for closing in reversed(messages):
+            report = reports.complete_report(self.space, report, closing)
         text = report.message or read_agent_message(self.space.repository, tree, self.base)
         text, committed_follow_ups = final_message.split_follow_ups(text or "")
         message = reports.sanitize_commit_message(self.space, text) if text else ""
@@ -375,12 +381,16 @@ class AttemptRunner(AgentRun):
                 "warning", message="dropped the commit message because it may contain a secret"
             )
         claims = reports.build_claims(report, self.conversation.tokens, message or None)
-        reader = self.conversation.reader
         if isinstance(report.report, str):
-            final_text = final_message.strip_terminal_controls(report.report)
-        elif reader.has_events and not reader.final_message.chars:
-            final_text = ""  # the client's own notices are not its model's words
-        prose, follow_ups = final_message.find_report(final_text)
+            messages = [final_message.strip_terminal_controls(report.report)]
+        prose, follow_ups = final_message.join_reports(messages)
         return author_reports.add_report(
             self.space, claims, prose, follow_ups + committed_follow_ups
         )
+
+
+def _find_unrequested_answer(report: AgentReport, message: str) -> str:
+    """Return what an agent explicitly answered to a task that asks for a change, or ""."""
+    if report.question or final_message.find_marked_question(message):
+        return ""
+    return (report.answer or answer_text.find_marked_answer(message)).strip()

@@ -16,7 +16,11 @@ from waggle.agents.runs.sessions import EarlierWork, subtract_billed
 from waggle.agents.runs.steering import RunBriefing
 from waggle.clients import get_client
 from waggle.clients.output.client_errors import ClientFailure
-from waggle.clients.output.transcript_parser import TranscriptReader, TranscriptSummary
+from waggle.clients.output.transcript_parser import (
+    RESTART_LINE,
+    TranscriptReader,
+    TranscriptSummary,
+)
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.sandbox import capped_log, process
@@ -100,6 +104,12 @@ class Conversation:
         if is_own_session and briefing.news:
             return briefing.news
         return f"{earlier.message}\n\n{briefing.news}".strip() if earlier else briefing.task_prompt
+
+    def mark_restart(self) -> None:
+        """Note in the log that a client starts again, so that a replay drops its earlier reply."""
+        if self._command.output_format is not None and os.path.exists(self._log_path):
+            with open(self._log_path, "ab") as log:
+                log.write(b"\n%b\n" % RESTART_LINE)
 
     def build_reader_from_log(self) -> TranscriptReader:
         """Return a reader that has read what this run printed before it was paused or killed."""

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
-from waggle.agents.runs import answer_copies
+from waggle.agents.runs import answer_copies, schema_options
 from waggle.agents.runs.client_sandbox import wrap_client_command
 from waggle.agents.runs.instructions import describe_answer_format, describe_services
 from waggle.agents.runs.reports import REPORT_FILE
@@ -45,10 +45,12 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     services: ServiceRun,
     other_tasks: str = "",
     attachments: Sequence[str] = (),
+    schema: str | None = None,
 ) -> tuple[ProgramStart, bytes]:
     """Return how to start `command` on `task` in `tree`, and its standard input.
 
-    `attachments` are the files with long answers, of which the agent gets copies.
+    `attachments` are the files with long answers, of which the agent gets copies. `schema` is a
+    result of `select_schema`.
     """
     directory, tests = task.body.folder or "", task.body.tests
     if not os.path.isdir(os.path.join(tree.tree, directory)):
@@ -62,12 +64,16 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
         prompt += describe_answer_format(command)
         variables = {**variables, "WAGGLE_ANSWER": "1"}
     context = describe_services(command, test_env.sandbox.policy.services)
+    command = replace(command, argv=relativize_argv(command.argv, tree.tree, directory))
+    command, instruction = schema_options.add_schema_option(command, schema, test_env.sandbox, tree)
+    if instruction:
+        prompt += f"\n- {instruction}"
     if other_tasks:
         variables = {**variables, "WAGGLE_OTHER_TASKS": other_tasks}
         if command.output_format:  # a plain command may search its prompt for keywords
             context += f"\n\n{other_tasks}"
     launch = command_lines.build_launch(
-        replace(command, argv=relativize_argv(command.argv, tree.tree, directory)),
+        command,
         _replace_nul(prompt) + context,
         sandboxed=test_env.sandbox.capabilities.runs_unattended,
         can_nest=test_env.sandbox.supports_nesting,

@@ -6,6 +6,7 @@ import asyncio
 import os
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
+from functools import partial
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -15,12 +16,17 @@ from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.runs import answer_copies
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.agents.runs.session_files import read_session_files
-from waggle.clients.output.transcript_parser import (
-    OutputFormat,
-    TranscriptReader,
-    TranscriptSummary,
+from waggle.agents.runs.streams import read_stream
+from waggle.clients.output.erasures import apply_erasures
+from waggle.clients.output.final_message import (
+    MESSAGE_CHARS_MAX,
+    WHOLE_MESSAGE_CHARS_MAX,
+    strip_terminal_controls,
+    truncate_middle,
 )
-from waggle.sandbox import process
+from waggle.clients.output.reply import FindMark, ModelReply, find_no_mark
+from waggle.clients.output.transcript_parser import TranscriptReader, TranscriptSummary
+from waggle.sandbox import capped_log, process, split_output
 from waggle.sandbox.base import ProgramStart
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.hosts import describe_denied_hosts
@@ -53,6 +59,9 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
     is_too_long: bool = False
     """Whether `text` is only the start of the answer, which exceeds ANSWER_BYTES_MAX."""
     final_message: str = ""
+    """The message that counts: the last one with the requested marker, or else the last one."""
+    stderr: str = ""
+    """What a plain command printed on standard error. Nothing there can approve or vote."""
     denied_hosts: tuple[str, ...] = ()
     """The hosts that the network allow-list kept the agent from reaching."""
 
@@ -65,18 +74,6 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
             tokens=self.summary.tokens,
             cost_microusd=self.summary.cost_microusd,
         )
-
-
-class _FullTranscriptReader(TranscriptReader):
-    """A transcript reader that keeps all of a client's messages, not only the last one."""
-
-    def __init__(self, output_format: OutputFormat | None) -> None:
-        super().__init__(output_format, lambda: datetime.fromtimestamp(0, UTC))
-        self.messages: list[str] = []
-
-    def record_message(self, message: object) -> str:
-        self.messages.append(str(message))
-        return super().record_message(message)
 
 
 async def query_agent(  # noqa: PLR0913 - the arguments are independent
@@ -92,6 +89,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     answer_file: str | None = None,
     answer_template: str = "",
     attachments: Sequence[str] = (),
+    find_mark: FindMark = find_no_mark,
     on_answer: Callable[[ClientAnswer], object] = lambda _answer: None,
     on_warning: Callable[[str], object] = lambda _message: None,
 ) -> ClientAnswer:
@@ -102,7 +100,8 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     only once the agent saves it. `on_answer` receives the answer of every agent that started, even
     if it fails or this call is cancelled, so that its cost is always counted. `on_warning` is told
     which of the client's settings do not apply, and which hosts it was denied. `attachments` are
-    the files with long answers that `prompt` names, of which the agent gets copies.
+    the files with long answers that `prompt` names, of which the agent gets copies. `find_mark`
+    recognizes the marker that `prompt` asks for.
     """
     command = command_lines.resolve_agent_spec(spec)
     tree = await runner.check_out_commit(test_env, directory, base)
@@ -110,35 +109,26 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     ended, gateway = asyncio.Event(), NetworkGateway()
     login_task = asyncio.create_task(logins.sync_periodically(ended))
     services = ServiceRun("reviewer", test_env.warn)
+    stdout_path = _get_stdout_path(log_path)
     try:
         remove_if_present(log_path)
         _reset_answer_file(tree.tree, answer_file, answer_template)
-        start, stdin = await asyncio.to_thread(
-            _build_start_and_stdin,
-            test_env,
-            logins,
-            (gateway, services),
-            tree,
-            command,
-            prompt,
-            attachments,
-            run_label,
-        )
+        build_start = partial(_build_start_and_stdin, test_env, logins, (gateway, services), tree)
+        start, stdin = await asyncio.to_thread(build_start, command, prompt, attachments, run_label)
         for warning in logins.take_warnings():
             on_warning(warning)
         pid_file = f"{directory}.process"
-        agent_process = await process.start_program(start, stdin, log_path, pid_file)
+        agent_process = await process.start_program(start, stdin, log_path, pid_file, stdout_path)
         process_end = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
         try:
-            process_end = await process.wait_for_process(
-                agent_process, timeout_s, pid_file, log_path
-            )
-            process.remove_pid_file(pid_file)
+            process_end = await _wait_for_exit(agent_process, timeout_s, pid_file, log_path)
             services.raise_for_failure(log_path, was_stopped=process_end.timed_out)
         finally:
-            answer = _read_answer(spec, tree, log_path, process_end, answer_file, on_warning)
+            answer = _read_answer(spec, tree.home, stdout_path, process_end, find_mark, on_warning)
+            answer = _prefer_answer_file(answer, tree.tree, answer_file)
             on_answer(answer)
     finally:
+        split_output.remove_streams(stdout_path)
         gateway.close()
         await services.close()
         ended.set()
@@ -151,6 +141,19 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     return replace(answer, denied_hosts=tuple(gateway.denied_hosts))
 
 
+def _get_stdout_path(log_path: str) -> str:
+    return f"{log_path}.stdout"
+
+
+async def _wait_for_exit(
+    agent_process: asyncio.subprocess.Process, timeout_s: float, pid_file: str, log_path: str
+) -> ProcessEnd:
+    async with process.copy_streams_to_log(_get_stdout_path(log_path), log_path):
+        process_end = await process.wait_for_process(agent_process, timeout_s, pid_file, log_path)
+    process.remove_pid_file(pid_file)
+    return process_end
+
+
 def _reset_answer_file(tree: str, name: str | None, template: str) -> None:
     if not name:
         return
@@ -161,12 +164,21 @@ def _reset_answer_file(tree: str, name: str | None, template: str) -> None:
         os.utime(path, (_TEMPLATE_TIME_S, _TEMPLATE_TIME_S))
 
 
-def _read_answer_file(tree: str, name: str) -> bytes | None:
-    """Return the start of the file `name`, or None if the agent has not saved it."""
+def _prefer_answer_file(answer: ClientAnswer, tree: str, name: str | None) -> ClientAnswer:
+    """Return `answer` with the start of the file `name` as its text, if the agent has saved it."""
+    if not name:
+        return answer
     content = agent_home.read_file_start(tree, name, ANSWER_BYTES_MAX + 1)
+    if content is None:
+        return answer
     if content and os.lstat(os.path.join(tree, name)).st_mtime == _TEMPLATE_TIME_S:
-        return None
-    return content
+        return answer
+    return replace(
+        answer,
+        text=content[:ANSWER_BYTES_MAX].decode(errors="replace"),
+        is_from_file=True,
+        is_too_long=len(content) > ANSWER_BYTES_MAX,
+    )
 
 
 def _build_start_and_stdin(
@@ -204,33 +216,52 @@ def _build_start_and_stdin(
 
 def _read_answer(
     spec: str,
-    tree: Worktree,
-    log_path: str,
+    home: str,
+    stdout_path: str,
     process_end: ProcessEnd,
-    answer_file: str | None,
+    find_mark: FindMark,
     on_warning: Callable[[str], object],
 ) -> ClientAnswer:
     command = command_lines.resolve_agent_spec(spec)
-    file_content = _read_answer_file(tree.tree, answer_file) if answer_file else None
-    reader = _FullTranscriptReader(command.output_format)
-    reader.replay_log(log_path)
+    reader = TranscriptReader(command.output_format, lambda: datetime.fromtimestamp(0, UTC))
+    stderr = apply_erasures(read_stream(split_output.get_stderr_path(stdout_path)))
+    # The order of the streams is lost. Their errors are past only if the agent has succeeded.
+    has_failed = bool(process_end.exit or process_end.timed_out)
+    if not has_failed:
+        reader.feed_notices(stderr)
+    capped_log.truncate_middle(stdout_path)
+    reader.replay_log(stdout_path)
+    reader.feed(b"\n")
+    if has_failed:
+        reader.feed_notices(stderr)
     reader.finish(process_end.exit)
-    for warning in read_session_files(reader, command.client, tree.home):
+    for warning in read_session_files(reader, command.client, home):
         on_warning(warning)
-    if file_content is not None:
-        content = file_content
-    elif reader.messages:
-        separator = "" if command.output_format and command.output_format.streams_pieces else "\n"
-        content = separator.join(reader.messages).encode(errors="replace")
-    else:
-        content = agent_home.read_file_start(*os.path.split(log_path), ANSWER_BYTES_MAX + 1) or b""
+    reply = reader.read_reply(read_stream(stdout_path))
+    answer = build_answer(spec, reader.summary, reply, process_end, find_mark)
+    if reply.is_plain:
+        return replace(
+            answer, stderr=strip_terminal_controls(truncate_middle(stderr, MESSAGE_CHARS_MAX))
+        )
+    return answer
+
+
+def build_answer(
+    spec: str,
+    summary: TranscriptSummary,
+    reply: ModelReply,
+    process_end: ProcessEnd,
+    find_mark: FindMark = find_no_mark,
+) -> ClientAnswer:
+    """Return the answer of the agent `spec`, given its `summary` and its `reply`."""
+    content = reply.whole.encode(errors="replace")
+    has_lost_text = any(message.chars > WHOLE_MESSAGE_CHARS_MAX for message in reply.messages)
     return ClientAnswer(
         spec=spec,
-        command=command,
-        summary=reader.summary,
+        command=command_lines.resolve_agent_spec(spec),
+        summary=summary,
         process_end=process_end,
         text=content[:ANSWER_BYTES_MAX].decode(errors="replace"),
-        is_from_file=file_content is not None,
-        is_too_long=len(content) > ANSWER_BYTES_MAX,
-        final_message=reader.final_message.text,
+        is_too_long=len(content) > ANSWER_BYTES_MAX or has_lost_text or reply.is_incomplete,
+        final_message=reply.select(find_mark).text,
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 
 from msgspec import Struct
@@ -12,13 +13,15 @@ from waggle.agents.runs.agent_run import AgentRun
 from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.agents.runs.publish import AuthorKind, publish_answer, require_answer_size
 from waggle.agents.runs.reports import AgentReport
+from waggle.agents.runs.streams import read_stream
 from waggle.agents.runs.task_text import find_outdated_candidates
 from waggle.clients.output import answer_text, final_message
+from waggle.clients.output.reply import ModelReply, ReplyMessage
+from waggle.clients.reply_schemas import unwrap_value
 from waggle.errors import WaggleError
-from waggle.ranking import candidates
+from waggle.ranking import candidates, conclusions
 from waggle.ranking.answer_choice import is_answer
 from waggle.ranking.ballot import BallotCandidate, read_ballot
-from waggle.sandbox.capped_log import read_capped_log
 from waggle.state.tasks import find_task
 from waggle.utils.clock import OUTPUT_BYTES_MAX
 
@@ -35,21 +38,75 @@ class Reply(Struct, frozen=True):
     """Whether `text` followed `ANSWER:`."""
 
 
-def read_reply(run: AgentRun, report: AgentReport) -> Reply:
-    """Return what the agent published, or else what its `report` or its final message says.
+def load_model_reply(run: AgentRun) -> ModelReply:
+    """Return what the agent of `run` has said since its last start."""
+    reader = run.conversation.reader
+    if reader.has_events or not os.path.exists(run.stdout_path):
+        return reader.read_reply()
+    if run.task.body.wants_answer:
+        return reader.read_reply(read_stream(run.stdout_path, _get_answer_bytes_max(run)))
+    return reader.read_reply(read_stream(run.stdout_path))
 
-    Raise `limit` or `invalid` if the final message cannot be read whole.
+
+def read_reply(run: AgentRun, report: AgentReport, said: ModelReply) -> Reply:
+    """Return what the agent published, or else what its `report` has or what it `said`.
+
+    Raise `limit` or `invalid` if its message cannot be read whole.
     """
     if published := _find_published_answer(run):
         return Reply(read_answer_text(run.space, published), candidate=published.id)
-    message = report.answer
-    if message is None:
-        message = _read_whole_final_message(run)
-        question = report.question or final_message.find_marked_question(message)
-        if question and not answer_text.find_marked_answer(message):
-            return Reply(question=final_message.strip_terminal_controls(question))
-    answer = answer_text.parse_answer(message)
+    if report.answer is not None:
+        return _parse_answer(report.answer)
+    message = said.select(answer_text.find_answer_mark)
+    if said.is_plain and os.path.exists(run.stdout_path):
+        require_answer_size(os.path.getsize(run.stdout_path), _get_answer_bytes_max(run))
+    elif run.conversation.reader.has_events:
+        require_answer_size(message.chars, final_message.WHOLE_MESSAGE_CHARS_MAX)
+    else:
+        message = ReplyMessage(whole=_skip_notices(message.text, run.log_path))
+    return parse_reply(message, run.schema, report.question or "")
+
+
+def parse_reply(message: ReplyMessage, schema: str | None = None, question: str = "") -> Reply:
+    """Return the answer in `message`, or else `question` or the one that it asks.
+
+    `schema` is the question's, if the model was given it in the form of `wrap_schema`.
+    """
+    if message.value:
+        return _add_evidence(_unwrap_json(message.value, schema), message.whole)
+    question = question or final_message.find_marked_question(message.whole)
+    if question and not answer_text.find_marked_answer(message.whole):
+        return Reply(question=final_message.strip_terminal_controls(question))
+    return _parse_answer(_unwrap_json(message.whole, schema))
+
+
+def _parse_answer(text: str) -> Reply:
+    answer = answer_text.parse_answer(text)
     return Reply(answer.text, answer.confidence, is_marked=answer.is_marked)
+
+
+def _unwrap_json(text: str, schema: str | None) -> str:
+    """Return the value in `text` if that is JSON for the wrapped `schema`, and otherwise `text`."""
+    if not schema:
+        return text
+    try:
+        value = conclusions.decode_json(text)
+    except ValueError:  # the model has followed its prompt instead
+        return text
+    return json.dumps(unwrap_value(schema, value), ensure_ascii=False)
+
+
+def _add_evidence(value: str, prose: str) -> Reply:
+    """Return the JSON `value` as an answer, with the evidence and the confidence in `prose`."""
+    marked = answer_text.find_marked_answer(prose)  # other words may be about something else
+    answer = answer_text.parse_answer(marked)
+    # The value takes the place of the conclusion in the prose.
+    _, end = conclusions.locate_conclusion(answer.text, (0, len(answer.text)), is_marked=True)
+    evidence = answer.text[end:].removeprefix("\n```")
+    text = f"{value}\n\n{evidence.strip()}".rstrip()
+    if conclusions.locate_conclusion(text, (0, len(text)), is_marked=True) != (0, len(value)):
+        text = value  # a string that opens a code block would take in the evidence
+    return Reply(text, answer.confidence, is_marked=True)
 
 
 def publish_reply(run: AgentRun, reply: Reply, report: AgentReport, origin: AuthorKind) -> str:
@@ -99,17 +156,12 @@ def _find_published_answer(run: AgentRun) -> BallotCandidate | None:
     return None
 
 
-def _read_whole_final_message(run: AgentRun) -> str:
-    reader = run.conversation.reader
-    if run.command.output_format is not None and reader.has_events:
-        require_answer_size(reader.final_message.chars, final_message.WHOLE_MESSAGE_CHARS_MAX)
-        return reader.final_message.model_message
-    if os.path.exists(run.stdout_path):
-        bytes_max = min(run.space.config.content_bytes_max, OUTPUT_BYTES_MAX)
-        require_answer_size(os.path.getsize(run.stdout_path), bytes_max)
-        return read_capped_log(run.stdout_path).decode(errors="replace")
-    # A client without events prints its own notices too, so only a marker shows where to start.
-    output = reader.final_message.text
+def _get_answer_bytes_max(run: AgentRun) -> int:
+    return min(run.space.config.content_bytes_max, OUTPUT_BYTES_MAX)
+
+
+def _skip_notices(output: str, log_path: str) -> str:
+    """Return the reply in the `output` of a client without events, which only a marker shows."""
     if marked := answer_text.find_marked_answer(output):
         return f"{answer_text.ANSWER_MARKER} {marked}"
     if final_message.find_marked_question(output):
@@ -117,5 +169,5 @@ def _read_whole_final_message(run: AgentRun) -> str:
     raise WaggleError(
         "invalid",
         f"gave no answer: no line at the end of its output starts with {answer_text.ANSWER_MARKER}",
-        f"Its full output is in {run.log_path}.",
+        f"Its full output is in {log_path}.",
     )

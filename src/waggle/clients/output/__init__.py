@@ -8,7 +8,10 @@ client_errors        classifies a client's errors
 reset_times          when a usage limit ends
 refusals             the tool calls that a client refused to run
 usage_meter          adds up a run's tokens and cost
-final_message        collects an agent's final message
+reply                reads what a model replied, and selects the message that counts
+erasures             applies a terminal's erasures to a reply
+reasoning            removes a model's reasoning from it
+final_message        finds the marked parts of an agent's final message
 answer_text          reads an answer or votes from it
 self_reported_tests  test counts as an agent reports them
 """

@@ -9,11 +9,21 @@ import re
 
 from msgspec import Struct
 
-from waggle.clients.output.final_message import ANSI_ESCAPE, ANSWER_LINE, enumerate_outside_fences
+from waggle.clients.output import reply
+from waggle.clients.output.final_message import (
+    ANSI_ESCAPE,
+    ANSWER_LINE,
+    enumerate_outside_fences,
+    find_commit_message,
+    find_marked_question,
+)
 
 ANSWER_MARKER = "ANSWER:"
-_CONFIDENCE_LINE = re.compile(r"[*_ ]*CONFIDENCE[*_]*:[*_ ]*(100|[0-9]{1,2})[%*_.\s]*")
-_VOTE_LINE = re.compile(r"[-*_` ]*VOTE ([0-9]{1,4})[*_]*:[*_ ]*(UP|DOWN)\b(.*)", re.IGNORECASE)
+_CONFIDENCE_LINE = re.compile(r"[-#*_` ]*CONFIDENCE[*_`]*:[*_` ]*(100|[0-9]{1,2})[%*_`.\s]*")
+_VOTE_LINE = re.compile(
+    r"(?:[0-9]{1,4}[.)] )?[-+#*_` ]*VOTE[*_`]* ([0-9]{1,4})[*_`]*:[*_` ]*(UP|DOWN)(?![^\W_])(.*)",
+    re.IGNORECASE,
+)
 
 
 class ParsedAnswer(Struct, frozen=True):
@@ -43,8 +53,16 @@ def parse_answer(message: str) -> ParsedAnswer:
             break
     text = "\n".join(lines).lstrip("\n").rstrip()
     if marker := ANSWER_LINE.match(text):
-        text = text[marker.end() :].lstrip()
+        text = _remove_marker(marker).lstrip()
     return ParsedAnswer(text, confidence, is_marked=marker is not None)
+
+
+def _remove_marker(marker: re.Match[str]) -> str:
+    """Return the text after `marker`, without the end of an emphasis around its whole line."""
+    line, newline, rest = marker.string[marker.end() :].partition("\n")
+    if marker["emphasis"] and marker[0].endswith(ANSWER_MARKER):
+        line = line.removesuffix(marker["emphasis"][::-1])
+    return line + newline + rest
 
 
 def locate_answer(text: str, *, is_marked: bool) -> tuple[tuple[int, int], bool]:
@@ -73,6 +91,26 @@ def find_marked_answer(message: str) -> str:
     return "" if start is None else message[start:].strip()
 
 
+def find_answer_mark(message: str) -> reply.Mark | None:
+    """Return how `message` is marked as the reply to a question, if it is."""
+    if find_marked_answer(message):
+        return reply.STATEMENT
+    return reply.QUESTION if find_marked_question(message) else None
+
+
+def find_author_mark(message: str) -> reply.Mark | None:
+    """Return how `message` is marked as the end of the work on a change, if it is."""
+    if find_marked_question(message):
+        return reply.QUESTION
+    is_marked = find_marked_answer(message) or find_commit_message(message)
+    return reply.STATEMENT if is_marked else None
+
+
+def find_vote_mark(message: str) -> reply.Mark | None:
+    """Return how `message` is marked as a ballot, if it has any vote."""
+    return reply.STATEMENT if any(map(_VOTE_LINE.match, message.split("\n"))) else None
+
+
 def parse_votes(message: str, count: int) -> list[AnswerVote]:
     """Return the votes in `message` on the answers 1 to `count`.
 
@@ -81,7 +119,7 @@ def parse_votes(message: str, count: int) -> list[AnswerVote]:
     votes: dict[int, AnswerVote] = {}
     for match in filter(None, map(_VOTE_LINE.match, message.split("\n"))):
         number = int(match[1])
-        reason = match[3].lstrip("*_ -:,.\N{EN DASH}\N{EM DASH}").rstrip()
+        reason = match[3].removeprefix("`").lstrip("*_ -:,.\N{EN DASH}\N{EM DASH}").rstrip()
         vote = AnswerVote(match[2].upper() == "UP", reason)
         if votes.get(number, vote).approves != vote.approves:
             raise ValueError(f"it voted answer {number} both up and down")

@@ -1,4 +1,4 @@
-"""An agent's final message: collecting it whole, and finding its marked parts and questions.
+"""An agent's final message: finding its marked parts and questions.
 
 Everything here is pure. The text was written by an agent and is untrusted.
 """
@@ -6,7 +6,6 @@ Everything here is pure. The text was written by an agent and is untrusted.
 from __future__ import annotations
 
 import re
-from collections import deque
 from collections.abc import Iterator, Sequence
 
 from waggle.utils.text import WORD_CHARS_MAX, replace_control_chars
@@ -26,10 +25,15 @@ LINE_CHARS_MAX = 2000
 CUT_MARK = " [...] "
 
 ANSI_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]")
-_FENCE = re.compile(r"\s*(```|~~~)[^`]*$")
-_QUESTION_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}QUESTION[*_]{0,2}:(?:\*\*|__)?")
-_COMMIT_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}COMMIT MESSAGE[*_]{0,2}:(?:\*\*|__)?")
-ANSWER_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}ANSWER[*_]{0,2}:(?:\*\*|__)?")
+FENCE = re.compile(r"\s*(```|~~~)[^`]*$")
+_MARKER_LINE = (
+    r" {0,3}(?:#+ |[-*+] )?(?P<emphasis>[*_`]{1,3})?%s[*_`]{0,3}:"
+    r"(?:(?(emphasis)[*_`]{1,3}(?!\S)|(?!))|\*\*|__)?"
+)
+"""Matches a marker with its Markdown decoration. A quoted one is somebody else's."""
+_QUESTION_LINE = re.compile(_MARKER_LINE % "QUESTION")
+_COMMIT_LINE = re.compile(_MARKER_LINE % "COMMIT MESSAGE")
+ANSWER_LINE = re.compile(_MARKER_LINE % "ANSWER")
 _CHANGE_SUMMARY = re.compile(
     rf"(?ms)^[#*_ ]*{CHANGES_MARKER}[*_]*\s*(.*?)(?=\n\n|^\W{{0,20}}COMMIT MESSAGE|\Z)"
 )
@@ -79,55 +83,6 @@ _OFFER = re.compile(
 )
 
 
-class FinalMessage:
-    """Collects the last message of a client's model, or else the end of the plain output."""
-
-    def __init__(self, *, has_events: bool, streams_pieces: bool, reply_end: str) -> None:
-        self._streams_pieces = streams_pieces
-        self._reply_end = reply_end
-        self._has_events = has_events
-        self._lines: deque[bytes] = deque(maxlen=PLAIN_LINES_MAX)
-        self._pieces: list[str] = []
-        self.chars = 0
-        """The length of the model's last message."""
-        self._is_open = False
-
-    def add_plain_output_lines(self, lines: Sequence[bytes]) -> None:
-        """Keep the `lines` of output that are not events."""
-        for line in lines[-PLAIN_LINES_MAX:]:
-            if not (self._has_events and line.startswith(b"{")):
-                self._lines.append(line.lstrip(b"\0")[-MESSAGE_CHARS_MAX:])
-
-    def add_message(self, text: str) -> None:
-        """Keep a message of the model, or the next piece of one."""
-        if not (self._is_open and self._streams_pieces):
-            self._pieces = []
-            self.chars = 0
-        self._is_open = True
-        self._pieces.append(text)
-        self.chars += len(text)
-        if self.chars > WHOLE_MESSAGE_CHARS_MAX:
-            self._pieces = [truncate_middle(self.model_message, MESSAGE_CHARS_MAX)]
-
-    @property
-    def model_message(self) -> str:
-        """The model's last message as it was written, or without its middle if it is too long."""
-        return "".join(self._pieces)
-
-    def close_message(self) -> None:
-        """Record that the model called a tool, so its next text starts a new message."""
-        self._is_open = False
-
-    @property
-    def text(self) -> str:
-        """The final message, with its line breaks and without control characters."""
-        text = self.model_message or b"\n".join(self._lines).decode(errors="replace")
-        if not self.chars and len(self._lines) == PLAIN_LINES_MAX:
-            text = f"{CUT_MARK}\n{text}"
-        text = re.split(self._reply_end, text, flags=re.MULTILINE)[-2:][0]
-        return strip_terminal_controls(truncate_middle(text, MESSAGE_CHARS_MAX))
-
-
 def truncate_middle(text: str, chars_max: int) -> str:
     """Return `text` with the words in its middle left out if it is longer than `chars_max`."""
     if len(text) <= chars_max:
@@ -147,7 +102,7 @@ def strip_terminal_controls(text: str) -> str:
 
 def drop_echoed_lines(message: str, prompt: str) -> str:
     """Return `message` without the lines that only repeat a line of `prompt`."""
-    echoed = {line.strip() for line in prompt.splitlines() if not _FENCE.match(line)} - {""}
+    echoed = {line.strip() for line in prompt.splitlines() if not FENCE.match(line)} - {""}
     if "```" in prompt:  # only the whole prompt shows which code fences are its own
         message = message.replace(strip_terminal_controls(prompt), "")
     return "\n".join(line for line in message.split("\n") if line.strip() not in echoed).strip()
@@ -233,6 +188,16 @@ def find_report(message: str) -> tuple[str, tuple[str, ...]]:
     return report if has_words else "", follow_ups + split_follow_ups(block)[1]
 
 
+def join_reports(messages: Sequence[str]) -> tuple[str, tuple[str, ...]]:
+    """Return what `find_report` finds in all `messages`, as one report and its follow-ups."""
+    paragraphs: list[str] = []
+    follow_ups: list[str] = []
+    for report, suggested in map(find_report, messages):
+        paragraphs.append(report)
+        follow_ups += suggested
+    return "\n\n".join(filter(None, dict.fromkeys(paragraphs))), tuple(follow_ups)
+
+
 def contains_question(message: str, *, has_work: bool = False) -> bool:
     """Return whether `message` asks its reader for something, other than out of courtesy.
 
@@ -282,12 +247,12 @@ def _split_commit_block(message: str) -> tuple[str, str]:
     before = lines[:start]
     is_fenced = start not in dict(enumerate_outside_fences(lines))
     if is_fenced:
-        del before[max(index for index, line in enumerate(lines[:start]) if _FENCE.match(line))]
+        del before[max(index for index, line in enumerate(lines[:start]) if FENCE.match(line))]
     first_line = _COMMIT_LINE.sub("", lines[start], count=1).strip()
     block = "\n".join([first_line, *lines[start + 1 :]]).strip().split("\n")
-    if not is_fenced and _FENCE.match(block[0]):
+    if not is_fenced and FENCE.match(block[0]):
         block, is_fenced = block[1:], True
-    end_pattern = _FENCE if is_fenced else _QUESTION_LINE
+    end_pattern = FENCE if is_fenced else _QUESTION_LINE
     end = next((index for index, line in enumerate(block) if end_pattern.match(line)), len(block))
     paragraphs = "\n".join(block[:end]).strip().split("\n\n")
     if len(paragraphs) > 1 and not is_fenced and _is_sign_off(paragraphs[-1]):
@@ -306,7 +271,7 @@ def enumerate_outside_fences(lines: Sequence[str]) -> Iterator[tuple[int, str]]:
     """Yield the lines that are not in a fenced code block, with their indexes."""
     is_inside = False
     for index, line in enumerate(lines):
-        if _FENCE.match(line):
+        if FENCE.match(line):
             is_inside = not is_inside
         elif not is_inside:
             yield index, line

@@ -28,9 +28,10 @@ from waggle.clients.output.client_errors import (
     classify_error,
     is_error_notice,
 )
+from waggle.clients.output.erasures import apply_erasures
 from waggle.clients.output.events import ClientEvent
-from waggle.clients.output.final_message import FinalMessage
 from waggle.clients.output.refusals import Refusals
+from waggle.clients.output.reply import ModelReply, ReplyCollector
 from waggle.clients.output.reset_times import parse_reset_time
 from waggle.clients.output.self_reported_tests import SUMMARY_CHARS, parse_pass_count
 from waggle.clients.output.usage_meter import UsageMeter
@@ -41,6 +42,8 @@ LINE_CONTAINERS_MAX = 250_000
 """A line with more arrays and objects is skipped, because parsing it takes too much memory."""
 NOTICE_CHARS_MAX = 4000
 """Only this much of a line that is not an event is searched for a retry notice."""
+NOTICE_LINES_MAX = 1000
+"""Only this many last lines of a separate standard error are searched."""
 BACKLOG_BYTES_MAX = 4 * 1024 * 1024
 """If output arrives faster than it can be parsed, only this much of its end is read."""
 ACTIVITY_CHARS_MAX = 200
@@ -48,6 +51,8 @@ LAST_LINES = 5
 UNTIL_MS_MAX = 10**13
 """A later reset time, after the year 2286, is ignored."""
 MESSAGE_CHARS_MAX = 1000
+RESTART_LINE = b"waggle: starting the agent again"
+"""Separates the starts of a client in its log. What it replied before no longer counts."""
 
 
 class TranscriptSummary(Struct, frozen=True, kw_only=True):
@@ -136,7 +141,9 @@ class TranscriptReader:
         """Whether a client that prints plain text has started, according to its `parse_line`."""
         self.has_events = False
         """Whether the client has printed an event."""
-        self.final_message = FinalMessage(
+        self.is_in_subagent = False
+        """Whether the current event is a subagent's, whose words are not the client's reply."""
+        self.reply = ReplyCollector(
             has_events=self._format.parse_event is not None,
             streams_pieces=self._format.streams_pieces,
             reply_end=self._format.reply_end,
@@ -153,14 +160,36 @@ class TranscriptReader:
         """Parse `data`, and return the client's current activity if it reported one."""
         activity = None
         lines = self._split_lines(data)
-        self.final_message.add_plain_output_lines(lines)
+        if RESTART_LINE in lines:
+            after_restart = len(lines) - lines[::-1].index(RESTART_LINE)
+            activity = self._parse_lines(
+                [line for line in lines[:after_restart] if line != RESTART_LINE]
+            )
+            self.reply.forget()
+            lines = lines[after_restart:]
+        activity = self._parse_lines(lines) or activity
+        # A slow model may need minutes for its first line.
+        self._detect_reply(self._partial_line[:NOTICE_CHARS_MAX].decode(errors="replace").strip())
+        return activity
+
+    def _parse_lines(self, lines: list[bytes]) -> str | None:
+        activity = None
+        self.reply.add_plain_output_lines(lines)
         if self._format is _PLAIN_TEXT:  # only the last lines of plain text matter
             lines = [line for line in lines if line.strip(_BLANK)][-LAST_LINES:]
         for line in lines:
             activity = self._parse_line(line) or activity
-        # A slow model may need minutes for its first line.
-        self._detect_reply(self._partial_line[:NOTICE_CHARS_MAX].decode(errors="replace").strip())
         return activity
+
+    def feed_notices(self, stderr: str) -> None:
+        """Parse the client's standard error, which can explain a failure but is never a reply."""
+        for line in stderr.rsplit("\n", NOTICE_LINES_MAX)[-NOTICE_LINES_MAX:]:
+            if line.strip():
+                self._parse_plain_text(line.strip())
+
+    def read_reply(self, stdout: str | None = None) -> ModelReply:
+        """Return what the agent replied. `stdout` is its standard output, if that is kept apart."""
+        return self.reply.read(stdout, saw_events=self.has_events)
 
     def _detect_reply(self, text: str) -> None:
         """Record that the model responds if `text` is part of a reply that is streamed as text."""
@@ -185,6 +214,7 @@ class TranscriptReader:
         activity, end = None, os.fstat(file.fileno()).st_size
         if end - file.tell() > BACKLOG_BYTES_MAX:
             file.seek(end - BACKLOG_BYTES_MAX)
+            self.reply.forget()  # the part that is skipped may take it back
             self._partial_line, self._skipping = bytearray(), True
         while (bytes_left := end - file.tell()) > 0 and (
             chunk := file.read(min(bytes_left, 1 << 20))
@@ -235,6 +265,8 @@ class TranscriptReader:
 
     def _parse_plain_text(self, text: str) -> str | None:
         """Handle a line that is not an event: a plain command's output or a client's notice."""
+        if self._format is _PLAIN_TEXT and len(text) <= NOTICE_CHARS_MAX:
+            text = apply_erasures(text)
         self.pass_count = parse_pass_count(text[-SUMMARY_CHARS:]) or self.pass_count
         notice = "" if text.startswith("{") else text[:NOTICE_CHARS_MAX]
         if error_match := re.search(self._format.retry_pattern, notice):
@@ -267,7 +299,8 @@ class TranscriptReader:
         """Record a message from the model, and return it as the current activity."""
         self.has_model_replied = True
         self.pass_count = parse_pass_count(str(message)) or self.pass_count
-        self.final_message.add_message(str(message))
+        if not self.is_in_subagent:
+            self.reply.add_message(str(message))
         self.record_last_message(message)
         return sanitize_line(message)
 
@@ -282,7 +315,8 @@ class TranscriptReader:
     ) -> str:
         """Record a tool call, and return a short description of it."""
         self.has_model_replied = True
-        self.final_message.close_message()
+        if not self.is_in_subagent:
+            self.reply.close_message("tool")
         self.update_summary(error=None)
         description = sanitize_line(self._describe_tool_call(tool, tool_input))
         self.refusals.add_call(str(call_id), description)

@@ -136,7 +136,7 @@ def test_the_final_message_keeps_its_lines(output_format: str | None, lines: lis
     reader = TranscriptReader(FORMATS[output_format], lambda: datetime.fromtimestamp(0, UTC))
     reader.feed("\n".join(lines).encode())
     reader.finish(0)
-    assert reader.final_message.text == "one\n\ntwo"
+    assert reader.read_reply().select().text == "one\n\ntwo"
 
 
 @pytest.mark.parametrize(

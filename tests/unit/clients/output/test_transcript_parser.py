@@ -158,9 +158,9 @@ def test_summary_is_supplemented_from_the_client_home(tmp_path: Path) -> None:
 
 def test_plain_command_has_a_last_message() -> None:
     reader = TranscriptReader(FORMATS[None], lambda: NOW)
-    assert reader.feed(b"one\ntwo\x1b[31m\nthr") == "two\ufffd[31m"
+    assert reader.feed(b"one\ntwo\x1b[31m\x07\nthr") == "two\ufffd"
     summary = reader.finish(0)
-    assert summary == TranscriptSummary(last_message="one\ntwo\ufffd[31m\nthr")
+    assert summary == TranscriptSummary(last_message="one\ntwo\ufffd\nthr")
 
 
 def read_output(client: str | None, *lines: object, exit_status: int = 0) -> TranscriptReader:

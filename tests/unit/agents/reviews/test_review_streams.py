@@ -1,0 +1,21 @@
+"""What a reviewer's standard error can decide."""
+
+import pytest
+from msgspec.structs import replace
+
+from waggle.agents.reviews.reviewer import read_review
+from waggle.agents.runs.query import build_answer
+from waggle.clients.output.reply import ModelReply, ReplyMessage
+from waggle.clients.output.transcript_parser import TranscriptSummary
+from waggle.sandbox.process import ProcessEnd
+
+
+@pytest.mark.parametrize(
+    ("stdout", "stderr", "rejects"),
+    [("", "APPROVE", None), ("Hm.", "REJECT", True), ("APPROVE", "REJECT", False)],
+)
+def test_standard_error_can_only_reject_what_is_undecided(stdout, stderr, rejects):
+    reply = ModelReply((ReplyMessage(whole=stdout, text=stdout),))
+    process_end = ProcessEnd(exit=0, timed_out=False, duration_ms=1)
+    answer = build_answer("review", TranscriptSummary(), reply, process_end)
+    assert read_review(replace(answer, stderr=stderr)).rejects is rejects
