@@ -240,6 +240,7 @@ class Responses:
         return Conversation(
             tools=_index_tools(tools),
             results=sum(str(item.get("type")).endswith("_call_output") for item in items),
+            has_schema="format" in (request.get("text") or {}),
             text=_collect_text(request),
         )
 

@@ -57,6 +57,8 @@ class Conversation(Struct, frozen=True):
     """The number of tool results."""
     text: str
     """All the text that was sent, which is searched for the directory and the bug."""
+    has_schema: bool = False
+    """Whether the request demands a reply that fits a JSON Schema."""
 
 
 class Reply(Struct, frozen=True):
