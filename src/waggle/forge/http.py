@@ -23,6 +23,7 @@ from waggle.forge.model import ForgeLocation
 from waggle.forge.rate_limit import RateLimitState
 from waggle.forge.tokens import Token
 from waggle.utils.debug import log_debug
+from waggle.utils.http_times import parse_http_date
 from waggle.utils.model import Model
 from waggle.utils.parsing import decode_json
 from waggle.utils.text import sanitize_line
@@ -335,7 +336,7 @@ class HttpClient:
         state = rate_limit.record_response(before, status, headers, detail, self._options.now_ms())
         if state != before:
             self._cache.write(_RATE_LIMIT_KEY, state)
-        self._forge_time_ms = rate_limit.parse_http_date(headers.get("date", "")) or 0
+        self._forge_time_ms = parse_http_date(headers.get("date", "")) or 0
         is_in_repository = f"{path}/".startswith(f"{self.repository_path}/")
         if status < 400:
             self._has_seen_repository |= is_in_repository

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-import ssl
 from collections.abc import Callable, Mapping
 
 import httpx
 
-from waggle.errors import WaggleError
 from waggle.git.subprocess_git import Git
-from waggle.sandbox.network.hosts import Destination, is_loopback_host
-from waggle.sandbox.network.upstream import read_upstream_routes
+from waggle.sandbox.network.http_clients import CLIENT_HEADERS, create_tls_context, find_proxy
 from waggle.utils.model import Model
 
 CONNECT_TIMEOUT_S = 10
@@ -21,7 +18,6 @@ REQUEST_DURATION_S_MAX = 120
 RESPONSE_BYTES_MAX = 32 * 1024 * 1024
 """A page of 100 issues of the largest size that GitHub allows has about 26 MB."""
 LOG_DOWNLOAD_BYTES_MAX = 256 * 1024 * 1024
-CA_VARIABLES = ("GIT_SSL_CAINFO", "SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
 
 _PROXY_NAMES = ("http_proxy", "https_proxy", "all_proxy")
 _UNSENT_ERRORS = (
@@ -69,53 +65,6 @@ def apply_git_settings(git: Git, remote_url: str, environ: Mapping[str, str]) ->
         merged = {name: value for name, value in merged.items() if name.lower() not in _PROXY_NAMES}
         merged["all_proxy"] = proxy
     return merged
-
-
-def find_proxy(url: httpx.URL, environ: Mapping[str, str]) -> httpx.Proxy | None:
-    """Return the proxy for `url` according to the variables that curl and git read."""
-    if is_loopback_host(url.host):
-        return None
-    try:
-        routes = read_upstream_routes(environ)
-    except WaggleError:
-        raise WaggleError(
-            "environment",
-            "the forge was not contacted, because the proxy setting is not an HTTP proxy's URL",
-            "Set https_proxy and http_proxy, or git's http.proxy, to "
-            "http://[USER:PASSWORD@]HOST:PORT, or unset them.",
-        ) from None
-    is_tunnel = url.scheme == "https"
-    destination = Destination(url.raw_host.decode(), url.port or (443 if is_tunnel else 80))
-    proxy = routes.select_proxy(destination, is_tunnel=is_tunnel)
-    if proxy is None:
-        return None
-    address = httpx.URL(
-        scheme="https" if proxy.uses_tls else "http",
-        host=proxy.address.host,
-        port=proxy.address.port,
-    )
-    context = create_tls_context(environ) if proxy.uses_tls else None
-    return httpx.Proxy(address, headers=proxy.headers, ssl_context=context)
-
-
-def create_tls_context(environ: Mapping[str, str]) -> ssl.SSLContext:
-    """Trust the public authorities, the system's, and those that the user's variables name."""
-    context = httpx.create_ssl_context(trust_env=False)
-    context.load_default_certs()
-    for name in CA_VARIABLES:
-        if path := environ.get(name):
-            try:
-                context.load_verify_locations(cafile=path)
-            except OSError as error:
-                raise WaggleError(
-                    "environment",
-                    f"cannot read the certificates in {path}, so the forge was not contacted: "
-                    f"{error.strerror}",
-                    f"Set {name} to a file of certificates in PEM format, or unset it.",
-                ) from error
-    if directory := environ.get("GIT_SSL_CAPATH") or environ.get("SSL_CERT_DIR"):
-        context.load_verify_locations(capath=directory)
-    return context
 
 
 class HttpTransport:
@@ -168,17 +117,11 @@ class HttpTransport:
     def _get_client(self, url: httpx.URL) -> httpx.Client:
         origin = (url.scheme, url.netloc)
         if origin not in self._clients:
-            # Loading certificates takes longer than a request, so plain HTTP gets an empty context.
-            context = (
-                create_tls_context(self._environ)
-                if url.scheme == "https"
-                else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            )
             self._clients[origin] = httpx.Client(
-                verify=context,
-                proxy=find_proxy(url, self._environ),
+                verify=create_tls_context(url, self._environ, "the forge"),
+                proxy=find_proxy(url, self._environ, "the forge"),
                 trust_env=False,
                 timeout=httpx.Timeout(READ_TIMEOUT_S, connect=CONNECT_TIMEOUT_S),
-                headers={"User-Agent": "waggle", "Accept-Encoding": "gzip"},
+                headers=CLIENT_HEADERS,
             )
         return self._clients[origin]

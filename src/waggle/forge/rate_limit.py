@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import UTC
-from email.utils import parsedate_to_datetime
 
 from msgspec.structs import replace
 
 from waggle.forge.traits import ForgeTraits
+from waggle.utils.http_times import measure_wait_ms, parse_seconds_as_ms, read_retry_after_ms
 from waggle.utils.model import Model
 
 HOUR_MS = 3_600_000
@@ -27,15 +26,6 @@ class RateLimitState(Model, frozen=True, kw_only=True):
     write_times_ms: tuple[int, ...] = ()
 
 
-def parse_http_date(text: str) -> int | None:
-    """Return an HTTP date in milliseconds since 1970, or None if it is malformed."""
-    try:
-        moment = parsedate_to_datetime(text)
-        return int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp() * 1000)
-    except (ValueError, OverflowError):
-        return None  # the caller falls back to its own clock or default
-
-
 def is_rate_limited(status: int, headers: Mapping[str, str], detail: str) -> bool:
     """Return whether a response reports a rate limit. GitHub also uses 403 for that."""
     return status == 429 or (
@@ -48,22 +38,13 @@ def _is_exhausted(headers: Mapping[str, str]) -> bool:
     return headers.get("x-ratelimit-remaining", headers.get("ratelimit-remaining")) == "0"
 
 
-def _parse_seconds_as_ms(text: str) -> int | None:
-    return int(text) * 1000 if text.isdecimal() and len(text) < 20 else None
-
-
 def _find_wait_ms(headers: Mapping[str, str], now_ms: int) -> int | None:
     """Return the wait that the headers ask for, measuring dates against the forge's own clock."""
-    retry_after = headers.get("retry-after", "")
-    if (wait_ms := _parse_seconds_as_ms(retry_after)) is not None:
+    wait_ms = read_retry_after_ms(headers, now_ms)
+    if wait_ms is not None or not _is_exhausted(headers):
         return wait_ms
-    end_ms = parse_http_date(retry_after)
-    if end_ms is None and _is_exhausted(headers):
-        reset = headers.get("x-ratelimit-reset", headers.get("ratelimit-reset", ""))
-        end_ms = _parse_seconds_as_ms(reset)
-    if end_ms is None:
-        return None
-    return end_ms - (parse_http_date(headers.get("date", "")) or now_ms)
+    reset = headers.get("x-ratelimit-reset", headers.get("ratelimit-reset", ""))
+    return measure_wait_ms(parse_seconds_as_ms(reset), headers, now_ms)
 
 
 def record_response(

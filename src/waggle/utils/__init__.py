@@ -5,6 +5,7 @@ debug         the debug log, which costs nothing while it is off
 files         atomic and durable writes, cache files
 globs         glob matching for repository paths
 grouping      grouping values by a key
+http_times    dates and waits in the headers of an HTTP response
 ids           entry ids, replica ids and the hash chain
 keep_awake    preventing sleep during unattended work
 local_time    local times of day, across daylight-saving changes

@@ -27,7 +27,7 @@ from waggle.forge.http import HttpClient, HttpOptions
 from waggle.forge.model import ForgeLocation
 from waggle.forge.tokens import Token
 from waggle.git.subprocess_git import Git
-from waggle.sandbox.network import hosts
+from waggle.sandbox.network import hosts, http_clients
 
 SECRET = "not-a-real-token"  # noqa: S105 - only the scripted server sees it
 FORGE_NOW_S = 1_000_000_000
@@ -300,7 +300,7 @@ def test_the_users_proxy_is_used(
         device.server.expect(*[Reply("direct")] * 3)
         proxy.expect(Reply("proxied"))
         assert device.get() == "direct"
-        for module in (http_transport, hosts):
+        for module in (http_clients, hosts):
             monkeypatch.setattr(module, "is_loopback_host", lambda _host: False)
         assert device.get() == "proxied"
         assert proxy.request_headers[0]["proxy-authorization"] == "Basic YW5uOndvcmQ="
@@ -312,4 +312,4 @@ def test_the_users_proxy_is_used(
         for device.environ in (without_proxy, {**device.environ, "NO_PROXY": "127.0.0.1"}):  # noqa: B020 - it sets the attribute
             assert device.get() == "direct"
     with pytest.raises(WaggleError, match="not an HTTP proxy"):
-        http_transport.find_proxy(httpx.URL(proxy.url), {"all_proxy": "socks5://127.0.0.1"})
+        http_clients.find_proxy(httpx.URL(proxy.url), {"all_proxy": "socks5://127.0.0.1"}, "it")

@@ -5,6 +5,7 @@ With services and no allow-list, the proxy is open: it lets through every host b
 hosts        parses and matches the entries of an allow-list, as pure functions
 registries   the package registries that every allow-list includes
 upstream     the user's own proxy, through which allowed requests go on
+http_clients that proxy and the user's certificates, for waggle's own requests
 connector    decides whether a destination is allowed, and connects to it
 proxy        the HTTP proxy
 server       runs one program's proxy in a thread
