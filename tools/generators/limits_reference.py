@@ -141,6 +141,10 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "The header of a request or response": "sandbox.network.proxy:HEADER_BYTES_MAX",
         },
     ),
+    "Requests to a model": (
+        "A larger response counts as cut off.",
+        {"One response": "agents.runs.endpoint_calls:RESPONSE_BYTES_MAX"},
+    ),
     "Requests to a forge": (
         "A request beyond a limit fails, and the next round tries again. An output keeps its end.",
         {

@@ -6,8 +6,9 @@ files and run the commands of `clients.allowed_commands`, and keeps all its othe
 The prompt goes to standard input, which has no length limit, does not appear in the process list
 and is never parsed by a shell. It is passed in an argument only where ``{prompt}`` appears.
 Anything that is not a client's name is a command line and runs as given. With the prefix ``acp:``
-it is an agent that uses the Agent Client Protocol (acp.py). The options were tested with the real
-clients; see bench/clients/README.md.
+it is an agent that uses the Agent Client Protocol (acp.py). `openai:MODEL` and `ollama:MODEL` start
+no process (runs/endpoint_calls.py). The options were tested with the real clients; see
+bench/clients/README.md.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import itertools
 import os
 import re
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import PurePosixPath, PureWindowsPath
 
 import msgspec
@@ -24,8 +25,11 @@ import msgspec
 from waggle.agents import acp
 from waggle.clients import CLIENTS, CLIENTS_BY_NAME, allowed_commands, get_client, providers
 from waggle.clients.base import PROMPT_PLACEHOLDER, SESSION_PLACEHOLDER, Client
+from waggle.clients.endpoints import replies
+from waggle.clients.endpoints.spec import PROVIDERS, ModelEndpoint, parse_endpoint
 from waggle.clients.output.transcript_parser import OutputFormat
 from waggle.errors import InvalidError, WaggleError
+from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.process import INTERRUPT_FIRST_ENV, STOPS_CHILDREN_ENV
 
 ARGUMENT_BYTES_MAX = 131_071
@@ -69,10 +73,19 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
     """The group of agents with correlated mistakes: the client's vendor, or else the program."""
     acp: bool = False
     """Whether the command uses the Agent Client Protocol."""
+    endpoint: ModelEndpoint | None = None
+    """The model that is called in place of a program. `argv` then starts with its provider."""
+
+    @property
+    def is_ollama_run(self) -> bool:
+        """Whether the command line has `ollama run`, perhaps for a shell or a container."""
+        return re.search(r"\bollama run\b", " ".join(self.argv)) is not None
 
     @property
     def output_format(self) -> OutputFormat | None:
         """The format of the command's output, or None for plain text."""
+        if self.endpoint:
+            return replies.OUTPUT_FORMAT
         if self.acp:
             return acp.OUTPUT_FORMAT
         return get_client(self.client).output if self.client else None
@@ -100,11 +113,11 @@ _LAUNCHERS = frozenset(
 def resolve_agent_spec(spec: str) -> AgentCommand:
     """Return the command for an agent as the user specified it.
 
-    `spec` is a client's name ("claude"), `[NAME=]CLIENT:MODEL [OPTIONS]`, or a command line, which
-    is split as a POSIX shell would split it but without expansion. A client's name followed by
-    arguments but no colon ("claude --version") is a command line and runs as given. `NAME=COMMAND`
-    names a command line; otherwise it is named after its program or script. The name does not
-    affect the agent's family.
+    `spec` is a client's name ("claude"), `[NAME=]CLIENT:MODEL [OPTIONS]` with a client or an
+    endpoint's provider, or a command line. It is split as a POSIX shell would split it, but without
+    expansion. A client's name followed by arguments but no colon ("claude --version") is a command
+    line and runs as given. `NAME=COMMAND` names a command line; otherwise it is named after its
+    program or script. The name does not affect the agent's family.
 
     Raises `invalid` for an empty command, unclosed quotes, a NUL, a missing model, or a model that
     looks like an option.
@@ -121,7 +134,30 @@ def resolve_agent_spec(spec: str) -> AgentCommand:
     prefix, colon, _ = argv[0].partition(":")
     if colon and not is_acp and prefix in CLIENTS_BY_NAME:
         return _build_preset(spec, name, argv)
+    if colon and not is_acp and prefix in PROVIDERS:
+        return _build_endpoint_command(name, argv)
     return _build_plain_command(name, argv, is_acp=is_acp)
+
+
+def _build_endpoint_command(name: str, argv: tuple[str, ...]) -> AgentCommand:
+    """Return the command for `argv`, which is `PROVIDER:MODEL` and its options."""
+    provider, _, model = argv[0].partition(":")
+    try:
+        endpoint = parse_endpoint(PROVIDERS[provider], model, argv[1:])
+    except ValueError as error:  # the options are left out, because one may be a key
+        raise WaggleError(
+            "invalid", f"--agent {argv[0]!r}: {error}", "Correct that. Nothing was started."
+        ) from None
+    return AgentCommand(
+        name=name or argv[0],
+        argv=(provider, *argv[1:]),
+        client=None,
+        preset=False,
+        model=model[:NAME_CHARS_MAX],
+        # One server has unrelated models, and their limits and errors are their own.
+        vendor=argv[0][:NAME_CHARS_MAX],
+        endpoint=endpoint,
+    )
 
 
 def _build_preset(spec: str, name: str, argv: tuple[str, ...]) -> AgentCommand:
@@ -175,6 +211,23 @@ def is_client(spec: str) -> bool:
     return resolve_logged_spec(spec).output_format is not None
 
 
+def is_endpoint(spec: str) -> bool:
+    """Return whether `spec` is a model that waggle calls directly, which has no files or tools."""
+    return resolve_agent_spec(spec).endpoint is not None
+
+
+def refuse_endpoints(specs: Iterable[str], job: str, alternative: str = "") -> None:
+    """Raise `usage` if one of the agents `specs` is an endpoint, since `job` needs a checkout."""
+    for command in map(resolve_agent_spec, specs):
+        if command.endpoint:
+            raise WaggleError(
+                "usage",
+                f"{command.name} is a model without files or tools, so it cannot {job}; nothing "
+                "was started",
+                f"Use a coding client from `waggle race --list-agents`. {alternative}".strip(),
+            )
+
+
 def build_launch(
     command: AgentCommand,
     prompt: str,
@@ -192,6 +245,7 @@ def build_launch(
 
     Raises `invalid` if the prompt is not valid text, or must be an argument and cannot be one.
     """
+    assert not command.endpoint  # noqa: S101 - callers call an endpoint, or refuse it
     client = get_client(command.client)
     sandbox_env = {"IS_SANDBOX": "1"} if sandboxed else {}  # a client may require it as root
     if command.acp:
@@ -208,8 +262,9 @@ def build_launch(
     elif not command.preset:
         args, env = command.argv[1:], {}
     else:
-        args = _build_client_args(command, sandboxed=sandboxed, tests=tests, session=session)
-        args += () if can_nest else client.no_nesting_args
+        args = _build_client_args(
+            command, sandboxed=sandboxed, can_nest=can_nest, tests=tests, session=session
+        )
         env = {**client.environ, **sandbox_env}
         if prompt[:1] and prompt[0] in client.command_prefixes:
             prompt = f"Task: {prompt}"
@@ -252,13 +307,20 @@ def build_preset_argv(client: Client) -> tuple[str, ...]:
 
 
 def _build_client_args(
-    command: AgentCommand, *, sandboxed: bool, tests: Sequence[str], session: str | None
+    command: AgentCommand,
+    *,
+    sandboxed: bool,
+    can_nest: bool,
+    tests: Sequence[str],
+    session: str | None,
 ) -> tuple[str, ...]:
     client = get_client(command.client)
     args = [
         *client.base_args,
         *(client.sandboxed_args if sandboxed else client.unsandboxed_args(tests)),
     ]
+    if not can_nest:
+        args += client.no_nesting_args
     if tests:
         args += client.auto_test_args(tests[0])
     if command.model is not None:

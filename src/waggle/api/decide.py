@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
+from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
@@ -17,6 +18,7 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.runs import prompts, samples
 from waggle.agents.runs.answer_states import choose_answer_of_step, record_state_after_evidence
 from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader, read_answer_text
@@ -32,6 +34,7 @@ from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking.answer_rule import QuestionAction, RuleProposal
 from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.candidates import Candidate
 from waggle.ranking.checks import CONCLUSION, Check
 from waggle.space import Draft, LocalSpace
 from waggle.state import claims
@@ -43,7 +46,7 @@ from waggle.state.tasks import Task, find_task
 from waggle.utils.clock import SAMPLES_MAX
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.polling import iter_poll_intervals
-from waggle.utils.text import quote_untrusted, shorten_id
+from waggle.utils.text import format_count, quote_untrusted, sanitize_line, shorten_id
 
 DEFAULT_LEAD = 2
 PLACE_LEASE_S = 900
@@ -69,6 +72,7 @@ class StepRequest(Struct, frozen=True, kw_only=True):
     check: str | Callable[[Any], object] | None
     has_judge: bool
     shared: bool
+    silence_s: float | None = None
 
 
 def build_step_body(request: StepRequest) -> TaskAdd:
@@ -78,6 +82,8 @@ def build_step_body(request: StepRequest) -> TaskAdd:
         raise WaggleError(
             "usage", "decide has no agent to ask", "Pass agents, or shared=True to use workers."
         )
+    for spec in (agent for agent in request.agents if isinstance(agent, str)):
+        resolve_agent_spec(spec)  # an invalid agent must leave no task behind
     for name, number in (("lead", request.lead), ("attempts", request.attempts)):
         if number is not None and number < 1:
             raise WaggleError("usage", f"{name} must be at least 1", f"Omit {name}, or raise it.")
@@ -119,6 +125,8 @@ class StepDecider:
         self._premises: list[Premise] = []
         self._tasks: list[Task] = []
         self._prompt_by_hash: dict[str, str] = {}
+        value_type = request.value_type
+        self._read_value = value_type.read_json_value if value_type.schema else None
 
     async def run(self) -> DecidedStep[Any]:
         """Return the chosen answer. Raise OpenQuestionError, or what a function has raised."""
@@ -180,7 +188,7 @@ class StepDecider:
             return _report_no_problem()
         if proposal.action is QuestionAction.CHECK and callable(self._request.check):
             return self._call_check(self._request.check, self._read_values(space, proposal))
-        has_programs = any(isinstance(agent, str) for agent in self._request.agents)
+        has_programs = any(map(step_agents.is_program, self._request.agents))
         can_judge = self._request.has_judge or has_programs
         if proposal.action is QuestionAction.CHECK or (
             proposal.action is QuestionAction.ASK_JUDGE and can_judge
@@ -213,8 +221,9 @@ class StepDecider:
     async def _take_samples(
         self, task: Task, text_hash: str, turns: list[SampleTurn]
     ) -> Sequence[str]:
-        programs = [turn.agent for turn in turns if isinstance(turn.agent, str)]
-        jobs = [self._call_agent(task, text_hash, turn) for turn in turns if callable(turn.agent)]
+        programs = [str(turn.agent) for turn in turns if step_agents.is_program(turn.agent)]
+        local_turns = [turn for turn in turns if not step_agents.is_program(turn.agent)]
+        jobs = [self._call_agent(task, text_hash, turn) for turn in local_turns]
         race = [self._run_programs(task, programs, self._body.attempts)] if programs else []
         outcomes = await asyncio.gather(*jobs, *race, return_exceptions=True)
         # The other samples are paid for, so they are recorded before an error is raised.
@@ -224,22 +233,39 @@ class StepDecider:
         return outcomes[-1] or ()  # type: ignore[return-value] # no exception is left
 
     async def _call_agent(self, task: Task, text_hash: str, turn: SampleTurn) -> None:
-        """Record the reply of one function as soon as it returns. An exception uses no attempt."""
+        """Record one reply as soon as it returns. An exception uses no attempt."""
         by = Agent(name=turn.author)
         claim = None if task.body.assignee else self._claim_place(task, by)
         try:
-            prompt = self._prompt_by_hash[text_hash]
-            reply = await step_agents.call_for_reply(turn, prompt, self._threads)
-            value_type = self._request.value_type
-            read_value = value_type.read_json_value if value_type.schema else None
-            body = samples.build_sample(task, reply, text_hash, read_value=read_value)
-            with self._open_space() as space:
-                require_answer_size(body.size, space.config.content_bytes_max)
-                samples.append_sample(space, replace(body, raced=True, blind=True), reply, by)
+            if callable(turn.agent):
+                await self._sample_function(task, text_hash, turn)
+            else:
+                await self._sample_endpoint(task, text_hash, turn)
         finally:
             if claim:
                 with self._open_space() as space:
                     space.append(Draft(body=claims.TaskRelease(claims=(claim,))), by)
+
+    async def _sample_function(self, task: Task, text_hash: str, turn: SampleTurn) -> None:
+        prompt = self._prompt_by_hash[text_hash]
+        reply = await step_agents.call_for_reply(turn, prompt, self._threads)
+        body = samples.build_sample(task, reply, text_hash, read_value=self._read_value)
+        with self._open_space() as space:
+            _append_sample(space, body, reply, Agent(name=turn.author))
+
+    async def _sample_endpoint(self, task: Task, text_hash: str, turn: SampleTurn) -> None:
+        # httpx is slow to load, and functions do not need it.
+        from waggle.agents.runs.endpoint_calls import call_endpoint
+        from waggle.api.step_models import ModelTurn
+
+        model = ModelTurn(turn, task)
+        with self._open_space() as space:
+            call = model.build_call(space, self._prompt_by_hash[text_hash], self._request.silence_s)
+        reply = await call_endpoint(call)
+        with self._open_space() as space:
+            model.record_cost(space, reply)
+            sample = model.build_sample(reply, text_hash, self._read_value)
+            _append_sample(space, sample.body, sample.text, sample.by)
 
     def _claim_place(self, task: Task, by: Agent) -> str:
         with self._open_space() as space:
@@ -316,6 +342,11 @@ async def _report_no_problem() -> Sequence[str]:
     return ()
 
 
+def _append_sample(space: LocalSpace, body: Candidate, text: str, by: Agent) -> None:
+    require_answer_size(body.size, space.config.content_bytes_max)
+    samples.append_sample(space, replace(body, raced=True, blind=True), text, by)
+
+
 def _read_conclusion(space: LocalSpace, answer: BallotCandidate) -> str:
     return samples.extract_conclusion(answer, read_answer_text(space, answer))
 
@@ -351,8 +382,14 @@ def _build_open_error(
     counts = ", ".join(f"{count} for {quote_untrusted(text, 60)}" for text, count in shown)
     name = shorten_id(task.id)
     reason = "; ".join(problems) or decision.propose().reason
+    if counts:
+        reason += f". The tally is {counts}"
+    if decision.malformed:
+        [(commonest, _)] = Counter(decision.malformed.values()).most_common(1)
+        malformed = format_count(len(decision.malformed), "sample")
+        reason += f". {malformed} cannot count: {sanitize_line(commonest, 300)}"
     return OpenQuestionError(
-        f"step {name} stays open: {reason}" + (f". The tally is {counts}" if counts else ""),
+        f"step {name} stays open: {reason.removesuffix('.')}",
         f"`waggle choose {name}` shows the samples. Repeat the call with more attempts or a judge, "
         "or after `waggle approve ANSWER`.",
         task.id,

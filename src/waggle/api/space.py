@@ -242,8 +242,9 @@ class Space(Entries, MethodGroup):
         value or a command. `lead` is 2 by default, or 1 with a check. If it is out of reach within
         `attempts`, the `judge` votes. With `shared`, workers add samples too.
 
-        Functions run concurrently in this process. Other agents run in a race, to which `options`
-        apply. Raises OpenQuestionError if no answer can be chosen, and what a function has raised.
+        Functions, `openai:MODEL` and `ollama:MODEL` are called concurrently in this process. Other
+        agents run in a race, to which `options` apply. Raises OpenQuestionError if no answer can be
+        chosen, and the error of a function or a model's server.
         """
         from waggle.api import decide, step_agents, value_types  # few programs need these
 
@@ -263,6 +264,7 @@ class Space(Entries, MethodGroup):
                 check=check,
                 has_judge=judge is not None,
                 shared=shared,
+                silence_s=options.get("silence_timeout") or options.get("timeout"),
             )
             runner = decide.StepDecider(
                 request, self.stored, partial(self._race_step, race_options)

@@ -15,11 +15,12 @@ from typing import Any, TypeAlias, TypedDict
 from msgspec import Struct
 
 from waggle.agents.call_function import encode_answer
+from waggle.agents.command_lines import is_endpoint, resolve_agent_spec
 from waggle.api.function_agents import AgentLike, build_agent_commands
 from waggle.utils.ids import get_writer_name
 
 StepAgent: TypeAlias = str | Callable[..., Any]
-"""A client name, a command line, or a function that takes the prompt and optionally `sample`."""
+"""A value of `--agent`, or a function that takes the prompt and optionally `sample`."""
 _NUMBER_SEPARATOR = "#"
 _NAME_CHARS_MAX = 48
 
@@ -57,14 +58,22 @@ class SampleTurn(Struct, frozen=True):
 
     @property
     def author(self) -> str:
-        """The name under which a function's sample is recorded."""
-        function = self.agent.func if isinstance(self.agent, partial) else self.agent
-        name = getattr(function, "__name__", type(function).__name__).strip("_<>")
+        """The name under which a sample from this process is recorded."""
+        if isinstance(self.agent, str):
+            name = resolve_agent_spec(self.agent).name
+        else:
+            function = self.agent.func if isinstance(self.agent, partial) else self.agent
+            name = getattr(function, "__name__", type(function).__name__).strip("_<>")
         return f"{name[:_NAME_CHARS_MAX] or 'function'}{_NUMBER_SEPARATOR}{self.number}"
 
 
+def is_program(agent: StepAgent) -> bool:
+    """Return whether `agent` needs a race. Functions and endpoints are called in this process."""
+    return isinstance(agent, str) and not is_endpoint(agent)
+
+
 def read_sample_number(writer: str) -> int | None:
-    """Return the number in the name of a function's sample, or None for any other `writer`."""
+    """Return the number in a `SampleTurn.author`, or None for any other `writer`."""
     _, separator, number = get_writer_name(writer).rpartition(_NUMBER_SEPARATOR)
     is_number = number.isascii() and number.isdigit()
     return int(number) if separator and is_number else None
@@ -81,7 +90,7 @@ def iter_open_turns(agents: Sequence[StepAgent], authors: Collection[str]) -> It
     for number in itertools.count():
         place = number % len(agents)
         agent = agents[place]
-        if isinstance(agent, str) and by_programs:
+        if by_programs and is_program(agent):
             by_programs -= 1
         elif number not in numbers:
             yield SampleTurn(agent, number, takes_number[place])

@@ -5,6 +5,7 @@ files             the part of that interface that describes settings and logins
 providers         the hosts and API keys of the model providers, which clients share
 allowed_commands  the commands that a client may run without a sandbox
 reply_schemas     a question's schema, as clients and model APIs take it
+endpoints/        models that are called directly, without a client
 output/           parsing and rendering what clients print
 
 Every other module declares one client.

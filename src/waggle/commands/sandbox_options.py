@@ -9,6 +9,10 @@ from waggle.sandbox.backend import SandboxChoice
 from waggle.workqueue.settings import policy as work_policy
 
 SECONDS_MAX = work_policy.SECONDS_MAX
+AGENT_HELP = (
+    "a client, [NAME=]CLIENT:MODEL [OPTIONS], openai:MODEL, ollama:MODEL, a command line or "
+    "acp:COMMAND"
+)
 TimeoutOpt = Annotated[
     float | None,
     opt(

@@ -22,7 +22,7 @@ class AskEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     command: Annotated[str, Meta(min_length=1, max_length=4096)]
     name: Name
-    """The kind of query: `plan` or `judge`."""
+    """The kind of query, such as `plan`, `judge`, or `sample` for an endpoint in `decide`."""
     task: Id | None = None
     """The task whose candidates were judged."""
     tokens: Count | None = None

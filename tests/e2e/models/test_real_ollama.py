@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+import json
+import signal
+import subprocess
+import sys
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -9,6 +14,7 @@ import httpx
 import pytest
 from tests.support.model_server import Ollama, run_model_server, text
 from tests.support.ollama import require_test_model, run_ollama
+from tests.support.race.workspace import Workspace
 
 MODEL = "smol"
 CONTEXT_LENGTH = 256
@@ -32,6 +38,28 @@ CHANGES_BY_CASE = {
     "dropped message": {"messages": [LONG_MESSAGE, GREETING]},
 }
 
+CHAIN = """
+import asyncio, os, signal, sys, waggle
+
+async def main():
+    def check(_value):  # it runs after a step's samples are recorded, and before its choice
+        if sys.argv[1:] == [str(number)]:
+            os.kill(os.getpid(), signal.SIGKILL)
+        return True
+
+    step = None
+    with waggle.open() as space:
+        for number in range(3):
+            step = await space.decide(
+                f"Is {number} even?", agents="ollama:smol --seed 1", type=bool, check=check,
+                lead=2, attempts=60, after=step,
+            )
+            print(step.task, step.value, flush=True)
+
+asyncio.run(main())
+"""
+"""With two possible values and so many attempts, even a model that guesses reaches the lead."""
+
 
 @pytest.mark.long
 def test_real_ollama(tmp_path: Path) -> None:
@@ -40,6 +68,40 @@ def test_real_ollama(tmp_path: Path) -> None:
         # Several threads wait for each other by spinning, which is very slow on a busy machine.
         ollama.import_model(MODEL, weights, num_ctx=CONTEXT_LENGTH, num_predict=64, num_thread=1)
         check_mock_agrees(ollama.url)
+        with closing(Workspace(tmp_path / "workspace")) as workspace:
+            workspace.env["OLLAMA_HOST"] = ollama.url
+            workspace.json("init")
+            check_chain_survives_a_kill(workspace)
+            check_cut_prompt_does_not_count(workspace)
+
+
+def check_chain_survives_a_kill(workspace: Workspace) -> None:
+    def run_chain(*args: str) -> subprocess.CompletedProcess[str]:
+        argv = [sys.executable, "-c", CHAIN, *args]
+        options = {"cwd": workspace.repo_root, "env": workspace.env, "capture_output": True}
+        return subprocess.run(argv, text=True, check=False, **options)
+
+    killed = run_chain("1")
+    assert killed.returncode == -signal.SIGKILL, killed.stderr
+    assert len({sample["task"] for sample in workspace.entries("candidate.publish")}) == 2
+    resumed = run_chain()
+    assert resumed.returncode == 0, resumed.stderr
+    first, *others = resumed.stdout.splitlines()
+    assert ([first], len(others)) == (killed.stdout.splitlines(), 2)
+    samples = workspace.entries("candidate.publish")
+    authors = {(sample["task"], sample["by"]["name"]) for sample in samples}
+    assert len(samples) == len(authors) == len(workspace.entries("ask.end")), "a call was repeated"
+    for task, value in map(str.split, (first, *others)):
+        texts = [sample.get("text") for sample in samples if sample["task"] == task]
+        votes = [json.loads(text) for text in texts if text]
+        assert 2 * votes.count(value == "True") - len(votes) == 2
+
+
+def check_cut_prompt_does_not_count(workspace: Workspace) -> None:
+    prompt = LONG_MESSAGE["content"]
+    raced = workspace.waggle("race", "--answer", prompt, f"--agent=ollama:{MODEL}", "--json")
+    assert (raced.status, raced.get_run()["candidate"]) == (10, None)
+    assert "the prompt was cut" in raced.get_run()["note"]
 
 
 def check_mock_agrees(real_url: str) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
 
 from msgspec import Struct
@@ -16,6 +16,7 @@ from waggle.clients import CLIENTS
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository, find_repository
 from waggle.sandbox.symlinks import is_package_environment
+from waggle.state.tasks import Task
 from waggle.worktree import commits
 
 
@@ -45,9 +46,10 @@ class ProgramSearch(Struct, frozen=True, kw_only=True):
 
 def check_agent_programs(specs: Sequence[str], search: ProgramSearch) -> list[str]:
     """Return the programs of `specs` that cannot start. Raise `environment` if none can."""
-    programs = dict.fromkeys(command_lines.resolve_agent_spec(spec).argv[0] for spec in specs)
+    commands = [command_lines.resolve_agent_spec(spec) for spec in specs]
+    programs = dict.fromkeys(command.argv[0] for command in commands if not command.endpoint)
     missing = [program for program in programs if not search.is_available(program)]
-    if len(missing) < len(programs):
+    if len(missing) < len(programs) or any(command.endpoint for command in commands):
         return missing
     if not_executable := next(filter(None, map(search.find_file, programs)), None):
         path = shlex.quote(os.path.join(os.curdir, os.path.relpath(not_executable, search.cwd)))
@@ -71,6 +73,13 @@ def check_agent_programs(specs: Sequence[str], search: ProgramSearch) -> list[st
         f"{suggestion}Install it, or give its full path. `waggle race --list-agents` lists the "
         "known clients. Nothing was started.",
     )
+
+
+def starts_programs(task: Task, specs: Iterable[str]) -> bool:
+    """Return whether a race on `task` with the agents and judges `specs` needs a sandbox."""
+    if task.body.check or not task.body.wants_answer:
+        return True
+    return not all(map(command_lines.is_endpoint, specs))
 
 
 def list_unseen_changes(repository: Repository, cwd: str, specs: Sequence[str]) -> list[str]:

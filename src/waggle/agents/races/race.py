@@ -29,6 +29,7 @@ from waggle.agents.reviews.hidden_tests import HiddenTests, load_hidden_tests, s
 from waggle.agents.runs import uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.client_sandbox import create_login_manager
+from waggle.agents.runs.endpoint_attempt import EndpointAttempt, get_attempt_class
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
 from waggle.agents.runs.steering import is_run_stopped
 from waggle.errors import WaggleError
@@ -109,6 +110,8 @@ class Race:
         """The agents that give further samples if the question's lead lacks them."""
         self.attempts: int | None = None
         """The most samples for that lead, in place of the task's own number."""
+        self.has_programs = True
+        """Whether anything but endpoints runs. Those need no setup and no services."""
         self.was_stopped = False
         """Whether the user stopped the whole task while this process ran."""
         self.log_dir = space.get_run_path(task.id)
@@ -164,7 +167,8 @@ class Race:
         await asyncio.to_thread(clean_up_killed_runs, self.options.directory)
         if self.hidden_tests is not None:
             save_hidden_tests(self.space, self.task.id, self.hidden_tests)
-        self.test_env = await self._prepare_base_environment()
+        if self.has_programs:
+            self.test_env = await self._prepare_base_environment()
         self._baseline_task = asyncio.create_task(self._run_baseline())
         self._baseline_task.add_done_callback(lambda _task: self._baseline_provisioned.set())
         try:
@@ -216,7 +220,8 @@ class Race:
         """
         space, body, suite = self.space, self.task.body, self._suite
         base, logs = body.base or "", f"{self.log_dir}/base"
-        await suite.require_working_services(base)
+        if self.has_programs:
+            await suite.require_working_services(base)
         if stored := baselines.load_current_baseline(space, self.task.id, suite.env_key):
             if stored.keys() >= {*suite.commands}:
                 suite.adopt_baseline(base, stored)
@@ -335,7 +340,7 @@ class Race:
         """Run the agent of `run` to completion, and return whether it could start."""
         run_context = RunContext(test_env=self.test_env, brokers=self.brokers, logins=self._logins)
         prompt, earlier = feedback.build_prompt_and_earlier_work(self.space, self.task, run)
-        attempt = AttemptRunner(
+        attempt = get_attempt_class(run)(
             self.space,
             self.task,
             run,
@@ -348,6 +353,9 @@ class Race:
         attempt.is_stopped = is_stopped
         self._active_slots.add(run.slot)
         try:
+            if isinstance(attempt, EndpointAttempt):
+                await attempt.answer_question()
+                return True
             await self._migrate_legacy_run_dir(run, attempt)
             is_new_dir = not os.path.exists(attempt.directory)  # noqa: ASYNC240 - a quick local check
             if is_new_dir and not self.test_env.sandbox.supports_overlays:

@@ -151,6 +151,8 @@ def anchor_command_paths(spec: str, repository: Repository, base: str, cwd: str)
         args = shlex.split(line)
     except ValueError:
         return spec
+    if args and command_lines.is_endpoint(spec):  # its arguments are not files
+        return spec
     operator = next((arg for arg in args if arg in _SHELL_OPERATORS and arg in spec.split()), None)
     if operator is not None:
         raise WaggleError(

@@ -11,7 +11,7 @@ from waggle.agents.races.run_planning import plan_runs_and_claim_task
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
 from waggle.space import LocalSpace
-from waggle.state.runs import Run
+from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task
 from waggle.utils.clock import SAMPLES_MAX
 
@@ -27,6 +27,13 @@ def take_turns(agents: Sequence[str], earlier: Iterable[str], count: int) -> lis
     return chosen
 
 
+def _was_request_refused(space: LocalSpace, run: Run) -> bool:
+    if not command_lines.is_endpoint(run.command):
+        return False
+    runs = list_runs(space.refresh_view(), run.task, space.replica)
+    return any(item.slot == run.slot and item.status == "crashed" for item in runs)
+
+
 class Sampler:
     """The agents that take turns in one race."""
 
@@ -36,10 +43,14 @@ class Sampler:
         self._planned = 0
 
     def drop_silent_agents(self, space: LocalSpace, runs: Iterable[Run]) -> None:
-        """Give no more turns to the agents whose `runs` were paused or stopped, or have asked."""
+        """Give no more turns to the agents whose `runs` were paused or stopped, or have asked.
+
+        Nor does an endpoint get one after its request was refused, since the next would be too.
+        """
         db = space.refresh_view()
         for run in runs:
-            if not candidates.list_by_author(db, run.task, f"{space.replica}/{run.name}"):
+            has_sample = candidates.list_by_author(db, run.task, f"{space.replica}/{run.name}")
+            if not has_sample or _was_request_refused(space, run):
                 self._agents = [
                     spec
                     for spec in self._agents

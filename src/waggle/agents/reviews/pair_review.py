@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from waggle.agents import command_lines
 from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, load_prompt_diff
-from waggle.agents.runs.query import query_agent
+from waggle.agents.runs.query import describe_access, query_agent
 from waggle.agents.runs.task_text import list_answer_files
 from waggle.clients.output import reply
 from waggle.errors import WaggleError
@@ -45,7 +45,7 @@ Compare two changes that other agents made for this task:
 
 ---
 
-Both pass the project's tests. Your working directory holds the code before a change.
+Both pass the project's tests. {access}
 
 {changes}
 
@@ -64,6 +64,7 @@ CHOICE: if the task allows both, the question that its author has to answer
 Then write the number of the better change, 1 or 2, alone on the last line. For a choice, that is
 the one that the author more likely wants. Write 0 if they are equally good, if both are wrong, or
 if you cannot tell."""
+_ACCESS = "Your working directory holds the code before a change."
 _NUMBER = re.compile(
     r"[\s#*_`\"']*(?:(?:answer|verdict|decision|choice)[\s:*_]+)?(?:change )?([012])[\s*_`\"'.]*",
     re.IGNORECASE,
@@ -208,7 +209,8 @@ async def _ask_for_choice(
     space: LocalSpace, task: Task, reviewer: PairReviewer, base: str, pair: Pair
 ) -> PairAnswer:
     """Show `pair` in its order, and return the answer. Raise `failed` if there is none."""
-    changes = await asyncio.to_thread(_format_changes, space.repository, pair)
+    changes = await asyncio.to_thread(_format_changes, space.repository, pair, reviewer.spec)
+    access = describe_access(reviewer.spec, _ACCESS)
     log_path = space.get_run_path(task.id, f"review-{pair[0].id[:12]}-{pair[1].id[:12]}.log")
     for directory in (reviewer.directory, os.path.dirname(log_path)):
         os.makedirs(directory, exist_ok=True)
@@ -216,7 +218,9 @@ async def _ask_for_choice(
         await reviewer.environments.prepare(base),
         base,
         reviewer.spec,
-        _PROMPT.format(task=single_review.load_task_text(space, task), changes=changes),
+        _PROMPT.format(
+            task=single_review.load_task_text(space, task), changes=changes, access=access
+        ),
         tempfile.mkdtemp(prefix="review-", dir=reviewer.directory),
         log_path,
         timeout_s=single_review.REVIEW_TIMEOUT_S,
@@ -263,8 +267,8 @@ def parse_pair_answer(message: str, names: Sequence[str]) -> PairAnswer | None:
     )
 
 
-def _format_changes(repository: Repository, pair: Pair) -> str:
-    """Describe both candidates without their authors. No untrusted text can start a line."""
+def _format_changes(repository: Repository, pair: Pair, spec: str) -> str:
+    """Describe `pair` to `spec`, without the authors. No untrusted text can start a line."""
     sections = []
     for number, (candidate, rival) in enumerate((pair, pair[::-1]), 1):
         side, verdict = get_side(candidate, rival.id), candidate.verdict
@@ -278,6 +282,7 @@ def _format_changes(repository: Repository, pair: Pair) -> str:
             (candidate.base or "", candidate.commit or ""),
             verdict.edited_tests if verdict else (),
             DIFF_CHARS_MAX // 2,
+            is_whole=command_lines.is_endpoint(spec),
         )
         quoted = "".join(f"> {line}\n" for line in diff.splitlines())
         sections.append(f"# Change {number}\n\n{listed}\n{quoted}")

@@ -32,11 +32,25 @@ def load_prompt_diff(
     change: tuple[str, str],
     edited_tests: Sequence[str] = (),
     chars_max: int = DIFF_CHARS_MAX,
+    *,
+    is_whole: bool = False,
 ) -> str:
-    """Return the diff of `change`, a base and a commit, for a reviewer. This blocks."""
+    """Return the diff of `change`, a base and a commit, for a reviewer. This blocks.
+
+    A reviewer that cannot open the files needs it to be whole, apart from the generated ones.
+    """
     patch = build_patch(repository, *change)
     generated = list_generated_files(repository, *change)
+    if is_whole:
+        chars_max = max(chars_max, _measure_written_files(patch, generated) + FILE_CHARS_MIN)
     return format_diff_tests_first(patch, edited_tests, chars_max, generated)
+
+
+def _measure_written_files(raw_patch: bytes, generated: Collection[str]) -> int:
+    parts = [part.decode(errors="replace") for part in split_patch_by_file(raw_patch)]
+    return sum(
+        len(part) for part in parts if _find_role(part, (), generated) != _FileRole.GENERATED
+    )
 
 
 def format_diff_tests_first(

@@ -13,7 +13,7 @@ from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.reviews.prompt_diff import load_prompt_diff
 from waggle.agents.runs import prompts
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX
-from waggle.agents.runs.query import ClientAnswer, query_agent
+from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
 from waggle.agents.runs.rebases import apply_change
 from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.clients.output import reply
@@ -53,8 +53,7 @@ The verdict from running the tests: {verdict}
 Base commit: {base}
 Changed files: {files}
 
-Your working directory holds the changed files.{restored}
-You may run commands there to probe the change; the whole test suite need not run again.
+{access}
 The diff, test files first and generated files last:
 
 {diff}{rebase}
@@ -77,6 +76,9 @@ a few sentences, and end with these lines:
 RISK: low, medium or high, the chance that this is not what the task's author wants
 CHECK: unless the risk is low, the one thing that a person should check, in one sentence
 APPROVE or REJECT"""
+_ACCESS = """\
+Your working directory holds the changed files.{restored}
+You may run commands there to probe the change; the whole test suite need not run again."""
 _MESSAGE = "\n\nThe user's later message to {to}, which takes precedence over the task:\n\n{text}"
 _REBASE = """
 
@@ -167,14 +169,15 @@ def record_review(
 def choose_reviewer(authors: Sequence[str], agents: Sequence[str]) -> str | None:
     """Return which of `agents` reviews the work of the agents `authors`, or None if none can.
 
-    Another vendor is preferred, then another model. A plain command line is never chosen, because
-    it may not understand the request.
+    A client is preferred to an endpoint, which cannot run the code; then another vendor, and then
+    another model. A plain command line is never chosen, because it may not understand the request.
     """
     writers = [command_lines.resolve_agent_spec(author) for author in authors]
     commands = {spec: command_lines.resolve_agent_spec(spec) for spec in agents}
     return min(
         (spec for spec, command in commands.items() if command.output_format is not None),
         key=lambda spec: (
+            commands[spec].endpoint is not None,
             commands[spec].vendor in {writer.vendor for writer in writers},
             (commands[spec].vendor, commands[spec].model)
             in {(writer.vendor, writer.model) for writer in writers},
@@ -218,7 +221,13 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
     `attachments` are the files that `prompt` names.
     """
     commit, request = await asyncio.to_thread(
-        _build_review_commit_and_prompt, test_env.repository, change, prompt, verdict, approved
+        _build_review_commit_and_prompt,
+        test_env.repository,
+        change,
+        spec,
+        prompt,
+        verdict,
+        approved,
     )
     answer = await query_agent(
         test_env,
@@ -259,7 +268,7 @@ def find_review_mark(message: str) -> reply.Mark | None:
     rejects = parse_review(message).rejects
     if rejects is None:
         return None
-    return reply.REJECTION if rejects else reply.APPROVAL
+    return reply.STATEMENT if rejects else reply.APPROVAL
 
 
 def read_review(answer: ClientAnswer) -> ReviewAnswer:
@@ -278,7 +287,7 @@ def build_no_decision_error(answer: ClientAnswer, log_path: str) -> WaggleError:
     detail = "it ran out of time" if answer.process_end.timed_out else answer.summary.last_message
     return WaggleError(
         "failed",
-        f"{answer.command.name} reached no decision: {detail or 'no output'}",
+        f"{answer.command.name} reached no decision: {detail.removesuffix('.') or 'no output'}",
         describe_output(answer, log_path),
     )
 
@@ -367,6 +376,7 @@ def parse_rejection_and_reason(message: str) -> tuple[bool | None, str]:
 def _build_review_commit_and_prompt(
     repository: Repository,
     change: tuple[str, str],
+    spec: str,
     task: str,
     verdict: Verdict,
     approved: tuple[str, str] | None,
@@ -388,12 +398,14 @@ def _build_review_commit_and_prompt(
     if approved and (applied := apply_change(repository, approved, base)):
         diff = load_prompt_diff(repository, (applied.commit, commit), (), PROMPT_DIFF_CHARS_MAX)
         rebase = _REBASE.format(diff=diff or "(nothing)")
+    access = _ACCESS.format(restored=_RESTORED.format(paths=paths) if restored else "")
+    is_whole = command_lines.is_endpoint(spec)
     request = _PROMPT.format(
         rebase=rebase,
         task=task,
         verdict="\n- ".join(evidence),
-        restored=_RESTORED.format(paths=paths) if restored else "",
-        diff=load_prompt_diff(repository, change, verdict.edited_tests),
+        access=describe_access(spec, access),
+        diff=load_prompt_diff(repository, change, verdict.edited_tests, is_whole=is_whole),
         base=base,
         files=format_truncated_list(files, FILES_LISTED_MAX),
     )

@@ -1,7 +1,9 @@
 """One run of one agent, from its sandbox to its submission.
 
 attempt           runs one agent, and records the outcome
-agent_run         supervises its process
+endpoint_attempt  the same for a model that is called directly
+endpoint_calls    sends the requests to such a model
+agent_run         supervises an agent's process
 run_answers       finds and publishes the answer that it gave
 run_context       the settings and resources that attempts share
 checkpointer      takes checkpoints during a run and a final one at its end

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from waggle.agents import command_lines
+from waggle.agents.runs.task_text import find_text_before_answers
 from waggle.clients.output.answer_text import ANSWER_MARKER
 from waggle.clients.output.final_message import (
     CHANGES_MARKER,
@@ -22,6 +23,7 @@ from waggle.view.trust import get_trusted_replicas
 
 TEMPLATE_CHARS_MAX = 3000
 """A longer template leaves no room for answers in a commit message."""
+REPEATED_QUESTION_CHARS_MAX = 2000
 _TEMPLATE_PATH = re.compile(
     r"(?i)(\.\w+/|docs/)?(pull_request_template(\.md|\.txt)?"
     r"|(pull_request_template|merge_request_templates)/default\.md)"
@@ -104,6 +106,21 @@ evidence after a blank line.
 - You may end with a line `CONFIDENCE: N`, where N is from 0 to 100.
 - Nobody is watching this session. If you cannot answer without a decision, start your final \
 message with `{QUESTION_MARKER}` instead. You will be resumed with the reply."""
+
+
+def build_endpoint_prompt(task: Task, prompt: str) -> str:
+    """Return `prompt` with the text that tells a plain model how to answer `task`."""
+    question = find_text_before_answers(prompt)
+    if not task.body.schema:  # otherwise it asks for JSON, and the server may allow nothing else
+        # A model without a reasoning phase of its own can think only before its conclusion.
+        prompt += (
+            f"\n\nEnd your reply with a line that starts with `{ANSWER_MARKER}`, followed by your "
+            "bare conclusion in as few words as the question allows."
+        )
+    # A small model answers the last question that it reads, which would be a dependency's.
+    if 0 < len(question) <= REPEATED_QUESTION_CHARS_MAX:
+        prompt += f"\n\nNow answer this:\n\n{question}"
+    return prompt
 
 
 def describe_pull_request(space: LocalSpace, task: str, spec: str, base: str) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
@@ -101,9 +102,15 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     if it fails or this call is cancelled, so that its cost is always counted. `on_warning` is told
     which of the client's settings do not apply, and which hosts it was denied. `attachments` are
     the files with long answers that `prompt` names, of which the agent gets copies. `find_mark`
-    recognizes the marker that `prompt` asks for.
+    recognizes the marker that `prompt` asks for. An endpoint gets no checkout.
     """
     command = command_lines.resolve_agent_spec(spec)
+    if command.endpoint:
+        with contextlib.suppress(FileNotFoundError):  # some callers have made it, and it is empty
+            os.rmdir(directory)
+        answer = await _query_endpoint(test_env, spec, prompt, attachments, log_path, timeout_s)
+        on_answer(answer)
+        return answer
     tree = await runner.check_out_commit(test_env, directory, base)
     logins = create_login_manager(test_env)
     ended, gateway = asyncio.Event(), NetworkGateway()
@@ -139,6 +146,46 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     if gateway.denied_hosts:
         on_warning(describe_denied_hosts(gateway.denied_hosts))
     return replace(answer, denied_hosts=tuple(gateway.denied_hosts))
+
+
+async def _query_endpoint(
+    test_env: TestEnvironment,
+    spec: str,
+    prompt: str,
+    attachments: Sequence[str],
+    log_path: str,
+    timeout_s: float,
+) -> ClientAnswer:
+    from waggle.agents.runs import endpoint_calls  # httpx is slow to load
+
+    command = command_lines.resolve_agent_spec(spec)
+    assert command.endpoint  # noqa: S101 - the caller has checked that
+    call = endpoint_calls.EndpointCall(
+        endpoint=command.endpoint,
+        prompt=prompt,
+        environ=test_env.environ,
+        now_ms=test_env.now_ms,
+        silence_s=timeout_s,
+        attachments=attachments,
+        on_wait=lambda message: test_env.warn(f"{command.name}: {message}"),
+    )
+    reply = await endpoint_calls.call_endpoint(call)
+    remove_if_present(log_path)
+    reader = _create_reader(command)
+    reader.feed(endpoint_calls.append_to_transcript(log_path, reply))
+    process_end = ProcessEnd(exit=int(bool(reply.failure)), timed_out=False, duration_ms=0)
+    return build_answer(spec, reader.summary, reader.read_reply(), process_end)
+
+
+def _create_reader(command: command_lines.AgentCommand) -> TranscriptReader:
+    return TranscriptReader(command.output_format, lambda: datetime.fromtimestamp(0, UTC))
+
+
+def describe_access(spec: str, checkout: str) -> str:
+    """Return the text `checkout` about its files for the agent `spec`, or that it has none."""
+    if command_lines.is_endpoint(spec):
+        return "You see only this message, and cannot open files or run commands."
+    return checkout
 
 
 def _get_stdout_path(log_path: str) -> str:
@@ -223,7 +270,7 @@ def _read_answer(
     on_warning: Callable[[str], object],
 ) -> ClientAnswer:
     command = command_lines.resolve_agent_spec(spec)
-    reader = TranscriptReader(command.output_format, lambda: datetime.fromtimestamp(0, UTC))
+    reader = _create_reader(command)
     stderr = apply_erasures(read_stream(split_output.get_stderr_path(stdout_path)))
     # The order of the streams is lost. Their errors are past only if the agent has succeeded.
     has_failed = bool(process_end.exit or process_end.timed_out)
@@ -237,7 +284,7 @@ def _read_answer(
     reader.finish(process_end.exit)
     for warning in read_session_files(reader, command.client, home):
         on_warning(warning)
-    reply = reader.read_reply(read_stream(stdout_path))
+    reply = reader.read_reply(read_stream(stdout_path), is_ollama_run=command.is_ollama_run)
     answer = build_answer(spec, reader.summary, reply, process_end, find_mark)
     if reply.is_plain:
         return replace(

@@ -44,8 +44,10 @@ def load_model_reply(run: AgentRun) -> ModelReply:
     if reader.has_events or not os.path.exists(run.stdout_path):
         return reader.read_reply()
     if run.task.body.wants_answer:
-        return reader.read_reply(read_stream(run.stdout_path, _get_answer_bytes_max(run)))
-    return reader.read_reply(read_stream(run.stdout_path))
+        stdout = read_stream(run.stdout_path, _get_answer_bytes_max(run))
+    else:
+        stdout = read_stream(run.stdout_path)
+    return reader.read_reply(stdout, is_ollama_run=run.command.is_ollama_run)
 
 
 def read_reply(run: AgentRun, report: AgentReport, said: ModelReply) -> Reply:
@@ -53,7 +55,7 @@ def read_reply(run: AgentRun, report: AgentReport, said: ModelReply) -> Reply:
 
     Raise `limit` or `invalid` if its message cannot be read whole.
     """
-    if published := _find_published_answer(run):
+    if published := find_published_answer(run):
         return Reply(read_answer_text(run.space, published), candidate=published.id)
     if report.answer is not None:
         return _parse_answer(report.answer)
@@ -138,14 +140,14 @@ def describe_malformed_answer(run: AgentRun, candidate: str) -> str:
 
 def record_failed_sample(run: AgentRun, reason: str) -> None:
     """Record that `run` has used one attempt at a lead without giving an answer."""
-    if not run.task.body.lead or _find_published_answer(run):
+    if not run.task.body.lead or find_published_answer(run):
         return
     body = samples.build_failed_sample(run.task, reason, run.steering.text_hash)
     key = f"race/{run.task.id[:16]}/{run.run.slot}/failure"
     samples.append_sample(run.space, replace(body, raced=True), "", run.by, key)
 
 
-def _find_published_answer(run: AgentRun) -> BallotCandidate | None:
+def find_published_answer(run: AgentRun) -> BallotCandidate | None:
     """Return what the agent has published for the current text of its task, if anything."""
     db = run.space.refresh_view()
     author = f"{run.space.replica}/{run.by.name}"

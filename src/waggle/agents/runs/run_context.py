@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Protocol
 
 from msgspec import Struct
 
+from waggle.agents.command_lines import is_endpoint
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.log.entry import Agent
 from waggle.state.runs import Run
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.environments import EnvironmentCache
 
 CHAIN_BYTES_MAX = 1024 * 1024
 """By default, a candidate whose change is larger than this gets a warning flag."""
@@ -57,3 +60,12 @@ def build_agent_identity(run: Run, session: str | None) -> Agent:
     and could claim another model's track record.
     """
     return Agent(name=run.name, session=session, model=run.model, vendor=run.vendor)
+
+
+async def prepare_for_agents(
+    environments: EnvironmentCache, commit: str, specs: Collection[str]
+) -> TestEnvironment:
+    """Return the environment in which the agents `specs` work on `commit`. Raise SetupError."""
+    if specs and all(map(is_endpoint, specs)):  # they run nothing, so the setup can be spared
+        return environments.base_env
+    return await environments.prepare(commit)

@@ -20,7 +20,9 @@ SCHEMA_FILE = ".waggle-schema.json"
 
 
 def select_schema(command: AgentCommand, schema: str | None) -> str | None:
-    """Return `schema` if `command` gets it in an option, or None if only its prompt has it."""
+    """Return `schema` if `command` gets it in the form of `wrap_schema`, and otherwise None."""
+    if command.endpoint:
+        return schema if command.endpoint.wraps_schema else None
     option = get_client(command.client).schema_option
     if not (schema and option and command.preset):
         return None

@@ -63,6 +63,12 @@ def load_prompt_with_answers(
     return text
 
 
+def find_text_before_answers(prompt: str) -> str:
+    """Return the task's own text in `prompt` if answers of dependencies follow it, or else ""."""
+    text, separator, _ = prompt.partition(_GIVEN_ANSWER.format(""))
+    return text if separator else ""
+
+
 def list_answer_files(
     space: LocalSpace, task: Task, chars_max: int = ANSWERS_CHARS_MAX
 ) -> tuple[str, ...]:

@@ -9,16 +9,18 @@ from typing import Literal
 from msgspec import Struct
 
 ClientErrorKind = Literal[
-    "limit", "login", "credit", "busy", "lost", "silent", "refused", "too_long", "failed"
-]
+    "limit", "login", "credit", "busy", "lost", "silent", "no_model", "refused", "too_long",
+    "cut_off", "failed",
+]  # fmt: skip
 """Why an agent cannot work.
 
 In order: a usage limit, a missing or invalid login, no credit, an overloaded model, a broken
-connection, a model that does not respond (detected by the caller), a refusal, a prompt or
-conversation that exceeds the model's context, or any other error.
+connection, a model that does not respond (detected by the caller), a model that its server
+lacks, a refusal, a prompt or conversation that exceeds the model's context, a reply that was cut
+off, or any other error.
 """
 
-PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
+PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent", "no_model"})
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
 
 _ERROR_PATTERNS: Mapping[ClientErrorKind, str] = {

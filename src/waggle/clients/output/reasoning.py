@@ -29,8 +29,12 @@ _ANY_DELIMITER = re.compile(rf"</?{_TAG_NAME}>|[Tt]hinking\.")
 _SPACE = re.compile(r"\s*")
 
 
-def remove_reasoning(text: str) -> str | None:
-    """Return `text` without its reasoning, or None if it ends before its reasoning does."""
+def remove_reasoning(text: str, *, is_ollama_run: bool) -> str | None:
+    """Return `text` without its reasoning, or None if it ends before its reasoning does.
+
+    A script may print `Thinking...` as its progress, so unless `text` is known to come from
+    `ollama run`, that line starts reasoning only if the closing one follows.
+    """
     if not _ANY_DELIMITER.search(text):
         return text
     kept: list[str] = []
@@ -39,10 +43,11 @@ def remove_reasoning(text: str) -> str | None:
     while position < len(text):
         if start := _match_start(text, position, is_first=not kept, is_in_code=is_in_code):
             end = _END_BY_TAG[start["tag"]].search(text, start.end())
-            if end is None:
+            if end is not None:
+                position = _skip_space(text, end.end())
+                continue
+            if start["tag"] or is_ollama_run:
                 return None
-            position = _skip_space(text, end.end())
-            continue
         line = text[position : text.find("\n", position) + 1 or len(text)]
         lone_end = None if is_in_code else _find_lone_end(line)
         if lone_end is None:

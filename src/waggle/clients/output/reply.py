@@ -34,12 +34,12 @@ _SECOND_THOUGHTS = re.compile(
     r"|\b(?:actually|however|instead|sorry|oops|no longer|second thought|turns out|hold (?:on|off)"
     r"|wait[,.!:]|(?:take|took) (?:\w+ ){0,2}back|(?:scratch|ignore) (?:that|my)|changed? my"
     r"|(?:a|the|one) (?:\w+ )?(?:bug|defect|problem|flaw)|needs? (?:\w+ )?(?:changes|work|fix)"
-    r"|vot\w+ (?:\w+ ){0,2}down|(?-i:DOWN|QUESTION))(?!\w)"
+    r"|(?-i:QUESTION))(?!\w)"
     r"|(?:\bnot|\bnever|\bcannot|n['\u2019]t) (?:\w+ ){0,2}"
     r"(?:approv|accept|merg|land|ship|pass|work|hold|stand|correct|right|true|safe|sure|ready)",
     re.IGNORECASE,
 )
-"""Finds what may take an earlier message back. A false alarm only makes the last message count."""
+"""Finds what may take an approval back. A false alarm only leaves a review without a decision."""
 _NO_FAILURES = re.compile(r"\b(?:0|no|nothing|none|without) (?:\w+ )?fail\w*", re.IGNORECASE)
 
 Sequel = Literal["", "tool", "stop"]
@@ -55,10 +55,10 @@ class Mark(Struct, frozen=True, kw_only=True):
     """Whether it is only a draft if the agent went straight on to call a tool."""
 
 
-STATEMENT = Mark(is_revocable=True, must_end_turn=False)
+STATEMENT = Mark(is_revocable=False, must_end_turn=False)
+"""An answer, a ballot, a commit message or a rejection. Only another marker replaces it."""
 APPROVAL = Mark(is_revocable=True, must_end_turn=True)
 QUESTION = Mark(is_revocable=False, must_end_turn=True)
-REJECTION = Mark(is_revocable=False, must_end_turn=False)
 
 FindMark = Callable[[str], Mark | None]
 """Returns the kind of the requested marker that a message has, or None if it has none."""
@@ -68,13 +68,9 @@ def find_no_mark(_message: str) -> None:
     """Request no marker, so that the last message counts."""
 
 
-def clean_reply(text: str) -> str:
-    """Return `text` without what it erased and its reasoning; "" if it ends inside reasoning."""
-    return _clean(text) or ""
-
-
-def _clean(text: str) -> str | None:
-    return remove_reasoning(apply_erasures(text))
+def clean_reply(text: str, *, is_ollama_run: bool = False) -> str | None:
+    """Return `text` without what it erased and its reasoning, or None if it ends inside that."""
+    return remove_reasoning(apply_erasures(text), is_ollama_run=is_ollama_run)
 
 
 class ReplyMessage(Struct, frozen=True, kw_only=True):
@@ -116,8 +112,7 @@ class ModelReply(Struct, frozen=True):
         for message in reversed(self.messages):
             mark = find_mark(message.text)
             if message.value:
-                if not is_revoked:
-                    value = value or message
+                value = value or message
             elif mark and _still_counts(mark, message, is_revoked=is_revoked):
                 # A client demands a value even after a question, and then the model guesses.
                 return message if value is None or mark == QUESTION else value
@@ -224,7 +219,9 @@ class ReplyCollector:
             self._kept_chars -= self._messages.popleft().cost_chars
             self._is_incomplete = True
 
-    def read(self, stdout: str | None, *, saw_events: bool) -> ModelReply:
+    def read(
+        self, stdout: str | None, *, saw_events: bool, is_ollama_run: bool = False
+    ) -> ModelReply:
         """Return the model's messages, or else the plain output.
 
         That is `stdout`, or the last lines that were collected if it was not kept apart.
@@ -235,10 +232,11 @@ class ReplyCollector:
             return ModelReply(tuple(said), is_incomplete=self._is_incomplete)
         if stdout is None:
             stdout = b"\n".join(self._lines).decode(errors="replace")
-        return ModelReply((self._read_plain_output(stdout),), is_plain=True)
+        message = self._read_plain_output(stdout, is_ollama_run=is_ollama_run)
+        return ModelReply((message,), is_plain=True)
 
-    def _read_plain_output(self, output: str) -> ReplyMessage:
-        whole = clean_reply(output)
+    def _read_plain_output(self, output: str, *, is_ollama_run: bool) -> ReplyMessage:
+        whole = clean_reply(output, is_ollama_run=is_ollama_run) or ""
         lines = whole.rsplit("\n", PLAIN_LINES_MAX)
         if len(lines) >= PLAIN_LINES_MAX:
             lines = [CUT_MARK, *lines[-PLAIN_LINES_MAX:]]
@@ -247,7 +245,7 @@ class ReplyCollector:
 
 
 def _read_message(raw: _RawMessage) -> ReplyMessage:
-    whole = _clean("".join(raw.pieces))
+    whole = clean_reply("".join(raw.pieces))
     return ReplyMessage(
         whole=whole or "",
         text=_shorten(whole or ""),

@@ -187,9 +187,9 @@ class TranscriptReader:
             if line.strip():
                 self._parse_plain_text(line.strip())
 
-    def read_reply(self, stdout: str | None = None) -> ModelReply:
+    def read_reply(self, stdout: str | None = None, *, is_ollama_run: bool = False) -> ModelReply:
         """Return what the agent replied. `stdout` is its standard output, if that is kept apart."""
-        return self.reply.read(stdout, saw_events=self.has_events)
+        return self.reply.read(stdout, saw_events=self.has_events, is_ollama_run=is_ollama_run)
 
     def _detect_reply(self, text: str) -> None:
         """Record that the model responds if `text` is part of a reply that is streamed as text."""

@@ -11,6 +11,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from waggle.agents.command_lines import refuse_endpoints
 from waggle.agents.races.run_planning import anchor_command_paths
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.commands.context import Context
@@ -35,6 +36,7 @@ class SettingsDrafter:
     def __init__(
         self, context: Context, file: LocalPolicyFile, agent: str, request: object
     ) -> None:
+        refuse_endpoints([agent], "inspect the repository")
         self.context = context
         self.file = file
         self.base = resolve_head_commit(context.repository)

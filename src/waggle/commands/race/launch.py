@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from waggle.agents.races import orchestration, race_status, run_planning, stop_requests
 from waggle.agents.races.event_log import wrap_with_event_log
+from waggle.agents.races.preflight import starts_programs
 from waggle.agents.races.race import Race
 from waggle.agents.races.sampling import Sampler
 from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
@@ -70,10 +71,12 @@ def build_race_environment(
     )
 
 
-def announce_runs(context: Context, task: Task, test_env: TestEnvironment) -> None:
+def announce_runs(
+    context: Context, task: Task, test_env: TestEnvironment, *, has_programs: bool = True
+) -> None:
     """Report weak isolation and the web UI's link, and log the events of `task` from now on."""
     os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
-    if not test_env.sandbox.capabilities.hides_files:
+    if has_programs and not test_env.sandbox.capabilities.hides_files:
         context.emit("warning", describe_isolation(test_env.sandbox), task.id)
     context.emit_web_link(task.id)
     listen = wrap_with_event_log(context.space, context.on_event)
@@ -108,7 +111,9 @@ def run_race(
         setup=task.body.setup or config.settings.setup,
         report_globs=task.body.results,
     )
-    announce_runs(context, task, test_env)
+    planned = [run.command for run in race_status.select_runs(space, task, ())]
+    has_programs = starts_programs(task, filter(None, (*planned, *request.agent, request.judge)))
+    announce_runs(context, task, test_env, has_programs=has_programs)
     with (
         contextlib.closing(BrokerLauncher(context, task.id)) as broker,
         build_background_sync(context).sync_while_running(context.space),
@@ -124,6 +129,7 @@ def run_race(
             environment.hidden_tests,
         )
         race.only_slots = only
+        race.has_programs = has_programs
         if task.body.lead:
             specs = anchor_agent_specs(context, task.body.base, request)
             race.sampler = Sampler(specs, context.agent)

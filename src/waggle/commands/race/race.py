@@ -17,6 +17,7 @@ from waggle.agents.races.race import Race
 from waggle.agents.races.race_status import lock_race
 from waggle.agents.reviews.hidden_tests import load_hidden_tests
 from waggle.clients import CLIENTS
+from waggle.clients.endpoints.spec import PROVIDERS
 from waggle.commands.context import Context
 from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import operation
@@ -346,4 +347,13 @@ def _list_clients() -> ClientList:
         )
         for client in acp.AGENTS
     ]
-    return ClientList(agents=[*builtin, *acp_agents])
+    endpoints = [
+        ClientInfo(
+            name=f"{provider.name}:MODEL",
+            command=f"POST {provider.default_url}/chat/completions",
+            source=provider.source,
+            note=f"{provider.note} {provider.url_variable} names another server.",
+        )
+        for provider in PROVIDERS.values()
+    ]
+    return ClientList(agents=[*builtin, *acp_agents, *endpoints])

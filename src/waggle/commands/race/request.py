@@ -10,6 +10,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Struct
 
+from waggle.agents import command_lines
 from waggle.agents.races import race_status, run_planning
 from waggle.agents.races.preflight import (
     ProgramSearch,
@@ -24,6 +25,7 @@ from waggle.agents.settings_files import RACE_REQUEST_FILE
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, opt
 from waggle.commands.sandbox_options import (
+    AGENT_HELP,
     EnvOpt,
     NetworkOpt,
     NoSandboxOpt,
@@ -63,7 +65,7 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     ] = None
     agent: Annotated[
         tuple[str, ...],
-        opt("a client's NAME or NAME:MODEL, a command line or acp:COMMAND (repeatable)", "CMD"),
+        opt(f"{AGENT_HELP} (repeatable)", "CMD"),
     ] = ()
     n: Annotated[int, opt("the number of runs per agent", "N", minimum=1, maximum=100)] = 1
     test: Annotated[
@@ -193,7 +195,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
         body = msgspec.structs.replace(body, base=commits.create_empty_commit(context.repository))
     if body.base is None:
         commits.resolve_head_commit(context.cwd_repository)  # Raises a helpful error.
-    agents = _plan_agent_commands(context, body.base, request)
+    agents = _plan_agent_commands(context, body, request)
     if body.lead:
         if request.attempts is None:  # every agent that the user has named can get its turns
             attempts = min(max(body.attempts, len(agents)), SAMPLES_MAX)
@@ -265,7 +267,7 @@ def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceReque
     if merged_body.base is None and merged_body.wants_answer:
         base = commits.create_empty_commit(context.repository)
         merged_body = msgspec.structs.replace(merged_body, base=base)
-    agents = _plan_agent_commands(context, merged_body.base, request) if request.agent else []
+    agents = _plan_agent_commands(context, merged_body, request) if request.agent else []
     old_work_paths = read_allowed_and_denied_globs(context.space.refresh_view(), task)
     if request.work or request.protect:
         edit.require_own_globs(context, task)
@@ -338,12 +340,17 @@ def anchor_agent_specs(context: Context, base: str | None, request: RaceRequest)
     ]
 
 
-def _plan_agent_commands(context: Context, base: str | None, request: RaceRequest) -> list[str]:
-    """Return a command line for each run, and warn about uncommitted changes."""
-    specs = anchor_agent_specs(context, base, request)
-    require_runnable_agent(context, specs, base)
-    changed = list_unseen_changes(context.cwd_repository, context.cwd, specs)
-    if changed and not request.base:
+def _plan_agent_commands(context: Context, body: TaskAdd, request: RaceRequest) -> list[str]:
+    """Return a command line for each run on the task `body`, and warn about uncommitted changes."""
+    specs = anchor_agent_specs(context, body.base, request)
+    if not body.wants_answer:
+        alternative = "To ask it a question, add --answer. To have it review, pass it as --judge."
+        command_lines.refuse_endpoints(specs, "make a change", alternative)
+    require_runnable_agent(context, specs, body.base)
+    changed = []
+    if not (request.base or all(map(command_lines.is_endpoint, specs))):
+        changed = list_unseen_changes(context.cwd_repository, context.cwd, specs)
+    if changed:
         examples = format_truncated_list(changed, 3)
         message = (
             f"agents start from your last commit, without your uncommitted changes: {examples}"

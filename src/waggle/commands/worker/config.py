@@ -12,10 +12,12 @@ from msgspec import Struct
 
 from waggle.agents import command_lines
 from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
+from waggle.clients.endpoints.spec import OLLAMA
 from waggle.commands.context import Context
 from waggle.commands.operation import opt
 from waggle.commands.race.broker_launcher import BrokerLauncher
 from waggle.commands.sandbox_options import (
+    AGENT_HELP,
     EnvOpt,
     NetworkOpt,
     NoSandboxOpt,
@@ -47,7 +49,7 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
 
     agent: Annotated[
         tuple[str, ...],
-        opt("a client's NAME or NAME:MODEL, a command line or acp:COMMAND; repeatable", "CMD"),
+        opt(f"{AGENT_HELP}; repeatable", "CMD"),
     ] = ()
     test: Annotated[tuple[str, ...], opt("a test command; default: the project's own", "CMD")] = ()
     setup: Annotated[
@@ -162,28 +164,34 @@ def resolve_policy(
             "For example, run `waggle work --agent claude`. `waggle race --list-agents` lists "
             "others.",
         )
-    programs = {
-        agent: command_lines.resolve_agent_spec(agent).argv[0] for agent in effective_policy.agents
-    }
+    available = effective_policy.agents
     if not request.agent:
-        installed = {
-            agent: name
-            for agent, name in programs.items()
-            if shutil.which(name, path=context.environ.get("PATH"))
-        }
+        installed = tuple(agent for agent in available if _is_installed(context, agent))
         if installed or offers_effects:
-            programs = installed
+            available = installed
     if request.reviewer:
         policy.require_allowed_agent(loaded_policy.policy, request.reviewer)
-        require_on_path(command_lines.resolve_agent_spec(request.reviewer).argv[0], context.environ)
-    for program in programs.values():
-        require_on_path(program, context.environ)
-    available = tuple(agent for agent in effective_policy.agents if agent in programs)
+    for agent in filter(None, (request.reviewer, *available)):
+        command = command_lines.resolve_agent_spec(agent)
+        if not command.endpoint:
+            require_on_path(command.argv[0], context.environ)
     has_budget = effective_policy.budget != policy.Budget()
     paid_agents = (*available, *filter(None, [request.reviewer]))
     if has_budget and (unlimited := budget.describe_unlimited_agents(paid_agents)):
         context.emit("warning", unlimited)
     return msgspec.structs.replace(effective_policy, agents=available)
+
+
+def _is_installed(context: Context, agent: str) -> bool:
+    """Return whether this machine has the program of `agent`, or the settings of its endpoint."""
+    command = command_lines.resolve_agent_spec(agent)
+    if command.endpoint:
+        provider = command.endpoint.provider
+        if context.environ.get(provider.url_variable) or context.environ.get(provider.key_variable):
+            return True
+        if provider != OLLAMA:  # only its server runs on this machine by default
+            return False
+    return shutil.which(command.argv[0], path=context.environ.get("PATH")) is not None
 
 
 def build_work_settings(context: Context, request: WorkRequest, onto: str) -> WorkSettings:

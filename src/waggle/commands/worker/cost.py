@@ -90,7 +90,8 @@ def cost(
     """Show tokens and money spent by agents.
 
     Costs are grouped by task, agent and day (noon to noon), as the agents' clients report them.
-    "Answers" are agent calls for `plan` or for judging. A plan belongs to no task.
+    "Answers" are agent calls for `plan` or for judging, and an endpoint's samples in `decide`. A
+    plan belongs to no task.
     """
     db = context.space.refresh_view()
     begin_ms = 0 if since is None else _parse_since(since, context.runtime.now_ms())

@@ -145,7 +145,7 @@ def plan(
     The agent inspects the repository in a sandbox, and its changes are discarded. You can add all,
     some or none of the tasks. Nothing is added without your confirmation.
     """
-    command_lines.resolve_agent_spec(agent)  # fail early if the agent is invalid
+    command_lines.refuse_endpoints([agent], "inspect the repository")
     tests = tuple(map(context.make_cwd_command_portable, test))
     ensure_store(context)
     key = context.get_stored_idempotency_key()

@@ -9,6 +9,7 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
+from waggle.agents import command_lines
 from waggle.agents.races import race_status, recipients, run_planning
 from waggle.agents.races.revision_requests import (
     find_author_command,
@@ -261,6 +262,8 @@ def _resolve_revising_agent(
         spec = run_planning.anchor_command_paths(requested, context.repository, base, context.cwd)
     else:
         spec = find_author_command(context.space, task.id, candidate_id)
+    if not task.body.wants_answer:
+        command_lines.refuse_endpoints([spec], "revise a change")
     require_runnable_agent(context, [spec], base)
     return spec
 

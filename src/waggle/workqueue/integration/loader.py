@@ -553,7 +553,10 @@ def _failed_for_non_test_reason(candidate: QueuedCandidate | None) -> bool:
 
 def _ended_early_without_change(run: PlannedRun) -> bool:
     changed_nothing = run.status in {"empty", "crashed"} and run.candidate is None
-    return changed_nothing and run.duration_ms < EARLY_EXIT_MS
+    if not (changed_nothing and run.duration_ms < EARLY_EXIT_MS):
+        return False
+    # An endpoint's limit has a status of its own, so it need not be guessed.
+    return not command_lines.resolve_logged_spec(run.command).endpoint
 
 
 def _classify_outcome(run: PlannedRun, candidate: QueuedCandidate | None) -> AttemptOutcome:

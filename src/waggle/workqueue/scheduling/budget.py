@@ -56,7 +56,9 @@ def describe_unlimited_agents(agents: Iterable[str]) -> str | None:
     names = dict.fromkeys(
         command.name
         for command in commands
-        if command.output_format is None or not get_client(command.client).reports_cost
+        if command.endpoint
+        or command.output_format is None
+        or not get_client(command.client).reports_cost
     )
     if not names:
         return None

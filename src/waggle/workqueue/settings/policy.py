@@ -383,7 +383,7 @@ def _find_invalid_value(policy: WorkPolicy) -> str | None:
             client_names = ", ".join(client.name for client in CLIENTS)
             return (
                 f"agents: {agent!r} is not a known client; use one of {client_names}, or a form "
-                "such as NAME:MODEL"
+                "such as NAME:MODEL or ollama:MODEL, without options"
             )
     for name, dollars in (("night", policy.budget.night), ("task", policy.budget.task)):
         if dollars is not None and not math.isfinite(dollars):
@@ -399,7 +399,7 @@ def _is_known_client(agent: str) -> bool:
     if command.acp:
         return shlex.join(command.argv) in acp.COMMANDS
     # An option could run a program or send a key elsewhere, which no committed file may decide.
-    return command.preset and len(command.argv) == 1
+    return (command.preset or command.endpoint is not None) and len(command.argv) == 1
 
 
 def _list_unknown_settings(document: Mapping[str, Any]) -> list[str]:
@@ -552,6 +552,8 @@ def _matches_allowed_agent(allowed: str, agent: str) -> bool:
         command_lines.resolve_agent_spec(allowed),
         command_lines.resolve_agent_spec(agent),
     )
+    if permitted.endpoint:
+        return permitted.vendor == requested.vendor
     return permitted.client == requested.client and permitted.model in {None, requested.model}
 
 

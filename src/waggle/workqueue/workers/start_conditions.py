@@ -90,7 +90,7 @@ class StartConditions(Struct, frozen=True):
             or not task.is_trusted
             or not (self.has_baseline or task.wants_answer)
             or not {*self.options.labels} <= {*task.labels}
-            or not _filter_assigned_agents(task, self.options.agents)
+            or not _filter_suitable_agents(task, self.options.agents)
         ):
             return False
         if task.is_from_forge and not self.allows_forge_tasks:
@@ -102,7 +102,11 @@ class StartConditions(Struct, frozen=True):
         """Return whether the worker has taken as many tasks as it may."""
         return self.options.max_tasks is not None and len(self.taken) >= self.options.max_tasks
 
-    def explain_untrusted_tasks(self, snapshot: Snapshot) -> str:
+    def explain_skipped_tasks(self, snapshot: Snapshot) -> str:
+        """Return why this worker leaves ready tasks that the user may expect it to take, or ""."""
+        return self._explain_untrusted_tasks(snapshot) or self._explain_skipped_changes(snapshot)
+
+    def _explain_untrusted_tasks(self, snapshot: Snapshot) -> str:
         """Return which ready tasks are refused for their origin and how to allow them, or ""."""
         ready = (item.task for item in snapshot.tasks.values() if item.state == "ready")
         untrusted = [
@@ -120,6 +124,23 @@ class StartConditions(Struct, frozen=True):
             f"{devices[0]} is yours, run `waggle members trust {devices[0]} --operator --reason "
             "mine` here, or start this worker in a fresh clone with WAGGLE_INVITE set to the "
             "output of `waggle members invite` there"
+        )
+
+    def _explain_skipped_changes(self, snapshot: Snapshot) -> str:
+        if self.options.has_coding_agent or not self.options.agents:
+            return ""
+        ready = (item.task for item in snapshot.tasks.values() if item.state == "ready")
+        changes = [
+            task
+            for task in map(snapshot.queue.tasks.__getitem__, ready)
+            if not (task.wants_answer or task.assignee) and {*self.options.labels} <= {*task.labels}
+        ]
+        if not changes:
+            return ""
+        return (
+            f"a model without files or tools cannot make a change, so this worker leaves "
+            f"{format_count(len(changes), 'task')}; add a coding client, as in `waggle work "
+            "--agent claude`"
         )
 
     def list_ready_race_tasks(self, snapshot: Snapshot) -> list[str]:
@@ -146,7 +167,7 @@ class StartConditions(Struct, frozen=True):
         """Return why ready tasks cannot start, unless the user's labels or budget are the cause."""
         ready = (item.task for item in snapshot.tasks.values() if item.state == "ready")
         if not any(self.may_take_task(snapshot.queue.tasks[task]) for task in ready):
-            return self.explain_untrusted_tasks(snapshot) or None
+            return self.explain_skipped_tasks(snapshot) or None
         if self.is_budget_spent():
             return None
         if snapshot.queue.paused is not None:
@@ -173,7 +194,7 @@ class StartConditions(Struct, frozen=True):
         finished = current.agents if current else frozenset()
         return [
             agent
-            for agent in _filter_assigned_agents(task, self.options.agents)
+            for agent in _filter_suitable_agents(task, self.options.agents)
             if (self.space.replica, command_lines.abbreviate_home(agent)) not in finished
         ]
 
@@ -187,7 +208,10 @@ class StartConditions(Struct, frozen=True):
         return f"no agent can start before {format_local_time(ends_ms)}: {reason}"
 
 
-def _filter_assigned_agents(task: QueuedTask, agents: Collection[str]) -> list[str]:
+def _filter_suitable_agents(task: QueuedTask, agents: Collection[str]) -> list[str]:
+    """Return those of `agents` that can do `task`, and that it is assigned to if it is assigned."""
+    if not task.wants_answer:
+        agents = [agent for agent in agents if not command_lines.is_endpoint(agent)]
     if not task.assignee:
         return list(agents)
     return [

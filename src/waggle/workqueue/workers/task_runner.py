@@ -22,9 +22,10 @@ from waggle.agents.reviews.answer_jury import AnswerJury, Judges
 from waggle.agents.reviews.comparison import compare_candidates
 from waggle.agents.reviews.pair_review import PairReviewer
 from waggle.agents.runs.attempt import AttemptRunner
+from waggle.agents.runs.endpoint_attempt import EndpointAttempt, get_attempt_class
 from waggle.agents.runs.instructions import build_instructions, describe_pull_request
 from waggle.agents.runs.rebases import apply_change
-from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
+from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions, prepare_for_agents
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
 from waggle.agents.runs.task_text import load_prompt_with_answers
@@ -137,7 +138,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         """Run an agent on a task, test its change, and publish the candidate with its verdict."""
         with contextlib.ExitStack() as stack:
             # Prepare before planning the run, because a failed setup is not an attempt at the task.
-            await self._hold_environment(plan.base, stack)
+            await self._hold_environment(plan.base, stack, [plan.agent])
             task = find_task(self.space.refresh_view(), plan.task)
             run = self._find_resumable_run(
                 task, plan, progress.authors | progress.list_busy_authors()
@@ -148,16 +149,18 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
                 plan = replace(plan, agent=run.command)
             progress.authors.add(f"{self.space.replica}/{run.name}")
             self.listen(Event(event="planned", task=task.id, slot=run.slot, agent=run.name))
-            test_env = await self._hold_environment(run.base or plan.base, stack)
+            test_env = await self._hold_environment(run.base or plan.base, stack, [plan.agent])
             if not is_forge_task(self.space.refresh_view(), task.id):
                 test_env = self.forge_guard.reopen_for_local_task(test_env)
             await self._run_agent(task, run, plan, test_env, progress)
 
-    async def _hold_environment(self, commit: str, stack: contextlib.ExitStack) -> TestEnvironment:
-        """Return the environment of `commit`, which is not removed until `stack` closes."""
+    async def _hold_environment(
+        self, commit: str, stack: contextlib.ExitStack, agents: Collection[str]
+    ) -> TestEnvironment:
+        """Return the environment of `commit` for `agents`, which is kept until `stack` closes."""
         self.bases.append(commit)
         stack.callback(self.bases.remove, commit)
-        return await self.delivery.tests.runner.environments.prepare(commit)
+        return await prepare_for_agents(self.delivery.tests.runner.environments, commit, agents)
 
     async def _run_agent(
         self,
@@ -191,7 +194,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             progress.wakeup.set()
             return await self._deliver(delivery, submission)
 
-        attempt = AttemptRunner(
+        attempt = get_attempt_class(run)(
             self.space,
             task,
             run,
@@ -210,6 +213,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             attempt.is_rebase = bool(plan.rebases)
         adopted = None
         try:
+            if isinstance(attempt, EndpointAttempt):
+                await attempt.answer_question()
+                return
             tree = await attempt.get_or_create_worktree()
             adopted, delivery.plan = finished_runs.adopt_finished_work(attempt, plan)
             async with finished_runs.discard_exit_if_signaled(attempt, submitted):
@@ -346,7 +352,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             ),
         )
         with contextlib.ExitStack() as stack:
-            await self._hold_environment(plan.base, stack)
+            await self._hold_environment(plan.base, stack, jury.judges.list_specs().values())
             await jury.decide()
 
     def list_judges(self, resting_agents: Collection[str] = ()) -> Judges:

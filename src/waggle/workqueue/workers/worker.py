@@ -73,7 +73,7 @@ class Worker:
         """The target commit whose policy was last loaded."""
         self._policy_error = ""
         """Why that policy prevents agents from starting, or ""."""
-        self._reported_untrusted = ""
+        self._reported_skipped = ""
         self._reported_delays: set[tuple[str, str]] = set()
         self._reported_block_reason = ""
         """The last reported reason that no agents start."""
@@ -260,10 +260,10 @@ class Worker:
         if self.branch_tester.has_first_baseline or _needs_baseline(snapshot, self.conditions):
             await self.branch_tester.follow_target(snapshot)
             _require_startable_tests(self.branch_tester.tests.start_error, self.options)
-        untrusted = self.conditions.explain_untrusted_tasks(snapshot)
-        if untrusted and untrusted != self._reported_untrusted:
-            self._notify("warning", untrusted)
-        self._reported_untrusted = untrusted
+        skipped = self.conditions.explain_skipped_tasks(snapshot)
+        if skipped and skipped != self._reported_skipped:
+            self._notify("warning", skipped)
+        self._reported_skipped = skipped
         return snapshot, pause_s
 
     async def sync_and_refresh(self) -> tuple[Snapshot, float]:
@@ -418,7 +418,7 @@ class Worker:
 
 def _require_startable_tests(start_error: str, options: WorkerOptions) -> None:
     """Raise `environment` rather than pay agents for changes that cannot be accepted."""
-    if start_error and options.agents and not options.allows_failing_target:
+    if start_error and options.has_coding_agent and not options.allows_failing_target:
         raise WaggleError(
             "environment",
             f"no agent is started, because {start_error}",
@@ -433,7 +433,7 @@ def _needs_baseline(snapshot: Snapshot, conditions: StartConditions) -> bool:
     if snapshot.review_branch.commits:
         return True
     if not snapshot.queue.answers:  # broken tests are reported before the first task arrives
-        return bool(conditions.options.agents)
+        return conditions.options.has_coding_agent
     unfinished = [
         snapshot.queue.tasks[task]
         for task, scheduled in snapshot.tasks.items()

@@ -8,6 +8,7 @@ from typing import Protocol
 
 from msgspec import Struct
 
+from waggle.agents.command_lines import is_endpoint
 from waggle.agents.events import EventName
 from waggle.errors import BusyError, WaggleError
 from waggle.git.locate import Repository
@@ -52,6 +53,11 @@ class WorkerOptions(Struct, frozen=True, kw_only=True):
     """The spending limit for all attempts at one task."""
     since_ms: int = 0
     """The start of the budget period."""
+
+    @property
+    def has_coding_agent(self) -> bool:
+        """Whether one of its agents can make a change, as an endpoint cannot."""
+        return not all(map(is_endpoint, self.agents))
 
 
 class WorkerConfig(Struct, frozen=True, kw_only=True):

@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.reviews.reviewer import find_review_mark
 from waggle.agents.runs.run_answers import Reply, parse_reply
 from waggle.clients import get_client
@@ -94,13 +95,20 @@ def test_a_long_output_is_cleaned_in_linear_time(unit):
         ("Hm.\n<think>\nVOTE 1: UP\n</think>\nNo.", "Hm.\nNo."),
         ("Thinking...\nAPPROVE\n...done thinking.\n\nREJECT", "REJECT"),
         ("A banner\nThinking...\nAPPROVE\n...done thinking.\n\nNo", "No"),
-        ("<think>\nAPPROVE", ""),
-        ("Thinking...\nAPPROVE", ""),
-        ("ANSWER: 1\n<think>\nOr is it", ""),
+        ("<think>\nAPPROVE", None),
+        ("ANSWER: 1\n<think>\nOr is it", None),
     ],
 )
 def test_reasoning_is_removed(text, expected):
     assert clean_reply(text) == expected
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"), [("sh -c 'ollama run qwen3'", None), ("sh a.sh", "Thinking...\nAPPROVE")]
+)
+def test_only_ollama_is_cut_off_while_thinking(spec, expected):
+    is_ollama_run = resolve_agent_spec(spec).is_ollama_run
+    assert clean_reply("Thinking...\nAPPROVE", is_ollama_run=is_ollama_run) == expected
 
 
 @pytest.mark.parametrize(
@@ -126,11 +134,11 @@ def test_an_answer_about_reasoning_is_kept(text):
         ([say("ANSWER: 1"), HOOK, say("ANSWER: 2"), HOOK, say("Done.")], "ANSWER: 2"),
         ([say("1"), say("ANSWER: 2", parent="toolu_1")], "1"),
         ([say("1"), HOOK, say("2")], "2"),
-        ([say("ANSWER: 1"), HOOK, say("Actually, it is 2.")], "Actually, it is 2."),
+        ([say("ANSWER: 1"), HOOK, say("The background task failed.")], "ANSWER: 1"),
         ([say("ANSWER: 1"), HOOK, say("QUESTION: Why?"), HOOK, say("Done.")], "QUESTION: Why?"),
         ([say("QUESTION: Is it used?"), call(), say("1")], "1"),
         ([say("ANSWER: 1"), finish(), RESTART_LINE, say("2")], "2"),
-        ([say("ANSWER: 1"), HOOK, say("<think>ANSWER: 2")], ""),
+        ([say("ANSWER: 1"), HOOK, say("<think>ANSWER: 2")], "ANSWER: 1"),
     ],
 )
 def test_the_last_marked_message_of_the_main_agent_counts(events, expected):

@@ -1,0 +1,104 @@
+"""An endpoint's attempt at a question: one call from this process, without a checkout."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+
+from waggle.agents import command_lines
+from waggle.agents.runs import run_answers
+from waggle.agents.runs.attempt import AttemptRunner
+from waggle.agents.runs.instructions import build_endpoint_prompt
+from waggle.agents.runs.reports import AgentReport
+from waggle.agents.runs.steering import RunBriefing, is_run_stopped
+from waggle.clients.endpoints.replies import EndpointFailure, EndpointReply
+from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS
+from waggle.sandbox.process import ProcessEnd
+from waggle.state.runs import EndStatus, Run
+
+_DEVICE_DIGITS = 7
+"""How much of a replica's id goes into the seeds of its samples."""
+
+
+class EndpointAttempt(AttemptRunner):
+    """Asks a model, publishes its answer, and records how the run ended."""
+
+    async def answer_question(self) -> None:
+        """Run the attempt to its end, in place of `execute`."""
+        os.makedirs(os.path.dirname(self.log_path), exist_ok=True)
+        self.conversation.reader = self.conversation.build_reader_from_log()
+        self.is_stopped |= is_run_stopped(self.space, self.run)
+        clock = asyncio.get_running_loop().time
+        started_s, failure, timed_out = clock(), None, False
+        # A kill may have come between the answer and the end of the run.
+        if not run_answers.find_published_answer(self):
+            try:
+                async with asyncio.timeout(self.options.timeout_s):
+                    failure = await self._ask_until_current()
+            except TimeoutError:  # the run's end says so
+                timed_out = True
+        duration_ms = round((clock() - started_s) * 1000)
+        self._end_run(failure, ProcessEnd(exit=0, timed_out=timed_out, duration_ms=duration_ms))
+
+    async def _ask_until_current(self) -> EndpointFailure | None:
+        """Ask again whenever the task is edited or gets a message; return the last failure."""
+        while not self.is_stopped:
+            briefing = self.steering.build_briefing(self._planned_prompt)
+            self.prompt = briefing.prompt
+            self.steering.record_offer(briefing, self.log_path)
+            self._emit("started", log=self.log_path, message="; ".join(briefing.summary) or None)
+            reply = await self._call_unless_interrupted(briefing)
+            if reply is not None and (reply.failure or not self.steering.has_news()):
+                return reply.failure
+        return None
+
+    async def _call_unless_interrupted(self, briefing: RunBriefing) -> EndpointReply | None:
+        from waggle.agents.runs import endpoint_calls  # httpx is slow to load
+
+        assert self.command.endpoint  # noqa: S101 - see `get_attempt_class`
+        call = endpoint_calls.EndpointCall(
+            endpoint=self.command.endpoint,
+            prompt=build_endpoint_prompt(self.task, briefing.prompt),
+            environ=self.run_context.test_env.environ,
+            now_ms=self.space.runtime.now_ms,
+            silence_s=self.options.silence_s,
+            attachments=briefing.attachments,
+            schema=self.task.body.schema,
+            # Slots repeat on other devices, whose samples must not be copies of this one.
+            number=int(self.space.replica[:_DEVICE_DIGITS], 16) + self.run.slot,
+            on_wait=lambda message: self._emit("warning", message=message),
+        )
+        has_ended = asyncio.Event()
+        request = asyncio.create_task(endpoint_calls.call_endpoint(call))
+        request.add_done_callback(lambda _task: has_ended.set())
+        try:
+            action = await self.steering.wait_for_action(briefing, has_ended, lambda: True)
+        finally:
+            request.cancel()
+            await asyncio.wait({request})
+        self.is_stopped = action == "stop"
+        if request.cancelled():
+            return None
+        reply = request.result()
+        reader = self.conversation.reader
+        reader.reply.forget()  # an earlier reply was to an earlier text
+        reader.feed(endpoint_calls.append_to_transcript(self.log_path, reply))
+        return reply
+
+    def _end_run(self, failure: EndpointFailure | None, end: ProcessEnd) -> None:
+        if self.is_stopped:
+            self._record_run_end("stopped", end, "stopped by the user")
+        elif failure is None:
+            said = self.conversation.reader.read_reply()
+            self._end_with_answer(AgentReport(), said, "timeout" if end.timed_out else "done", end)
+        elif failure.kind in PAUSING_ERROR_KINDS:
+            self._record_run_end("paused", end, failure.text)
+        else:
+            run_answers.record_failed_sample(self, failure.text)
+            status: EndStatus = "empty" if failure.is_bad_sample else "crashed"
+            self._record_run_end(status, end, failure.text)
+
+
+def get_attempt_class(run: Run) -> type[AttemptRunner]:
+    """Return the class that executes `run`."""
+    return EndpointAttempt if command_lines.is_endpoint(run.command) else AttemptRunner

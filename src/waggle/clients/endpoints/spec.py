@@ -1,0 +1,192 @@
+"""The providers of endpoints, and the options of `PROVIDER:MODEL [OPTIONS]`."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from urllib.parse import urlsplit
+
+from msgspec import Struct
+
+
+class EndpointProvider(Struct, frozen=True, kw_only=True):
+    """A kind of server, and how its own tools find it."""
+
+    name: str
+    default_url: str
+    url_variable: str
+    key_variable: str
+    max_tokens_field: str
+    """The field that limits a reply. Ollama ignores OpenAI's current one."""
+    source: str
+    note: str
+
+
+OPENAI = EndpointProvider(
+    name="openai",
+    default_url="https://api.openai.com/v1",
+    url_variable="OPENAI_BASE_URL",
+    key_variable="OPENAI_API_KEY",
+    max_tokens_field="max_completion_tokens",
+    source="https://platform.openai.com/docs/api-reference/chat",
+    note="One call to OpenAI or any compatible server. It answers, judges and reviews.",
+)
+OLLAMA = EndpointProvider(
+    name="ollama",
+    default_url="http://127.0.0.1:11434/v1",
+    url_variable="OLLAMA_HOST",
+    key_variable="OLLAMA_API_KEY",
+    max_tokens_field="max_tokens",
+    source="https://docs.ollama.com/api/openai-compatibility",
+    note="One call to a model that Ollama serves. It answers, judges and reviews.",
+)
+PROVIDERS = {provider.name: provider for provider in (OLLAMA, OPENAI)}
+
+_RESERVED_FIELDS = frozenset({"model", "messages", "stream", "n", "seed", "response_format"})
+"""The fields of a request that `--param` cannot set, because counting depends on them."""
+
+
+class ModelEndpoint(Struct, frozen=True, kw_only=True):
+    """A model, and what the user has set for its requests."""
+
+    provider: EndpointProvider
+    model: str
+    base_url: str | None = None
+    key_variable: str
+    """The variable that holds the key, or "" to send none."""
+    system: str | None = None
+    seed: int | None = None
+    max_tokens: int | None = None
+    fields: Mapping[str, object] = {}
+    """Further fields of each request."""
+
+    @property
+    def wraps_schema(self) -> bool:
+        """Whether its server may take only an object as a schema, as OpenAI's does."""
+        return self.provider != OLLAMA
+
+
+def _parse_number(text: str) -> float:
+    number = float(text)
+    if not (math.isfinite(number) and number >= 0):
+        raise ValueError(text)
+    return number
+
+
+def _parse_count(text: str) -> int:
+    if not re.fullmatch(r"[0-9]{1,9}", text):
+        raise ValueError(text)
+    return int(text)
+
+
+_NUMBER = (_parse_number, "a number that is not negative")
+_COUNT = (_parse_count, "a whole number of at most nine digits")
+_TEXT = (str, "text")
+OPTIONS: Mapping[str, tuple[Callable[[str], object], str]] = {
+    "--base-url": _TEXT,
+    "--api-key-env": _TEXT,
+    "--system": _TEXT,
+    "--temperature": _NUMBER,
+    "--top-p": _NUMBER,
+    "--max-tokens": _COUNT,
+    "--seed": _COUNT,
+    "--reasoning-effort": _TEXT,
+    "--param": _TEXT,
+}
+"""The parser of each option's value, and what it expects."""
+
+
+def parse_endpoint(provider: EndpointProvider, model: str, args: Sequence[str]) -> ModelEndpoint:
+    """Return the endpoint for `model` with the options `args`, or raise ValueError.
+
+    The error never repeats a value, which may be a key.
+    """
+    if not model:
+        raise ValueError(f"the model is missing; write {provider.name}:MODEL")
+    texts: dict[str, str] = {}
+    counts: dict[str, int] = {}
+    fields: dict[str, object] = {}
+    for option, text in _iter_options(args):
+        value = _parse_value(option, text)
+        if option == "--param":
+            fields.update([_parse_field(text)])
+        elif option in {"--temperature", "--top-p", "--reasoning-effort"}:
+            fields[option.removeprefix("--").replace("-", "_")] = value
+        elif isinstance(value, int):
+            counts[option] = value
+        else:
+            texts[option] = text
+    if "--base-url" in texts:
+        _check_base_url(provider, texts["--base-url"])
+    key_variable = texts.get("--api-key-env", provider.key_variable)
+    if not re.fullmatch(r"([A-Z_][A-Z0-9_]*)?", key_variable):
+        raise ValueError("--api-key-env takes the name of a variable, such as GROQ_API_KEY")
+    return ModelEndpoint(
+        provider=provider,
+        model=model,
+        base_url=texts.get("--base-url"),
+        key_variable=key_variable,
+        system=texts.get("--system"),
+        seed=counts.get("--seed"),
+        max_tokens=counts.get("--max-tokens"),
+        fields=fields,
+    )
+
+
+def _iter_options(args: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Yield each option in `args` with its value, which follows it or its equals sign."""
+    remaining = iter(args)
+    for arg in remaining:
+        option, equals, attached_value = arg.partition("=")
+        if option == "--api-key":
+            raise ValueError("a command line is logged, so name the key with --api-key-env NAME")
+        if option not in OPTIONS:
+            subject = option if option.startswith("-") else "an argument"
+            raise ValueError(f"{subject} is not one of its options: {', '.join(OPTIONS)}")
+        value = attached_value if equals else next(remaining, None)
+        if value is None:
+            raise ValueError(f"{option} needs a value")
+        yield option, value
+
+
+def _parse_value(option: str, text: str) -> object:
+    parse, expected = OPTIONS[option]
+    try:
+        return parse(text)
+    except ValueError:
+        raise ValueError(f"{option} takes {expected}") from None
+
+
+def _parse_field(text: str) -> tuple[str, object]:
+    """Return the name and the value in `NAME=VALUE`. A value that is not JSON is a string."""
+    name, equals, value = text.partition("=")
+    if not (name and equals):
+        raise ValueError("--param takes NAME=VALUE")
+    if name in _RESERVED_FIELDS:
+        raise ValueError(f"--param cannot set {name}, which waggle controls")
+    try:
+        return name, json.loads(value, parse_constant=str)
+    except (ValueError, RecursionError):
+        return name, value
+
+
+def is_http_url(url: str) -> bool:
+    """Return whether `url` names a host to reach with HTTP or HTTPS."""
+    try:
+        parts = urlsplit(url)
+        return parts.scheme in {"http", "https"} and bool(parts.hostname) and parts.port != 0
+    except ValueError:  # the port or the address is malformed
+        return False
+
+
+def _check_base_url(provider: EndpointProvider, url: str) -> None:
+    if not is_http_url(url):
+        raise ValueError("--base-url takes a URL, such as http://127.0.0.1:8080/v1")
+    parts = urlsplit(url)
+    if "@" in parts.netloc or parts.query:
+        raise ValueError(
+            "a command line is logged, so put a URL with a password or a query into "
+            f"{provider.url_variable}"
+        )
