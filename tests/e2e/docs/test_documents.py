@@ -31,6 +31,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from tests.support import model_server
 
 DOCS = Path(__file__).parents[3] / "docs"
 EXAMPLES = DOCS.with_name("examples")
@@ -41,6 +42,7 @@ DOCUMENTS = {
 }
 FORGE_TUTORIAL = "first-pull-request"
 """It needs a forge, so test_forge_tutorial.py runs it."""
+MODEL_TUTORIAL = "local-model"
 BLOCK = re.compile(
     r"<!-- capture (\w+): (.*?) -->|^```console\n(.*?)^```$", re.DOTALL | re.MULTILINE
 )
@@ -197,10 +199,24 @@ def run_until_command(shell_session: ShellSession, name: str, command: str) -> N
     run_examples(shell_session, name, text[: text.index(f"```console\n$ {command}\n")])
 
 
-@pytest.mark.parametrize("name", sorted(DOCUMENTS.keys() - {FORGE_TUTORIAL}))
+@pytest.mark.parametrize("name", sorted(DOCUMENTS.keys() - {FORGE_TUTORIAL, MODEL_TUTORIAL}))
 def test_document_output_matches(name: str, shell_session: ShellSession) -> None:
     commands = run_examples(shell_session, name, DOCUMENTS[name].read_text())
     assert commands > 3, "the document shows nothing"
+
+
+def test_model_tutorial_output_matches(shell_session: ShellSession) -> None:
+    """A real model's replies vary, so a fake gives those that the tutorial shows."""
+
+    def reply(request: model_server.Request) -> model_server.Completion:
+        if "planet" in request.prompt:
+            return model_server.text("ANSWER: Mercury")
+        return model_server.text("23")
+
+    with model_server.run_model_server(model_server.Ollama(["smollm2"]), reply) as server:
+        shell_session.env["OLLAMA_HOST"] = server.url
+        run_examples(shell_session, MODEL_TUTORIAL, DOCUMENTS[MODEL_TUTORIAL].read_text())
+    assert len(server.chat_requests) == 3
 
 
 def test_expected_documents_exist() -> None:

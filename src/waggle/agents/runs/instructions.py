@@ -112,10 +112,10 @@ def build_endpoint_prompt(task: Task, prompt: str) -> str:
     """Return `prompt` with the text that tells a plain model how to answer `task`."""
     question = find_text_before_answers(prompt)
     if not task.body.schema:  # otherwise it asks for JSON, and the server may allow nothing else
-        # A model without a reasoning phase of its own can think only before its conclusion.
+        # Asked to end with the marker instead, a small model answers first and then invents more.
         prompt += (
-            f"\n\nEnd your reply with a line that starts with `{ANSWER_MARKER}`, followed by your "
-            "bare conclusion in as few words as the question allows."
+            f"\n\nStart your reply with `{ANSWER_MARKER}` and your bare conclusion, in as few "
+            "words as the question allows. Give any evidence after a blank line."
         )
     # A small model answers the last question that it reads, which would be a dependency's.
     if 0 < len(question) <= REPEATED_QUESTION_CHARS_MAX:
