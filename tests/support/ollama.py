@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -51,6 +51,31 @@ class OllamaServer:
         `num_ctx` and `num_predict`.
         """
         text = CHATML_MODELFILE.format(weights=weights.resolve())
+        self._create_model(name, text, parameters, quantize)
+
+    def derive_model(
+        self,
+        name: str,
+        base: str,
+        system: str,
+        examples: Iterable[tuple[str, str]],
+        **parameters: float,
+    ) -> None:
+        """Create `name` from the model `base`, whose chats start with `system` and `examples`."""
+        text = f'FROM {base}\nSYSTEM """{system}"""\n'
+        for prompt, reply in examples:
+            text += f'MESSAGE user """{prompt}"""\nMESSAGE assistant """{reply}"""\n'
+        self._create_model(name, text, parameters, None)
+
+    def has_model(self, name: str) -> bool:
+        """Return whether the model `name` exists."""
+        argv = ["ollama", "show", name]
+        completed = subprocess.run(argv, env=self.environment, capture_output=True, check=False)
+        return completed.returncode == 0
+
+    def _create_model(
+        self, name: str, text: str, parameters: dict[str, float], quantize: str | None
+    ) -> None:
         for parameter, value in parameters.items():
             text += f"PARAMETER {parameter} {value}\n"
         modelfile = self._directory / "Modelfile"
