@@ -4,6 +4,7 @@ BENCHMARKS = {
     "speed": ("speed", "the cost of commands, appends and a large log"),
     "pace": ("pace", "what waggle adds to a task, beside a plain script"),
     "decide": ("decide", "the cost and the accuracy of steps that are decided by counting"),
+    "models": ("models", "what votes, a check and a larger model do for a real model's chains"),
     "fleet": ("fleet", "many short-lived workers on one git remote"),
     "steering": ("steering", "the delay until a running agent has a message"),
     "sandbox": ("sandbox", "the cost of each sandbox backend, also with a large node_modules"),
