@@ -7,7 +7,7 @@ from enum import Enum
 from msgspec import Struct
 
 SYSTEM = "Reply with the number only."
-REPLY_TOKENS_MAX = 6
+REPLY_TOKENS_MAX = 16
 TEMPERATURE = 0.7
 ATTEMPTS = 8
 """What `decide` allows for a lead of 2, and what the check gets too."""

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 import httpx
+from tests.support import model_server
 
 from bench.models.arms import (
     GREEDY,
@@ -24,27 +25,30 @@ from bench.models.workload import EXAMPLES, STEPS, Step, build_chain
 from waggle.api.space import Space
 from waggle.api.step_agents import StepAgent
 from waggle.api.step_result import DecidedStep, OpenQuestionError
+from waggle.clients.reply_schemas import VALUE_KEY
 
 SEEDS_PER_STEP = 100
 SILENCE_S_MAX = 600
 
 
 async def build_examples(space: Space, form: PromptForm) -> list[tuple[str, str]]:
-    """Return the prompt and the reply of each example, worded as `decide` words a step."""
-    examples = []
-
-    def answer(step: Step, prompt: str) -> int:
-        shown = step.question if form is PromptForm.BARE else prompt
-        examples.append((shown, str(step.total)))
-        return step.total
-
-    after = None
-    for step in EXAMPLES:
-        agent = partial(answer, step)
-        decided = await space.decide(step.question, agents=agent, lead=1, type=int, after=after)
-        if form is PromptForm.LINKED:
-            after = decided
-    return examples
+    """Return the prompt and the reply of each example, worded as those of an endpoint are."""
+    if form is PromptForm.BARE:
+        return [(step.question, str(step.total)) for step in EXAMPLES]
+    replies = [json.dumps({VALUE_KEY: step.total}) for step in EXAMPLES]
+    remaining = iter(replies)
+    provider = model_server.Ollama(["example"])
+    with model_server.run_model_server(
+        provider, lambda _request: model_server.text(next(remaining))
+    ) as server:
+        agent = f"ollama:example --base-url {server.base_url}"
+        after = None
+        for step in EXAMPLES:
+            decided = await space.decide(step.question, agents=agent, lead=1, type=int, after=after)
+            if form is PromptForm.LINKED:
+                after = decided
+    prompts = [request.prompt for request in server.chat_requests]
+    return list(zip(prompts, replies, strict=True))
 
 
 class ChainRunner:

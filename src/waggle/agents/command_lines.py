@@ -77,6 +77,14 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
     """The model that is called in place of a program. `argv` then starts with its provider."""
 
     @property
+    def judges_unasked(self) -> bool:
+        """Whether it votes and reviews if the user has named no judge.
+
+        A plain command may not understand the request, and neither may a small model.
+        """
+        return self.client is not None or self.acp
+
+    @property
     def is_ollama_run(self) -> bool:
         """Whether the command line has `ollama run`, perhaps for a shell or a container."""
         return re.search(r"\bollama run\b", " ".join(self.argv)) is not None

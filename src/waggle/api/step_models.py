@@ -14,7 +14,6 @@ from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.agents.runs.endpoint_calls import EndpointCall
 from waggle.agents.runs.instructions import build_endpoint_prompt
 from waggle.agents.runs.run_answers import parse_reply
-from waggle.agents.runs.schema_options import select_schema
 from waggle.agents.runs.task_text import list_answer_files
 from waggle.api.step_agents import SampleTurn
 from waggle.clients.endpoints.replies import EndpointReply
@@ -77,7 +76,7 @@ class ModelTurn:
         by = self._identify_author(reply)
         if failure is None:
             message = ReplyMessage(whole=clean_reply(reply.text) or "")
-            answer = parse_reply(message, select_schema(self._command, self._task.body.schema))
+            answer = parse_reply(message, self._task.body.schema)
             body = samples.build_sample(
                 self._task,
                 answer.text,

@@ -45,7 +45,7 @@ def test_models_and_functions_count_together_and_are_asked_only_once(space, serv
     assert (step.samples, "41" in step.text) == (2, False)
     assert decide(space, [GPT, lambda _: "0"]) == step
     (request,) = server.requests
-    assert "ANSWER:" in request.prompt
+    assert "only the answer" in request.prompt
     assert space.cost(step.task).total.tokens > len(request.prompt.split())
     log = "".join(entry.line for entry in space.log(limit=0).entries)
     assert "gpt-5-mini-2025-08-07" in log

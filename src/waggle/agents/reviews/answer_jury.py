@@ -50,7 +50,7 @@ class Judges(Struct, frozen=True, kw_only=True):
         specs = {}
         for spec in [self.named] if self.named else self.agents:
             command = command_lines.resolve_agent_spec(spec)
-            if self.named or command.output_format is not None:
+            if self.named or command.judges_unasked:
                 specs[command.name[: NAME_CHARS_MAX - len(JUDGE_SUFFIX)] + JUDGE_SUFFIX] = spec
         return dict(list(specs.items())[:JUDGES_MAX])
 

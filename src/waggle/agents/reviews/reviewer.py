@@ -169,15 +169,13 @@ def record_review(
 def choose_reviewer(authors: Sequence[str], agents: Sequence[str]) -> str | None:
     """Return which of `agents` reviews the work of the agents `authors`, or None if none can.
 
-    A client is preferred to an endpoint, which cannot run the code; then another vendor, and then
-    another model. A plain command line is never chosen, because it may not understand the request.
+    Another vendor is preferred, then another model.
     """
     writers = [command_lines.resolve_agent_spec(author) for author in authors]
     commands = {spec: command_lines.resolve_agent_spec(spec) for spec in agents}
     return min(
-        (spec for spec, command in commands.items() if command.output_format is not None),
+        (spec for spec, command in commands.items() if command.judges_unasked),
         key=lambda spec: (
-            commands[spec].endpoint is not None,
             commands[spec].vendor in {writer.vendor for writer in writers},
             (commands[spec].vendor, commands[spec].model)
             in {(writer.vendor, writer.model) for writer in writers},

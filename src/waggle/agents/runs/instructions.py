@@ -47,6 +47,12 @@ _AUTHOR_RULES = (
         f" starts with `{FOLLOW_UP_MARKER}`. The maintainer decides whether it becomes a task."
     ),
 )
+_BARE_FORMAT = "\n\nReply with only the answer, in as few words as the question allows."
+"""For counting. A small model drops a marker, and then its evidence hides an agreement."""
+_MARKED_FORMAT = (
+    f"\n\nStart your reply with `{ANSWER_MARKER}` and your bare conclusion, in as few words as the "
+    "question allows. Give any evidence after a blank line."
+)
 
 
 def build_race_instructions(command: command_lines.AgentCommand, task: Task) -> str:
@@ -112,11 +118,7 @@ def build_endpoint_prompt(task: Task, prompt: str) -> str:
     """Return `prompt` with the text that tells a plain model how to answer `task`."""
     question = find_text_before_answers(prompt)
     if not task.body.schema:  # otherwise it asks for JSON, and the server may allow nothing else
-        # Asked to end with the marker instead, a small model answers first and then invents more.
-        prompt += (
-            f"\n\nStart your reply with `{ANSWER_MARKER}` and your bare conclusion, in as few "
-            "words as the question allows. Give any evidence after a blank line."
-        )
+        prompt += _BARE_FORMAT if task.body.lead else _MARKED_FORMAT
     # A small model answers the last question that it reads, which would be a dependency's.
     if 0 < len(question) <= REPEATED_QUESTION_CHARS_MAX:
         prompt += f"\n\nNow answer this:\n\n{question}"

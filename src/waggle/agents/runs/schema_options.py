@@ -22,7 +22,7 @@ SCHEMA_FILE = ".waggle-schema.json"
 def select_schema(command: AgentCommand, schema: str | None) -> str | None:
     """Return `schema` if `command` gets it in the form of `wrap_schema`, and otherwise None."""
     if command.endpoint:
-        return schema if command.endpoint.wraps_schema else None
+        return schema
     option = get_client(command.client).schema_option
     if not (schema and option and command.preset):
         return None

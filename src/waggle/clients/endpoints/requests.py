@@ -6,7 +6,6 @@ user has set, because servers ignore or refuse each other's parameters.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from urllib.parse import urlsplit, urlunsplit
 
@@ -119,13 +118,14 @@ def build_request_body(
     if endpoint.seed is not None:  # with one seed, all samples would be the same and would agree
         body["seed"] = (endpoint.seed + number) % _SEEDS
     if schema:
-        body["response_format"] = _build_response_format(endpoint, schema)
+        body["response_format"] = _build_response_format(schema)
     return {**body, **endpoint.fields}
 
 
-def _build_response_format(endpoint: ModelEndpoint, schema: str) -> dict[str, object]:
-    described: dict[str, object] = {"name": "answer", "schema": json.loads(schema)}
-    if endpoint.wraps_schema:
-        wrapped = reply_schemas.wrap_schema(schema)
-        described |= {"schema": wrapped, "strict": reply_schemas.fits_strict_mode(wrapped)}
+def _build_response_format(schema: str) -> dict[str, object]:
+    # OpenAI takes only an object. Ollama takes a bare integer too, but that cuts a reply such as
+    # "391 / 17 = 23" down to 391.
+    wrapped = reply_schemas.wrap_schema(schema)
+    is_strict = reply_schemas.fits_strict_mode(wrapped)
+    described = {"name": "answer", "schema": wrapped, "strict": is_strict}
     return {"type": "json_schema", "json_schema": described}

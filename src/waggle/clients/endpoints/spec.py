@@ -62,11 +62,6 @@ class ModelEndpoint(Struct, frozen=True, kw_only=True):
     fields: Mapping[str, object] = {}
     """Further fields of each request."""
 
-    @property
-    def wraps_schema(self) -> bool:
-        """Whether its server may take only an object as a schema, as OpenAI's does."""
-        return self.provider != OLLAMA
-
 
 def _parse_number(text: str) -> float:
     number = float(text)
