@@ -66,6 +66,6 @@ async def prepare_for_agents(
     environments: EnvironmentCache, commit: str, specs: Collection[str]
 ) -> TestEnvironment:
     """Return the environment in which the agents `specs` work on `commit`. Raise SetupError."""
-    if specs and all(map(is_endpoint, specs)):  # they run nothing, so the setup can be spared
+    if all(map(is_endpoint, specs)):  # they run nothing, so the setup can be spared
         return environments.base_env
     return await environments.prepare(commit)
