@@ -211,7 +211,12 @@ def expand_home(spec: str) -> str:
 
 def resolve_logged_spec(spec: str) -> AgentCommand:
     """Return the command for an agent as the log records it, with `~` for the home directory."""
-    return resolve_agent_spec(expand_home(spec))
+    spec = expand_home(spec)
+    try:
+        return resolve_agent_spec(spec)
+    except InvalidError:  # another version may have accepted options that this one refuses
+        name, is_acp, line = split_agent_spec(spec)
+        return _build_plain_command(name, _split_command_line(spec, line), is_acp=is_acp)
 
 
 def is_client(spec: str) -> bool:
@@ -221,7 +226,7 @@ def is_client(spec: str) -> bool:
 
 def is_endpoint(spec: str) -> bool:
     """Return whether `spec` is a model that waggle calls directly, which has no files or tools."""
-    return resolve_agent_spec(spec).endpoint is not None
+    return resolve_logged_spec(spec).endpoint is not None
 
 
 def refuse_endpoints(specs: Iterable[str], job: str, alternative: str = "") -> None:

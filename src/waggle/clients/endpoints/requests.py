@@ -17,6 +17,8 @@ from waggle.errors import WaggleError
 
 _OLLAMA_PORT = 11434
 _SEEDS = 2**31
+_SECRET_CHARS_MIN = 8
+"""A shorter key is a placeholder such as "x", and hiding it would garble a message."""
 
 
 class ServerAddress(Struct, frozen=True, kw_only=True):
@@ -51,7 +53,7 @@ class ServerAddress(Struct, frozen=True, kw_only=True):
         """Return `text` without the key and the private parts of the URL."""
         parts = urlsplit(self.base_url)
         for secret in (self.key, parts.password, parts.query):
-            if secret:
+            if secret and len(secret) >= _SECRET_CHARS_MIN:
                 text = text.replace(secret, "[secret]")
         return text
 

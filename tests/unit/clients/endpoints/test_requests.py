@@ -2,7 +2,7 @@
 
 import pytest
 
-from waggle.agents.command_lines import resolve_agent_spec
+from waggle.agents.command_lines import resolve_agent_spec, resolve_logged_spec
 from waggle.clients.endpoints.requests import build_request_body, find_server
 from waggle.errors import WaggleError
 
@@ -56,6 +56,10 @@ def test_invalid_option_is_refused_without_repeating_a_key(options, expected):
     with pytest.raises(WaggleError, match=expected) as raised:
         parse(f"openai:small {options}")
     assert KEY not in f"{raised.value.message} {raised.value.next_step}"
+
+
+def test_option_that_another_version_has_logged_is_no_error():
+    assert resolve_logged_spec("ollama:small --newer 1").vendor == "ollama:small"
 
 
 def test_request_has_only_what_the_user_has_set():
