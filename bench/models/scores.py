@@ -19,16 +19,17 @@ HEADER = (
 
 
 def format_scores(records: Sequence[ChainRecord]) -> str:
-    """Return a table with a row for each arm. Raise ValueError unless all have the same chains."""
+    """Return a table with a row for each arm. Raise ValueError if the baseline lacks a chain."""
     ordered = sorted(records, key=lambda record: record.seed)
-    baseline = [record for record in ordered if record.arm == BASELINE]
+    baseline_by_seed = {record.seed: record for record in ordered if record.arm == BASELINE}
     rows = []
     for name, arm in ARMS.items():
         chains = [record for record in ordered if record.arm == name]
         if not chains:
             continue
-        if [chain.seed for chain in chains] != [chain.seed for chain in baseline]:
-            raise ValueError(f"the arms {name} and {BASELINE} were not measured on the same chains")
+        if any(chain.seed not in baseline_by_seed for chain in chains):
+            raise ValueError(f"the arm {name} has a chain on which {BASELINE} was not measured")
+        baseline = [baseline_by_seed[chain.seed] for chain in chains]
         cells = [*_format_accuracy(chains), *_format_cost(chains, baseline)]
         if name == BASELINE:
             cells += ["", "", ""]
