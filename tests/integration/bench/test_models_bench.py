@@ -69,10 +69,11 @@ def test_open_step_is_not_right_even_if_its_leader_is() -> None:
     assert row.endswith("| 9/10 | 1 (1) | 3.0 | 0/1 | 2.5 | 200 | 5.7 | 2 | 1 | 1 |")
 
 
-def test_arms_with_different_chains_are_not_compared() -> None:
+def test_chain_that_the_baseline_lacks_is_not_compared() -> None:
     chains = read_records(RECORDS_FILE)
-    with pytest.raises(ValueError, match="not measured on the same chains"):
-        format_scores(chains[1:])
+    chains.remove(next(chain for chain in chains if chain.arm == "greedy"))
+    with pytest.raises(ValueError, match="on which greedy was not measured"):
+        format_scores(chains)
 
 
 @pytest.mark.parametrize(
