@@ -22,5 +22,5 @@ sqlite        SQLite connections, disposable databases, inter-process locks
 text          sanitizing untrusted text; formatting sizes, times and ids
 user_dirs     the user's home and cache directories
 user_files    reading a file that the user provides
-waiting       waiting in an event loop for a limited time
+waiting       waiting in an event loop, for a limited time or despite a cancellation
 """

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import signal
 from pathlib import Path
 from unittest import mock
 
-import psutil
 import pytest
+from tests.support.queue.canaries import terminate_canaries
 from tests.support.race.workspace import TEST, InProcessWorkspace, Workspace, wait_until
 
 from waggle.agents.runs.checkpointer import Checkpointer
@@ -39,13 +40,15 @@ def test_next_worker_judges_finished_work_whichever_agents_it_has(
     signals_children: bool,
     agent_runs: int,
 ) -> None:
-    async def stop_worker(*_: object) -> None:
-        for child in psutil.Process().children() if signals_children else ():
-            with contextlib.suppress(psutil.NoSuchProcess):
-                if tuple(child.cmdline()) == finished_runs.CANARY_ARGV:
-                    child.terminate()
+    real_step = getattr(*step)
+
+    async def stop_worker(*args: object) -> None:
+        if signals_children:
+            terminate_canaries()
         signal.raise_signal(signal.SIGTERM)
-        await asyncio.Event().wait()
+        if step == (Delivery, "publish"):
+            await asyncio.Event().wait()  # until the stop cancels it
+        await real_step(*args)
 
     project = InProcessWorkspace(tmp_path, monkeypatch, capfd)
     script = f"{project.mark_script('ran')}open('note.md', 'w').write('x'); print('Why.')"
@@ -62,6 +65,26 @@ def test_next_worker_judges_finished_work_whichever_agents_it_has(
     assert project.git("show", "waggle/next:note.md") == "x"
     assert project.entries("candidate.publish")[0]["report"] == "Why."
     project.close()
+
+
+@pytest.mark.parametrize(("stop_s", "is_kept"), [(999.9, False), (1000.5, False), (1002, True)])
+def test_exit_is_compared_with_the_time_of_the_stop_however_long_the_save_takes(
+    tmp_path: Path, stop_s: float, *, is_kept: bool
+) -> None:
+    outcome = tmp_path / "outcome.json"
+    outcome.touch()
+    os.utime(outcome, (1000, 1000))
+    attempt = mock.Mock(outcome_path=str(outcome))
+    attempt.space.runtime.now_ms.return_value = 5000 * 1000
+
+    async def stop() -> None:
+        async with finished_runs.discard_exit_if_signaled(attempt, [], lambda: int(stop_s * 1000)):
+            terminate_canaries()
+            raise asyncio.CancelledError
+
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(stop())
+    assert outcome.exists() == is_kept
 
 
 def test_another_device_judges_finished_work_without_an_agent(tmp_path: Path) -> None:

@@ -10,10 +10,13 @@ from pathlib import Path
 
 import psutil
 import pytest
+from tests.support.queue.canaries import terminate_canaries
 from tests.support.race.workspace import InProcessWorkspace, RunningCommand, wait_until
 
-from waggle.errors import EXIT_FAILED, EXIT_PARTIAL
+from waggle.agents.runs import checkpointer
+from waggle.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
 from waggle.state.retirement import get_retired_replicas
+from waggle.workqueue.workers.worker import Worker
 
 AGENT = 'import os\nexec(os.environ["WAGGLE_PROMPT"].partition("\\n\\n")[0])\n'
 INTERRUPTED = 130
@@ -39,12 +42,16 @@ class Clones(InProcessWorkspace):
             self.json("task", "add", "a task", "--prompt", code)
         self.json("sync")
 
-    def start_half_done_task(self, then: str = "") -> RunningCommand:
-        """Start a task in the second clone that only an agent with its progress can finish."""
+    def add_task_in_halves(self, then: str = "") -> None:
+        """Add a task that only an agent with the first agent's progress can finish."""
         self.trust_each_other()
         first = f"open('half', 'w').close(); {self.mark_script('half').strip()}"
         code = f"{first}\n{then}import signal; signal.pause()"
         self.add_tasks(f"open('rest', 'w').close() if os.path.exists('half') else exec({code!r})")
+
+    def start_half_done_task(self, then: str = "") -> RunningCommand:
+        """Start a worker in the second clone, and wait until it has done half of a task."""
+        self.add_task_in_halves(then)
         worker = self.start(*self.work, cwd=self.other)
         wait_until(lambda: self.count_marks("half") > 0, "the agent has done half of the task")
         return worker
@@ -89,6 +96,65 @@ def test_another_device_resumes_after_sigterm_to_the_whole_tree(clones: Clones) 
     shutil.rmtree(clones.other)
     clones.finish_on_lead()
     assert sorted(end["status"] for end in clones.entries("run.end")) == ["done", "stopped"]
+
+
+def stop_worker_before_final_checkpoint(patch: pytest.MonkeyPatch) -> None:
+    """Send SIGTERM to the worker in this process, and to its canary, when it starts to save."""
+    save_final = checkpointer.Checkpointer.save_final
+
+    async def stop_and_save(*args) -> None:
+        terminate_canaries()
+        signal.raise_signal(signal.SIGTERM)
+        await save_final(*args)
+
+    patch.setattr(checkpointer.Checkpointer, "save_final", stop_and_save)
+
+
+def fail_worker_once_half_is_done(clones: Clones, patch: pytest.MonkeyPatch) -> None:
+    """Let the worker's next refresh fail, as it does if the signal reaches its git first."""
+    refresh = Worker.sync_and_refresh
+
+    async def refresh_or_fail(worker: Worker):
+        if clones.count_marks("half"):
+            raise WaggleError("environment", "git was killed", "Try again.")
+        return await refresh(worker)
+
+    patch.setattr(Worker, "sync_and_refresh", refresh_or_fail)
+
+
+@pytest.mark.parametrize("first_to_end", ["git", "agent"])
+def test_work_is_handed_over_if_the_signal_reaches_another_process_first(
+    clones: Clones, monkeypatch: pytest.MonkeyPatch, first_to_end: str
+) -> None:
+    clones.add_task_in_halves("raise SystemExit(1)\n" if first_to_end == "agent" else "")
+    with monkeypatch.context() as patch:
+        stop_worker_before_final_checkpoint(patch)
+        if first_to_end == "git":
+            fail_worker_once_half_is_done(clones, patch)
+        outcome = clones.waggle(*clones.work, cwd=clones.other)
+    assert outcome.status == INTERRUPTED, outcome
+    assert "saved and pushed" in outcome.err
+    shutil.rmtree(clones.other)
+    clones.json("sync")
+    kinds = [entry["kind"] for entry in reversed(clones.json("log", "--limit", "0")["entries"])]
+    assert "checkpoint.save" in kinds[: kinds.index("task.release")]
+    clones.finish_on_lead()
+
+
+def test_stopped_worker_says_so_if_it_could_not_save(
+    clones: Clones, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail_to_capture(*_args) -> str:
+        raise WaggleError("environment", "the disk is full", "Free some space.")
+
+    clones.add_task_in_halves("raise SystemExit(1)\n")
+    stop_worker_before_final_checkpoint(monkeypatch)
+    monkeypatch.setattr(checkpointer.capture, "capture_tree", fail_to_capture)
+    monkeypatch.setattr(checkpointer, "FINAL_SAVE_ATTEMPTS", 1)
+    outcome = clones.waggle(*clones.work, cwd=clones.other)
+    assert outcome.status == INTERRUPTED, outcome
+    assert "may not be saved" in outcome.err
+    assert "Keep this clone" in outcome.err
 
 
 def test_sigterm_during_the_baseline_run_records_no_test_result(clones: Clones) -> None:

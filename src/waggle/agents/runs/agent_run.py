@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -32,6 +32,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.runs import EndStatus, Run, RunEnd
 from waggle.state.tasks import Task
 from waggle.utils.files import write_private_file
+from waggle.utils.waiting import finish_despite_cancellation
 from waggle.worktree import run_dirs
 from waggle.worktree.run_dirs import Worktree
 
@@ -291,10 +292,18 @@ class AgentRun:
             # This also runs when the operator stops the race: the agent's work so far is saved, and
             # a resumed race continues from it.
             exited.set()
-            # Unlike `gather`, `wait` leaves them running if this task is cancelled a second time.
-            for finished in (await asyncio.wait((watch_task, checkpoint_task, output_task)))[0]:
-                finished.result()
-            await asyncio.to_thread(self.run_context.logins.sync_and_untrack_home, tree.home)
+            # A scheduler's signal can reach the agent first, so the stop may arrive only now.
+            followers = (watch_task, checkpoint_task, output_task)
+            await finish_despite_cancellation(self._save_work_and_login(tree, followers))
+
+    async def _save_work_and_login(
+        self, tree: Worktree, followers: Sequence[asyncio.Task[None]]
+    ) -> None:
+        """Wait for the `followers` of an exited agent, and keep a login that it has renewed."""
+        await asyncio.wait(followers)  # unlike `gather`, this outlasts the first error
+        for follower in followers:
+            follower.result()
+        await asyncio.to_thread(self.run_context.logins.sync_and_untrack_home, tree.home)
 
     def _build_start_and_stdin(
         self,

@@ -34,6 +34,7 @@ from waggle.state.runs import EndStatus
 from waggle.utils.clock import OUTPUT_BYTES_MAX
 from waggle.utils.files import read_cache_file
 from waggle.utils.text import shorten_id
+from waggle.utils.waiting import finish_despite_cancellation
 from waggle.worktree import commits
 from waggle.worktree.commits import format_paths
 from waggle.worktree.messages import read_agent_message
@@ -51,7 +52,7 @@ class AttemptRunner(AgentRun):
             if process_end is None and not self.is_stopped:
                 process_end = await self._run_agent(tree)
             else:  # the race was killed after the agent exited and before that was logged
-                await self.checkpointer.save_final(tree)
+                await finish_despite_cancellation(self.checkpointer.save_final(tree))
                 if process_end is not None:
                     self.conversation.reader = await asyncio.to_thread(
                         self.conversation.build_reader_from_log

@@ -78,6 +78,8 @@ class Checkpointer:
         self.count = last.n if last else 0
         self.commit = last.commit if last else None
         self.size = last.size if last else 0
+        self.has_unsaved_work = False
+        """Whether the directory may hold work that no checkpoint has."""
         self._tree: str | None = None
 
     async def save_periodically(
@@ -87,6 +89,7 @@ class Checkpointer:
 
         Raises NotSavedError if the final checkpoint fails.
         """
+        self.has_unsaved_work = True
         while not exited.is_set():
             await wait_at_most(exited.wait(), interval_s)
             if not exited.is_set():
@@ -99,7 +102,8 @@ class Checkpointer:
         Raises `environment` if the agent removed its own directory. The previous checkpoint
         remains.
         """
-        if not await asyncio.to_thread(os.path.isdir, tree.tree):
+        self.has_unsaved_work = await asyncio.to_thread(os.path.isdir, tree.tree)
+        if not self.has_unsaved_work:
             raise WaggleError(
                 "environment",
                 "the agent removed its own directory",
@@ -110,6 +114,10 @@ class Checkpointer:
         with contextlib.suppress(WaggleError):  # the saves below hit the same error and retry
             repository = self._space.repository
             await asyncio.to_thread(restore_newest_side_commit, repository, self._sandbox, tree)
+        await self._save_with_retries(tree)
+        self.has_unsaved_work = False
+
+    async def _save_with_retries(self, tree: Worktree) -> None:
         delay_s = RETRY_DELAY_S
         for _ in range(FINAL_SAVE_ATTEMPTS - 1):
             if await self._try_save(tree) is None:

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import subprocess
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 
 from msgspec.structs import replace
 
@@ -28,7 +28,9 @@ CANARY_ARGV = ("/bin/sh", "-c", "read line")
 
 @contextlib.asynccontextmanager
 async def discard_exit_if_signaled(
-    attempt: AttemptRunner, submitted: Sequence[Submission]
+    attempt: AttemptRunner,
+    submitted: Sequence[Submission],
+    get_stop_time_ms: Callable[[], int | None],
 ) -> AsyncIterator[None]:
     """Forget how the agent exited if the signal that stops its worker may be what ended it.
 
@@ -40,10 +42,11 @@ async def discard_exit_if_signaled(
         try:
             yield
         except asyncio.CancelledError:
-            now_s = attempt.space.runtime.now_ms() / 1000
+            # The cancellation arrives here only after the final checkpoint, which can be slow.
+            stop_s = (get_stop_time_ms() or attempt.space.runtime.now_ms()) / 1000
             # Keep the outcome if the canary survives. There is none if the agent was still running.
             with contextlib.suppress(subprocess.TimeoutExpired, FileNotFoundError):
-                if not submitted and now_s - os.path.getmtime(path) < SAME_SIGNAL_WINDOW_S:  # noqa: ASYNC240
+                if not submitted and stop_s - os.path.getmtime(path) < SAME_SIGNAL_WINDOW_S:  # noqa: ASYNC240
                     with contextlib.suppress(asyncio.CancelledError):  # no time to find out
                         await asyncio.to_thread(canary.wait, SAME_SIGNAL_WINDOW_S)
                     os.remove(path)

@@ -43,7 +43,10 @@ class RunningAttempt(Struct):
     attempts: AttemptContext
     """The context that it was started with. The target's policy may have changed since."""
     base_checked: asyncio.Event
-    stopped: bool = False
+
+    @property
+    def stopped(self) -> bool:
+        return self.progress.stopped_ms is not None
 
 
 class _TestTurn(Struct):
@@ -92,7 +95,7 @@ class RunningAttempts:
         """The tasks whose finished work this worker could not judge, and does not take again."""
         self.questions = QuestionRetries(has_end_time=options.until_ms is not None)
         self.keeps_reservations = False
-        """Set when the worker is interrupted, and has no time to wait for the ledger."""
+        """Set when the worker exits. Its handover releases them, and has a deadline for that."""
         self._context = context
         self._wakeup = wakeup
         self._by_claim: dict[str, RunningAttempt] = {}
@@ -103,6 +106,7 @@ class RunningAttempts:
         """Why the latest attempts at each task could not be run."""
         self._crashes: list[BaseException] = []
         """The exceptions that escaped from a job, such as while it released its claim."""
+        self._has_failed_to_save = False
 
     def __iter__(self) -> Iterator[RunningAttempt]:
         return iter(self._by_claim.values())
@@ -131,6 +135,10 @@ class RunningAttempts:
         """Return whether another agent may start, with at most `jobs` of them at a time."""
         attempts_max = jobs if waits_for_verdicts else jobs * ATTEMPTS_PER_JOB_MAX
         return len(self.list_working()) < jobs and len(self) < attempts_max
+
+    def has_unsaved_work(self) -> bool:
+        """Return whether an attempt is still running, or has ended without its final checkpoint."""
+        return bool(self._by_claim) or self._has_failed_to_save
 
     async def reserve(self, task: str) -> bool:
         """Reserve `task` in the ledger. Return False if another device has it."""
@@ -169,14 +177,17 @@ class RunningAttempts:
     def stop(self, attempt: RunningAttempt, reason: str) -> None:
         """Cancel `attempt`, and report the `reason`."""
         self._context.notify("stopped", f"{reason}; its progress is saved", attempt.plan.task)
-        attempt.stopped = True
-        attempt.job.cancel()
+        self._cancel(attempt)
+
+    def _cancel(self, attempt: RunningAttempt) -> None:
+        if not attempt.stopped:  # a second cancellation would interrupt its cleanup
+            attempt.progress.stopped_ms = self._context.now_ms()
+            attempt.job.cancel()
 
     async def cancel_all(self) -> None:
         """Cancel all attempts and wait until they have saved their progress."""
         for attempt in self:
-            if not attempt.stopped:  # a second cancellation would interrupt its cleanup
-                attempt.stopped = attempt.job.cancel()
+            self._cancel(attempt)
         if self:
             await asyncio.wait([attempt.job for attempt in self])
 
@@ -216,7 +227,8 @@ class RunningAttempts:
         except QuestionStalledError as error:
             self._retry_question_later(task, error)
         except Exception as cause:  # noqa: BLE001 - reported, and raised if it repeats
-            await self._record_error(task, to_waggle_error(cause))
+            is_stopped = progress.stopped_ms is not None
+            await self._record_error(task, to_waggle_error(cause), is_stopped=is_stopped)
         finally:
             attempts.release_claim(claim)
             if not plans[0].joins_agent and not self.keeps_reservations:
@@ -238,19 +250,21 @@ class RunningAttempts:
             asyncio.get_running_loop().call_later((due_ms - now_ms) / 1000 + 0.1, self._wakeup.set)
         self._context.notify("warning", message, task)
 
-    async def _record_error(self, task: str, error: WaggleError) -> None:
+    async def _record_error(self, task: str, error: WaggleError, *, is_stopped: bool) -> None:
         self._context.notify("warning", f"{error.message}. {error.next_step}", task)
         if isinstance(error, NotJudgedError):
             self.unjudged[task] = WaggleError(error.code, error.message, error.next_step)
             return
         errors = self._errors.setdefault(task, [])
         errors.append(error)
-        if len(errors) < ERRORS_MAX:  # the network may recover
+        # The network may recover. But the worker is waiting for an attempt that it has stopped.
+        if len(errors) < ERRORS_MAX and not is_stopped:
             await asyncio.sleep(ERROR_PAUSE_S * len(errors) ** 2)
 
     def _remove(self, claim: str) -> None:
-        job = self._by_claim.pop(claim).job
-        if not job.cancelled() and (error := job.exception()):
+        attempt = self._by_claim.pop(claim)
+        self._has_failed_to_save |= attempt.progress.has_unsaved_work
+        if not attempt.job.cancelled() and (error := attempt.job.exception()):
             self._crashes.append(error)
         self._wakeup.set()
 

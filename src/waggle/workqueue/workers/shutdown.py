@@ -33,6 +33,9 @@ EXIT_DEADLINE_S = 17.0
 class Stoppable(Protocol):
     """A worker, as its shutdown sees it."""
 
+    def has_unsaved_work(self) -> bool:
+        """Return whether an agent's directory may hold work that no checkpoint has."""
+
     def release_own_claims(self) -> None:
         """Release the claims that the worker still holds."""
 
@@ -160,7 +163,7 @@ class Shutdown:
         # A running sync would delay the exit, and could push a release before its checkpoint.
         with REMOTE_JOBS.suspend():
             await asyncio.wait([job], timeout=self._get_remaining_s(AGENTS_DEADLINE_S))
-            is_saved = job.done() and (job.cancelled() or not self._requested.is_set())
+            is_saved = job.done() and not worker.has_unsaved_work()
             if job.done() and not job.cancelled():
                 job.exception()  # `supervise` decides whether it is raised
             worker.release_own_claims()

@@ -86,6 +86,10 @@ class AttemptProgress(Struct, kw_only=True):
     """Their names, as `replica/agent`."""
     list_busy_authors: Callable[[], set[str]] = set
     """Returns the names of all of this worker's agents on the same task."""
+    stopped_ms: int | None = None
+    """When the worker canceled them."""
+    has_unsaved_work: bool = False
+    """Whether one of them has ended without its final checkpoint."""
 
 
 class ClosableBrokers(BrokerPool, Protocol):
@@ -218,7 +222,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
                 return
             tree = await attempt.get_or_create_worktree()
             adopted, delivery.plan = finished_runs.adopt_finished_work(attempt, plan)
-            async with finished_runs.discard_exit_if_signaled(attempt, submitted):
+            async with finished_runs.discard_exit_if_signaled(
+                attempt, submitted, lambda: progress.stopped_ms
+            ):
                 await attempt.execute(tree)
         except asyncio.CancelledError:
             self._record_stop(attempt, "its worker stopped", submitted)
@@ -227,6 +233,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             self._record_stop(attempt, error.message, submitted)
             raise
         finally:
+            progress.has_unsaved_work |= attempt.checkpointer.has_unsaved_work
             await asyncio.to_thread(brokers.close)
 
     async def _deliver(self, delivery: Delivery, submission: Submission) -> DeliveryResult:

@@ -17,7 +17,7 @@ from waggle.state import claims
 from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
 from waggle.utils.keep_awake import postpone_sleep
 from waggle.utils.text import shorten_id
-from waggle.utils.waiting import wait_at_most
+from waggle.utils.waiting import finish_despite_cancellation, wait_at_most
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
@@ -114,14 +114,19 @@ class Worker:
                 snapshot, pause_s = await self._refresh_and_reload_config()
             return await self._finish()
         except asyncio.CancelledError:
-            self.running.keeps_reservations = True
             self._companion.abandon_round()
             raise
         finally:
-            await self._cancel_running_jobs()
-            await asyncio.to_thread(self._close_snapshot_space)
+            # A signal to the whole process tree also kills git. If its error has brought the
+            # worker here, the stop arrives while the agents' work is being saved.
+            await finish_despite_cancellation(self._clean_up())
             await self._companion.wait_for_round()
-            await self.branch_tester.tests.runner.environments.shared_checkout.remove()
+
+    async def _clean_up(self) -> None:
+        self.running.keeps_reservations = True
+        await self._cancel_running_jobs()
+        await asyncio.to_thread(self._close_snapshot_space)
+        await self.branch_tester.tests.runner.environments.shared_checkout.remove()
 
     async def _finish(self) -> WorkerSummary:
         for attempt in self.running:
@@ -148,6 +153,10 @@ class Worker:
             not_started=conditions.explain_refused_work(snapshot) if has_refused else None,
             is_pushed=is_pushed,
         )
+
+    def has_unsaved_work(self) -> bool:
+        """Return whether an agent's directory may hold work that no checkpoint has."""
+        return self.running.has_unsaved_work()
 
     def push_all_checkpoints(self) -> str | None:
         """Push the checkpoints of unfinished attempts, and return why that failed, or None."""

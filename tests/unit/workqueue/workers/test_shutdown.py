@@ -28,6 +28,9 @@ class StuckWorker:
 
         await asyncio.to_thread(request)
 
+    def has_unsaved_work(self) -> bool:
+        return False
+
     def release_own_claims(self) -> None:
         self.steps.append("release")
 
