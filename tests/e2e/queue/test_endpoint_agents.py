@@ -116,6 +116,23 @@ def test_worker_answers_questions_and_leaves_changes_to_others(team, server):
     assert "cannot make a change" in team.waggle("work", "--json").result["not_started"]
 
 
+def test_worker_names_the_cause_of_a_pause_and_its_successor_does_not_wait(team, server):
+    server.provider = OpenAI()
+    team.env["OPENAI_API_KEY"] = "sk-wrong-for-tests"
+    question = team.add_task("Which?", "--answer", "--lead=1")
+    work = ("work", "--agent=openai:gpt-5-mini")
+    worker = team.start(*work)
+    messages = (event.get("message") or "" for event in worker.iter_events())
+    reason = next(message for message in messages if message.startswith("no agent can start"))
+    assert "rejected the key in OPENAI_API_KEY" in reason
+    worker.process.terminate()
+    worker.finish()
+    assert len(server.requests) == 1
+    team.env["OPENAI_API_KEY"] = OpenAI.key
+    assert "no agent can start" not in team.waggle(*work, "--json").out
+    assert team.json("choose", question)["answers"]["chosen"]["text"] == "42"
+
+
 def test_reviewer_sees_the_whole_change(team, server):
     server.provider = Ollama(context_length=100_000)
     team.add_task("good")

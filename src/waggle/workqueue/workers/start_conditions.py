@@ -8,18 +8,19 @@ from collections.abc import Callable, Collection
 from msgspec import Struct
 
 from waggle.agents import command_lines
+from waggle.agents.runs.submission import NOTE_CHARS_MAX
 from waggle.space import LocalSpace
 from waggle.state.assignees import find_start_obstacle
 from waggle.state.runs import list_race_tasks
-from waggle.utils.text import format_count, format_local_time
+from waggle.utils.text import format_count, format_local_time, sanitize_line
 from waggle.view.pools import is_enrolled
 from waggle.view.trust import get_trusted_replicas, list_replicas_with_future_entries
 from waggle.workqueue.integration.loader import get_vendor
-from waggle.workqueue.integration.model import QueuedTask, QueueState
+from waggle.workqueue.integration.model import Attempt, QueuedTask, QueueState
 from waggle.workqueue.scheduling.budget import compute_budget_use
 from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.scheduling.usage_limits import get_vendor_backoffs
+from waggle.workqueue.scheduling.usage_limits import VendorBackoff, get_vendor_backoffs
 from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 DISK_BYTES_MIN = 10**9
@@ -44,6 +45,8 @@ class StartConditions(Struct, frozen=True):
     """The tasks whose finished work the worker could not judge."""
     has_baseline: bool = True
     """Whether the target has been tested, without which only answers can be worked on."""
+    started_ms: int = 0
+    """When the worker was started."""
 
     def explain_start_blocked(self, snapshot: Snapshot) -> str:
         """Return why no agent may start now, or "" if they may."""
@@ -186,7 +189,7 @@ class StartConditions(Struct, frozen=True):
 
     def list_available_agents(self, queue_state: QueueState) -> list[str]:
         """Return the agents whose clients are not at a usage limit on this device."""
-        backoffs = get_vendor_backoffs(queue_state.attempts, self.space.replica, self.now_ms())
+        backoffs = self._find_backoffs(queue_state)
         return [agent for agent in self.options.agents if get_vendor(agent) not in backoffs]
 
     def list_allowed_agents(self, task: QueuedTask, current: AttemptRound | None) -> list[str]:
@@ -199,13 +202,27 @@ class StartConditions(Struct, frozen=True):
         ]
 
     def explain_usage_limit(self, queue_state: QueueState, agents: Collection[str]) -> str:
-        """Return until when all of `agents` are at a usage limit, or "" if one is available."""
-        backoffs = get_vendor_backoffs(queue_state.attempts, self.space.replica, self.now_ms())
-        ends_ms = min((backoffs.get(get_vendor(agent), 0) for agent in agents), default=0)
-        if not ends_ms:
+        """Return until when and why all of `agents` back off, or "" if one is available."""
+        backoffs = self._find_backoffs(queue_state)
+        vendors = [get_vendor(agent) for agent in agents]
+        if not vendors or any(vendor not in backoffs for vendor in vendors):
             return ""
-        reason = "each is at a usage limit, or exited immediately without changes twice in a row"
-        return f"no agent can start before {format_local_time(ends_ms)}: {reason}"
+        first = min((backoffs[vendor] for vendor in vendors), key=lambda backoff: backoff.until_ms)
+        reason = sanitize_line(first.reason, NOTE_CHARS_MAX)
+        return f"no agent can start before {format_local_time(first.until_ms)}: {reason}"
+
+    def _find_backoffs(self, queue_state: QueueState) -> dict[str, VendorBackoff]:
+        attempts = [item for item in queue_state.attempts if not self._is_outdated_pause(item)]
+        return get_vendor_backoffs(attempts, self.space.replica, self.now_ms())
+
+    def _is_outdated_pause(self, attempt: Attempt) -> bool:
+        """Return whether an earlier worker has paused an endpoint, and no server asked for a wait.
+
+        The user may have started the server, pulled the model or corrected the key since then.
+        """
+        if not attempt.at_limit or attempt.until_ms or attempt.ended_ms >= self.started_ms:
+            return False
+        return command_lines.is_endpoint(attempt.command)
 
 
 def _filter_suitable_agents(task: QueuedTask, agents: Collection[str]) -> list[str]:

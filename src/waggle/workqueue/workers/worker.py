@@ -69,6 +69,7 @@ class Worker:
         self._starter = TaskStarter(self, planner)
         self._cleaner = DiskCleaner(context, attempts.space, attempts.options.directory)
         self._checkpoints = CheckpointPusher(context)
+        self._started_ms = context.now_ms()
         self._policy_commit = onto
         """The target commit whose policy was last loaded."""
         self._policy_error = ""
@@ -357,6 +358,7 @@ class Worker:
             self._starter.taken,
             {*self.running.unjudged, *self.running.questions.abandoned},
             has_baseline=self.branch_tester.has_first_baseline,
+            started_ms=self._started_ms,
         )
 
     def _waits_for_verdicts(self, snapshot: Snapshot) -> bool:

@@ -128,10 +128,20 @@ def test_only_a_client_at_a_limit_backs_off() -> None:
     assert get_vendor_backoffs([attempt], "a", 1) == {}
     limited = replace(attempt, at_limit=True, until_ms=9_000_000)
     without_time = replace(limited, until_ms=0, ended_ms=1)
-    assert get_vendor_backoffs([limited, without_time], "a", 1) == {"x": 9_000_000}
+    assert get_vendor_backoffs([limited, without_time], "a", 1)["x"].until_ms == 9_000_000
     already_over = replace(limited, ended_ms=9_000_001)
     assert [*get_vendor_backoffs([already_over], "a", 9_000_002)] == ["x"]
     assert [*get_vendor_backoffs([replace(attempt, at_limit=True)], "a", 1)] == ["x"]
+
+
+def test_backoff_gives_the_reason_that_was_observed() -> None:
+    attempt = Attempt(task="t", replica="a", slot=1, agent="x", vendor="x", at=0, outcome="spent")
+    paused = replace(attempt, outcome="paused", at_limit=True, note="wrong key")
+    assert get_vendor_backoffs([paused], "a", 1)["x"].reason == "x was paused: wrong key"
+    limited = replace(paused, until_ms=9_000_000, note="weekly limit")
+    assert "weekly limit" in get_vendor_backoffs([limited, paused], "a", 1)["x"].reason
+    early = replace(attempt, ended_early=True)
+    assert "without changes 3 times" in get_vendor_backoffs([early] * 3, "a", 1)["x"].reason
 
 
 def test_started_attempt_continues_although_its_claim_was_later() -> None:
