@@ -58,7 +58,7 @@ class ModelTurn:
             attachments=list_answer_files(space, self._task),
             schema=self._task.body.schema,
             number=self._turn.number,
-            on_wait=lambda message: _LOG.warning("%s: %s", self._command.name, message),
+            on_warning=lambda message: _LOG.warning("%s: %s", self._command.name, message),
         )
 
     def record_cost(self, space: LocalSpace, reply: EndpointReply) -> None:

@@ -66,7 +66,7 @@ class EndpointAttempt(AttemptRunner):
             schema=self.task.body.schema,
             # Slots repeat on other devices, whose samples must not be copies of this one.
             number=int(self.space.replica[:_DEVICE_DIGITS], 16) + self.run.slot,
-            on_wait=lambda message: self._emit("warning", message=message),
+            on_warning=lambda message: self._emit("warning", message=message),
         )
         has_ended = asyncio.Event()
         request = asyncio.create_task(endpoint_calls.call_endpoint(call))

@@ -48,8 +48,8 @@ class EndpointCall(Struct, frozen=True, kw_only=True):
     schema: str | None = None
     number: int = 0
     """Which sample this is. Each gets its own seed."""
-    on_wait: Callable[[str], object] = lambda _message: None
-    """Is told why the request will be repeated, and when."""
+    on_warning: Callable[[str], object] = lambda _message: None
+    """Is told why the request will be repeated, or what could not be checked."""
 
 
 class _NoResponseError(Exception):
@@ -150,7 +150,7 @@ class _ModelSession:
                 wait_s = max(0, failure.until_ms - call.now_ms()) / 1000
             if wait_s > RETRY_WAIT_S_MAX:
                 return reply
-            call.on_wait(f"{failure.message}; trying again in {wait_s:.0f} s")
+            call.on_warning(f"{failure.message}; trying again in {wait_s:.0f} s")
             await asyncio.sleep(wait_s)
         return await self._ask_once(schema)
 
@@ -168,6 +168,11 @@ class _ModelSession:
             if wait_ms is not None:
                 failure = replace(failure, until_ms=call.now_ms() + max(0, wait_ms))
             return EndpointReply(failure=failure)
+        if not completion.prompt_tokens:
+            call.on_warning(
+                f"{server.label} did not count the prompt's tokens, so a cut prompt cannot be "
+                "noticed"
+            )
         context_size = None
         if replies.is_from_ollama(endpoint, completion):
             context_size = await self._read_context_size()

@@ -167,7 +167,7 @@ async def _query_endpoint(
         now_ms=test_env.now_ms,
         silence_s=timeout_s,
         attachments=attachments,
-        on_wait=lambda message: test_env.warn(f"{command.name}: {message}"),
+        on_warning=lambda message: test_env.warn(f"{command.name}: {message}"),
     )
     reply = await endpoint_calls.call_endpoint(call)
     remove_if_present(log_path)

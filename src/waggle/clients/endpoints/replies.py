@@ -90,6 +90,11 @@ class ChatCompletion(Struct, frozen=True):
     usage: _TokenUsage | None = None
     system_fingerprint: str | None = None
 
+    @property
+    def prompt_tokens(self) -> int:
+        """How much of the prompt the server has read, or 0 if it does not say."""
+        return (self.usage or _TokenUsage()).prompt_tokens or 0
+
 
 def parse_completion(body: bytes) -> ChatCompletion | None:
     """Return the chat completion in `body`, or None if it is something else."""
@@ -139,9 +144,9 @@ def _detect_cut_prompt(
 ) -> EndpointFailure | None:
     """Return a failure if the server's own count shows that it has dropped a part of `prompt`."""
     usage = completion.usage
-    if usage is None or not usage.prompt_tokens:
+    counted = completion.prompt_tokens
+    if usage is None or not counted:
         return None
-    counted = usage.prompt_tokens
     details = usage.prompt_tokens_details or _PromptDetails()
     # Some servers count the cached part of a prompt separately.
     read_at_most = counted + (details.cached_tokens or 0)
