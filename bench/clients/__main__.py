@@ -20,7 +20,17 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from bench.clients import answers, draft, memory, modes, pair_review, skill, steering, work_queue
+from bench.clients import (
+    answers,
+    draft,
+    memory,
+    modes,
+    pair_review,
+    review_limit,
+    skill,
+    steering,
+    work_queue,
+)
 from bench.clients.install import PACKAGE_BY_AGENT, PACKAGES, UNTESTED, install
 from bench.clients.model import ScriptedModel
 from bench.clients.race import (
@@ -206,6 +216,7 @@ def main() -> None:
         skill.write_section(programs, args.out)
         memory.write_section(programs["claude"], args.out)
         work_queue.write_section(programs, args.out)
+        review_limit.write_section(programs, args.out)
         pair_review.write_section(programs, args.out)
         steering.write_section(programs, args.out)
         answers.write_section(programs, args.out)

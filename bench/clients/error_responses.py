@@ -19,9 +19,12 @@ class ErrorResponse(Struct, frozen=True):
     headers: Mapping[str, str]
 
 
-def build_error_response(protocol: str, name: str) -> ErrorResponse:
-    """Return the response with which the service of `protocol` reports the failure `name`."""
-    resets = int(time.time()) + RESETS_IN_S
+def build_error_response(protocol: str, name: str, resets: int | None = None) -> ErrorResponse:
+    """Return the response with which the service of `protocol` reports the failure `name`.
+
+    `resets` is when a usage limit ends, in Unix seconds.
+    """
+    resets = resets or int(time.time()) + RESETS_IN_S
     if protocol == "anthropic":
         return _build_anthropic_error(name, resets)
     if protocol == "gemini":
@@ -53,7 +56,7 @@ def _build_anthropic_error(name: str, resets: int) -> ErrorResponse:
             "anthropic-ratelimit-unified-status": "rejected",
             "anthropic-ratelimit-unified-reset": str(resets),
             "anthropic-ratelimit-unified-representative-claim": "five_hour",
-            "retry-after": str(RESETS_IN_S),
+            "retry-after": str(resets - int(time.time())),
             "x-should-retry": "false",
         }
     return ErrorResponse(
@@ -94,8 +97,9 @@ def _build_openai_error(name: str, resets: int) -> ErrorResponse:
     error: dict[str, Any] = {"message": message, "type": kind, "param": None, "code": code}
     headers = {}
     if name == "limit":
-        error |= {"plan_type": "plus", "resets_at": resets, "resets_in_seconds": RESETS_IN_S}
-        headers = {"retry-after": str(RESETS_IN_S)}
+        wait_s = resets - int(time.time())
+        error |= {"plan_type": "plus", "resets_at": resets, "resets_in_seconds": wait_s}
+        headers = {"retry-after": str(wait_s)}
     return ErrorResponse(status, {"error": error}, headers)
 
 

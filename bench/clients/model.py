@@ -139,6 +139,9 @@ class _Handler(BaseHTTPRequestHandler):
             self.close_connection = True
         elif name in {"repair", "cut"}:
             reply = self.server.script(conversation)
+            if reply.limit_ends:
+                self._send_error(protocol.name, "limit", reply.limit_ends)
+                return
             events = (
                 protocol.stream_response(reply, request_body)
                 if streams
@@ -147,8 +150,11 @@ class _Handler(BaseHTTPRequestHandler):
             kind = "text/event-stream" if streams else "application/json"
             self._write(200, kind, b"".join(events), cut=name == "cut")
         else:
-            error_response = error_responses.build_error_response(protocol.name, name)
-            self._send(error_response.status, error_response.body, error_response.headers)
+            self._send_error(protocol.name, name)
+
+    def _send_error(self, protocol: str, name: str, resets: int | None = None) -> None:
+        response = error_responses.build_error_response(protocol, name, resets)
+        self._send(response.status, response.body, response.headers)
 
     def _send(
         self, status: int, body: protocols.Json, headers: Mapping[str, str] | None = None

@@ -67,6 +67,8 @@ class Reply(Struct, frozen=True):
     text: str = ""
     tool: str = ""
     arguments: Any = None
+    limit_ends: int | None = None
+    """If set, the service reports a usage limit that ends at this time, in Unix seconds."""
 
 
 _DEFAULT_BY_TYPE: Mapping[str, Any] = {"boolean": False, "integer": 10_000, "number": 10_000}

@@ -61,6 +61,7 @@ from waggle.commands.landing.output import (
     QueuedTaskState,
     TaskStanding,
 )
+from waggle.commands.landing.risky_changes import RiskyChange
 from waggle.commands.log.log import (
     Digest,
     EntryList,
@@ -153,6 +154,7 @@ from waggle.commands.worker.summary import (
     Resting,
     WaitingTask,
 )
+from waggle.commands.worker.unreviewed import UnreviewedChange
 from waggle.commands.worker.work import QueueRunResult, Worked
 from waggle.decisions.answers import AnswerConsequences
 from waggle.decisions.review_diffs import ReviewDiff
@@ -203,7 +205,7 @@ from waggle.state.forge_entries import (
 )
 from waggle.state.members import Join, Leave
 from waggle.state.pauses import WorkPause
-from waggle.state.query_costs import AskEnd
+from waggle.state.query_costs import AskEnd, ReviewFailure
 from waggle.state.remarks import Remark
 from waggle.state.retirement import DeviceFinish, DeviceRetire
 from waggle.state.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
@@ -430,9 +432,11 @@ __all__ = [
     "Retired",
     "ReviewCommentShape",
     "ReviewDiff",
+    "ReviewFailure",
     "RevisionResult",
     "Revoke",
     "Revoked",
+    "RiskyChange",
     "RivalFailure",
     "Ruled",
     "Ruling",
@@ -495,6 +499,7 @@ __all__ = [
     "TrustDecisionRecorded",
     "TrustDecisionShape",
     "UnimportedPart",
+    "UnreviewedChange",
     "Value",
     "Verdict",
     "VerdictRecord",

@@ -21,6 +21,7 @@ finding_text       the parts of a finding's presentation that all interfaces sha
 briefings          what a candidate's author and reviewer wrote for the person
 briefing_text      their order and wording in all interfaces
 outcome            composes the rules and explains the ranking
+review_order       which two candidates the reviewer compares next
 conclusions        the part of an answer that is counted, and when two are equal
 answer_schemas     the JSON Schemas that conclusions must fit
 question_records   requested ballots, and the choices of the count

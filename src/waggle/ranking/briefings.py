@@ -1,6 +1,7 @@
 """Briefings: what a candidate's author and its reviewer wrote for the person who decides.
 
-All of this text is untrusted. It orders what the person reads, and never approves anything.
+All of this text is untrusted. It orders what the person reads and can hold a change, but it never
+approves anything.
 """
 
 from __future__ import annotations
@@ -147,3 +148,20 @@ def read_briefings(
             review = msgspec.json.decode(body, type=ChangeReview)
             briefings[candidate] = replace(briefings[candidate], review=review)
     return briefings
+
+
+def read_highest_risks(
+    db: sqlite3.Connection, candidates: Collection[str], trusted: Collection[str]
+) -> dict[str, Risk]:
+    """Return the highest grade that a `trusted` device has recorded for each of `candidates`."""
+    rows = db.execute(
+        "SELECT candidate, replica, json_extract(body, '$.risk') FROM json_each(?)"
+        " JOIN agent_review ON candidate = value",
+        (encode_json_array(candidates),),
+    )
+    risks: dict[str, Risk] = {}
+    for candidate, replica, word in rows:
+        risk = parse_risk(word)
+        if risk and replica in trusted:
+            risks[candidate] = max(risk, risks.get(candidate, risk), key=RISKS.index)
+    return risks

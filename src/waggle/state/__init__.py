@@ -36,7 +36,7 @@ branch.py            test results and landings of the integration branch
 targets.py           the branch that each task is meant for
 pauses.py            whether queue work is paused
 costs.py             what agents cost
-query_costs.py       the cost of planning and judging queries
+query_costs.py       the costs and failures of planning and judging queries
 file_saves.py        saves of shared files
 effects.py           requests, approvals and outcomes of external effects
 effect_tasks.py      who ordered a task's effect, and what it waits for

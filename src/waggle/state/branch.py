@@ -6,7 +6,7 @@ Any device can write these entries, so each reader uses only those of the device
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import starmap
 from typing import Annotated, ClassVar, Literal
 
@@ -406,6 +406,17 @@ def read_landing_records(
         if record.step != "refused":
             kept.append(record)
     return in_force
+
+
+def list_candidates_landed_since(
+    db: sqlite3.Connection, trusted: Collection[str], since: int
+) -> list[str]:
+    """Return the candidates that `trusted` devices saw land after `since`, latest first."""
+    query = (
+        "SELECT candidate, replica FROM landing WHERE at > ? AND step = 'landed' ORDER BY at DESC"
+    )
+    rows = db.execute(query, (since,))
+    return list(dict.fromkeys(candidate for candidate, replica in rows if replica in trusted))
 
 
 def list_replicas_with_older_rules(db: sqlite3.Connection, since: int) -> list[str]:

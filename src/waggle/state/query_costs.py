@@ -1,17 +1,19 @@
-"""The cost of queries to agents for a plan or a judgment, which are not attempts at a task."""
+"""Queries to agents for a plan or a judgment, which are not attempts: their costs and failures."""
 
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Annotated, ClassVar
 
-from msgspec import Meta
+from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Count, Entry, Id, Name
+from waggle.log.entry import Body, Count, Entry, Id, Millis, Name, Oid, ShortText
 from waggle.state.runs import Usage
-from waggle.utils.clock import make_timestamp
-from waggle.view.view import Tables
+from waggle.utils.clock import make_timestamp, timestamp_to_millis
+from waggle.view.view import Tables, build_filter_sql
+
+AgentSpec = Annotated[str, Meta(min_length=1, max_length=4096)]
 
 
 class AskEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -20,7 +22,7 @@ class AskEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "ask.end"
     TEXTS: ClassVar[tuple[str, ...]] = ("command",)
     REFS: ClassVar[tuple[str, ...]] = ("task",)
-    command: Annotated[str, Meta(min_length=1, max_length=4096)]
+    command: AgentSpec
     name: Name
     """The kind of query, such as `plan`, `judge`, or `sample` for an endpoint in `decide`."""
     task: Id | None = None
@@ -28,30 +30,87 @@ class AskEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     tokens: Count | None = None
     cost_microusd: Count | None = None
     """The cost that the client reports, in millionths of a dollar."""
+    outage: Annotated[str, Meta(max_length=64)] = ""
+    """The kind of error, such as `limit`, if the client reported that it is unavailable."""
+    until: Millis | None = None
+    """When it expects to be available again."""
+
+
+class ReviewFailure(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A worker has asked an agent for a review, and got no decision. The review stays owed."""
+
+    KIND: ClassVar[str] = "ask.review_failed"
+    TEXTS: ClassVar[tuple[str, ...]] = ("command", "reason")
+    REFS: ClassVar[tuple[str, ...]] = ("task",)
+    command: AgentSpec
+    task: Id
+    commit: Oid | None = None
+    """The change, which may not be a candidate yet. None for a comparison of the candidates."""
+    reason: ShortText
+    until: Millis | None = None
+    """When the agent expects to be available again, if it reported that."""
+
+
+class AgentOutage(Struct, frozen=True, kw_only=True):
+    """A query that an agent could not answer because its service was unavailable."""
+
+    replica: str
+    command: str
+    kind: str
+    at_ms: int
+    until_ms: int = 0
+
+
+class FailedReview(Struct, frozen=True, kw_only=True):
+    """A `ReviewFailure`, as the view stores it."""
+
+    task: str
+    commit: str
+    """The change, or "" for a comparison."""
+    replica: str
+    command: str
+    reason: str
+    at: int
+    until_ms: int = 0
 
 
 class QueryCostFold:
-    """The fold of query costs. See view/view.py for the contract of a fold."""
+    """The fold of queries. See view/view.py for the contract of a fold."""
 
     name = "asks"
-    version = 1
-    kinds: tuple[type[Body], ...] = (AskEnd,)
+    version = 2
+    kinds: tuple[type[Body], ...] = (AskEnd, ReviewFailure)
     schema = """
 CREATE TABLE ask_end(id TEXT PRIMARY KEY, task TEXT NOT NULL, replica TEXT NOT NULL,
   name TEXT NOT NULL, command TEXT NOT NULL, at INTEGER NOT NULL, tokens INTEGER,
-  cost_microusd INTEGER) WITHOUT ROWID;
+  cost_microusd INTEGER, outage TEXT NOT NULL, until INTEGER NOT NULL) WITHOUT ROWID;
 CREATE INDEX ask_at ON ask_end(at);
+CREATE INDEX ask_outage ON ask_end(at) WHERE outage <> '';
+CREATE TABLE review_failure(task TEXT, id TEXT, commit_id TEXT NOT NULL, replica TEXT NOT NULL,
+  command TEXT NOT NULL, reason TEXT NOT NULL, at INTEGER NOT NULL, until INTEGER NOT NULL,
+  PRIMARY KEY(task, id)) WITHOUT ROWID;
 """
-    digest_queries_by_table: Mapping[str, str] = {"ask_end": "SELECT * FROM ask_end ORDER BY id"}
+    digest_queries_by_table: Mapping[str, str] = {
+        "ask_end": "SELECT * FROM ask_end ORDER BY id",
+        "review_failure": "SELECT * FROM review_failure ORDER BY task, id",
+    }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        rows = [
+        ends = [
             (entry.id, body.task or "", entry.replica, body.name, body.command, entry.at,
-             body.tokens, body.cost_microusd)
+             body.tokens, body.cost_microusd, body.outage, body.until or 0)
             for entry in entries
             if isinstance(body := entry.body, AskEnd)
         ]  # fmt: skip
-        tables.db.executemany("INSERT OR IGNORE INTO ask_end VALUES(?,?,?,?,?,?,?,?)", rows)
+        tables.db.executemany("INSERT OR IGNORE INTO ask_end VALUES(?,?,?,?,?,?,?,?,?,?)", ends)
+        failures = [
+            (body.task, entry.id, body.commit or "", entry.replica, body.command, body.reason,
+             entry.at, body.until or 0)
+            for entry in entries
+            if isinstance(body := entry.body, ReviewFailure)
+        ]  # fmt: skip
+        insert = "INSERT OR IGNORE INTO review_failure VALUES(?,?,?,?,?,?,?,?)"
+        tables.db.executemany(insert, failures)
 
 
 QUERY_COST_FOLD = QueryCostFold()
@@ -68,3 +127,47 @@ def list_query_usage(
         (make_timestamp(since_ms), task),
     )
     return [Usage(*row) for row in rows]
+
+
+def list_outages(db: sqlite3.Connection, since_ms: int) -> list[AgentOutage]:
+    """Return the outages that were reported after `since_ms` or last beyond it, oldest first."""
+    rows = db.execute(
+        "SELECT replica, command, outage, at, until FROM ask_end"
+        " WHERE outage <> '' AND (at >= ? OR until >= ?) ORDER BY at, id",
+        (make_timestamp(max(0, since_ms)), since_ms),
+    )
+    return [
+        AgentOutage(
+            replica=replica,
+            command=command,
+            kind=kind,
+            at_ms=timestamp_to_millis(at),
+            until_ms=until,
+        )
+        for replica, command, kind, at, until in rows
+    ]
+
+
+def list_failed_reviews(
+    db: sqlite3.Connection, trusted: Collection[str], tasks: Collection[str] | None = None
+) -> list[FailedReview]:
+    """Return the reviews of `tasks`, or of all, that failed on `trusted` devices, oldest first."""
+    condition, ids = build_filter_sql("task", tasks)
+    rows = db.execute(
+        "SELECT task, commit_id, replica, command, reason, at, until FROM review_failure"
+        f" WHERE {condition} ORDER BY at, id",
+        (ids,),
+    )
+    return [
+        FailedReview(
+            task=task,
+            commit=commit,
+            replica=replica,
+            command=command,
+            reason=reason,
+            at=at,
+            until_ms=until,
+        )
+        for task, commit, replica, command, reason, at, until in rows
+        if replica in trusted
+    ]

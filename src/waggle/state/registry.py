@@ -27,7 +27,7 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold("forge", 2, "76325c03", "forge", "state.forge:FORGE_FOLD"),
     LazyFold("members", 2, "28e7236e", "agent", "state.members:MEMBER_FOLD"),
     LazyFold("pauses", 1, "518ceb9b", "work", "state.pauses:PAUSE_FOLD"),
-    LazyFold("asks", 1, "431436f7", "ask", "state.query_costs:QUERY_COST_FOLD"),
+    LazyFold("asks", 2, "e2c126c2", "ask", "state.query_costs:QUERY_COST_FOLD"),
     LazyFold("remarks", 1, "d308316c", "remark", "state.remarks:REMARK_FOLD"),
     LazyFold("retirements", 1, "3f5a6a75", "device", "state.retirement:RETIREMENT_FOLD"),
     LazyFold("runs", 8, "7c4f6662", "run", "state.runs:RUN_FOLD"),

@@ -9,6 +9,7 @@ from tests.e2e.queue.test_disagreements import (  # noqa: F401 - fixtures
     project,
     queue_project,
 )
+from tests.support.queue.reviewers import skip_waits
 
 from waggle.errors import WaggleError
 from waggle.workqueue.workers import task_runner
@@ -65,8 +66,12 @@ def get_leader_and_runner_up(project):
     return leader, other
 
 
-def test_runner_up_waits_for_its_review_after_a_rejection(project):
-    agents, reviewer = write_twins(project), write_reviewer(project, "APPROVE", "no idea")
+def test_runner_up_waits_for_its_review_after_a_rejection(project, monkeypatch):
+    skip_waits(monkeypatch)
+    agents, reviewer = (
+        write_twins(project),
+        write_reviewer(project, "APPROVE", "no idea", "APPROVE"),
+    )
     assert race(project, *agents, reviewer)["branch"]["counts"] == {"done": 1}
     assert list_calls(project) == ["review"]
     leader, other = get_leader_and_runner_up(project)
@@ -79,8 +84,8 @@ def test_runner_up_waits_for_its_review_after_a_rejection(project):
     ran = race(project, *agents, "--no-reviewer", "--land")
     assert (ran["started"], ran["landed"]) == (0, [])
     ran = race(project, *agents, reviewer, "--land")
-    assert (ran["started"], ran["landed"]) == (0, [other]), "no decision keeps the verdict"
-    assert list_calls(project) == ["review"] * 2
+    assert (ran["started"], ran["landed"]) == (0, [other])
+    assert list_calls(project) == ["review"] * 3, "a review without a decision is repeated"
 
 
 def test_runner_up_of_a_conflicting_leader_lands_with_a_persons_approval(project):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 
 from tests.support.race.workspace import FIX, TEST, Workspace
@@ -78,7 +79,7 @@ def test_a_consistent_answer_settles_it_after_a_failed_review(workspace: Workspa
     assert finding["review_reason"] == "It rounds up."
     assert [entry["name"] for entry in workspace.entries("ask.end")].count(
         "reviewer"
-    ) == 3 + 2  # pairs, grades
+    ) == 3 + 1  # pairs, grades
 
 
 def test_a_preference_for_a_position_settles_nothing_and_is_asked_once(
@@ -138,3 +139,25 @@ def test_a_judges_rejection_stops_the_landing_until_a_person_approves(workspace:
     workspace.json("approve", raced["winner"]["id"])
     resumed = workspace.waggle("race", "--resume", "--task", raced["task"], "--land", "--json")
     assert resumed.result["landed"]
+
+
+def test_a_judge_without_a_decision_stops_the_landing(workspace: Workspace) -> None:
+    install_client(workspace, f"open('calc.py', 'w').write({FIX!r})", "No idea.")
+    options = ("--agent=claude", "--judge=claude", "--test", TEST, "--land")
+    raced = workspace.race(*options, status=EXIT_FAILED).result
+    assert "the judge has not reviewed" in raced["not_landed"]
+    install_client(workspace, "", "APPROVE")
+    resume = shlex.split(raced["not_landed"].split("`")[1])[1:]
+    assert workspace.waggle(*resume, "--json").result["landed"]
+
+
+def test_settings_turn_off_the_default_reviewer_and_hold_an_ungraded_winner(
+    workspace: Workspace,
+) -> None:
+    install_client(workspace, f"open('calc.py', 'w').write({FIX!r})", "RISK: low\nAPPROVE")
+    workspace.commit({".waggle.toml": 'race_reviewer = false\nhold_risk = "high"\n'})
+    raced = workspace.race("--agent=claude", "--test", TEST, "--land", status=EXIT_FAILED).result
+    assert not workspace.entries("ask.end")
+    assert "no reviewer has graded its risk" in raced["not_landed"]
+    resume = ("race", "--resume", "--task", raced["task"], "--land", "--judge=claude", "--json")
+    assert workspace.waggle(*resume).result["landed"]

@@ -58,7 +58,7 @@ from waggle.state.forge_entries import (
 )
 from waggle.state.members import Join, Leave
 from waggle.state.pauses import WorkPause
-from waggle.state.query_costs import AskEnd
+from waggle.state.query_costs import AskEnd, ReviewFailure
 from waggle.state.registry import FOLDS
 from waggle.state.remarks import Remark
 from waggle.state.retirement import DeviceFinish, DeviceRetire
@@ -458,7 +458,15 @@ def _run_usage(world: EntryGenerator) -> RunUsage:
 def _answer_end(world: EntryGenerator) -> AskEnd:
     task = world.random.choice((None, world.task()))
     name, cost = "judge" if task else "plan", world.random.choice((None, 20))
-    return AskEnd(command="agent", name=name, task=task, tokens=5, cost_microusd=cost)
+    outage = "" if cost else "limit"
+    return AskEnd(
+        command="agent", name=name, task=task, tokens=5, cost_microusd=cost, outage=outage
+    )
+
+
+def _review_failure(world: EntryGenerator) -> ReviewFailure:
+    commit = world.random.choice((None, "c" * 40))
+    return ReviewFailure(command="agent", task=world.task(), commit=commit, reason="it crashed")
 
 
 def _run_question(world: EntryGenerator) -> RunQuestion:
@@ -649,6 +657,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     RunPhase: _run_phase,
     RunUsage: _run_usage,
     AskEnd: _answer_end,
+    ReviewFailure: _review_failure,
     Remark: _remark,
     AgentMessage: lambda world: AgentMessage(task=world.task(), text="use the parser"),
     AgentStop: lambda world: AgentStop(task=world.task(), to=world.random.choice((None, "a"))),

@@ -28,13 +28,13 @@ def describe_open_choice(outcome: Outcome) -> str:
     return ""
 
 
-def choose_adviser(race: Race, outcome: Outcome) -> str | None:
-    """Choose among the agents that finished. Another may lack a login or be over its limit."""
+def list_advisers(race: Race, outcome: Outcome) -> list[str]:
+    """Rank the agents that finished as reviewers. Another may lack a login or be at its limit."""
     runs = select_runs(race.space, race.task, ())
     specs = {run: command_lines.expand_home(run.command) for run in runs}
     authors = [specs[run] for run in runs if outcome.winner and run.candidate == outcome.winner.id]
     finished = [specs[run] for run in runs if run.status == "done"]
-    return single_review.choose_reviewer(authors, finished)
+    return single_review.rank_reviewers(authors, finished)
 
 
 async def grade_leader(

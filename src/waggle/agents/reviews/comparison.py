@@ -11,7 +11,6 @@ import contextlib
 import functools
 from collections.abc import Callable, Collection, Iterator
 
-from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.agents.runs.prompts import load_prompt_with_note
 from waggle.errors import WaggleError
 from waggle.ranking import comparisons
@@ -30,11 +29,10 @@ async def compare_candidates(
     suite: SuiteRunner,
     task: Task,
     report: Callable[[str], object],
-    reviewer: PairReviewer | None = None,
     *,
     among: Collection[str] | None = None,
 ) -> list[DistinguishingTest]:
-    """Record the missing comparisons of `task`, then let the `reviewer` settle what is left.
+    """Record the comparisons that the candidates of `task` lack, by their changes and tests.
 
     Return the tests that told candidates apart in this call. `report` receives progress messages.
     `among` limits the comparison to the candidates with these ids.
@@ -78,8 +76,6 @@ async def compare_candidates(
             second_failed=_list_failed_tests(space, on_second),
         )
         space.append(Draft(body=body), CHECKER)
-    if reviewer:
-        await review_pairs(space, task, reviewer)
     return _list_distinguishing_tests(results, twins)
 
 

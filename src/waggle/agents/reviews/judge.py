@@ -93,7 +93,8 @@ async def ask_judge(  # noqa: PLR0913 - the arguments are independent
     )
     command, summary = answer.command, answer.summary
     match = _FINAL_NUMBER.search(answer.final_message)
-    if match is None or not 1 <= int(match[1]) <= len(values):
+    has_failed = answer.process_end.exit or answer.process_end.timed_out
+    if has_failed or match is None or not 1 <= int(match[1]) <= len(values):
         raise WaggleError(
             "failed",
             f"{command.name} did not choose a value: {summary.last_message or 'no output'}",

@@ -21,14 +21,12 @@ from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, load_prompt_diff
 from waggle.agents.runs.query import describe_access, query_agent
 from waggle.agents.runs.task_text import list_answer_files
 from waggle.clients.output import reply
-from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
-from waggle.ranking.ballot import BallotCandidate
 from waggle.ranking.comparisons import ASSERTION_CHARS_MAX, Comparison
 from waggle.ranking.outcome import Outcome
-from waggle.ranking.rivals import get_level, get_side
-from waggle.ranking.rules import index_passing
+from waggle.ranking.review_order import Pair, find_pair_to_review
+from waggle.ranking.rivals import get_side
 from waggle.ranking.verdicts import format_verdict, iter_evidence_lines
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
@@ -78,8 +76,6 @@ _KIND = re.compile(
 _NOTHING = re.compile(r"(?:none|no|n/a|not applicable)(?: found)?\W*|-", re.IGNORECASE)
 _MENTION = re.compile(r"\bchange ([12])\b", re.IGNORECASE)
 
-Pair = tuple[BallotCandidate, BallotCandidate]
-
 
 class PairReviewer(Struct, frozen=True, kw_only=True):
     """The agent that compares the candidates of a task, and where it runs."""
@@ -91,7 +87,6 @@ class PairReviewer(Struct, frozen=True, kw_only=True):
     directory: str
     rank: Callable[[], Outcome]
     """Returns the task's current ranking."""
-    warn: Callable[[str], object]
     is_adviser: bool = False
     """Whether its preferences only order the candidates, and settle nothing."""
 
@@ -110,47 +105,16 @@ async def review_pairs(space: LocalSpace, task: Task, reviewer: PairReviewer) ->
     """Have `reviewer` compare the leader with each passing candidate that differs from it.
 
     A pair that got both answers is never reviewed again, even if they differ: repeating the
-    question until they match would turn chance into a decision. If the reviewer fails, warn and
-    stop.
+    question until they match would turn chance into a decision. Raise NoDecisionError if the
+    reviewer fails.
     """
     for _ in range(PAIRS_MAX):
         pair = find_pair_to_review(reviewer.rank(), is_adviser=reviewer.is_adviser)
         if pair is None:
             return
-        try:
-            reviewed = await _review_in_both_orders(space, task, reviewer, pair)
-        except WaggleError as error:
-            names = " and ".join(candidate.name for candidate in pair)
-            reviewer.warn(f"{names} were not reviewed: {error.message}. {error.next_step}")
-            return
+        reviewed = await _review_in_both_orders(space, task, reviewer, pair)
         space.append(Draft(body=reviewed), reviewer.by)
         space.commit_journal()
-
-
-def find_pair_to_review(outcome: Outcome, *, is_adviser: bool = False) -> Pair | None:
-    """Return the next two candidates to compare. Advice does not replace a reviewer's answer."""
-    passing = index_passing(place.candidate for place in outcome.places)
-    if outcome.status != "leading" or outcome.places[0].candidate.id not in passing:
-        return None
-    leader, *rivals = passing.values()
-    pairs = [(leader, rival) for rival in rivals]
-    if outcome.finding.kind == "disagree":
-        first, second = outcome.finding.candidates
-        pairs.insert(0, (passing[first], passing[second]))
-    answered = {
-        (candidate.id, side.rival)
-        for candidate in passing.values()
-        for side in candidate.comparisons
-        if side.pair.reviewer or (is_adviser and side.pair.adviser)
-    }
-    covered = [leader, *(rival for rival in rivals if (leader.id, rival.id) in answered)]
-    for candidate, rival in pairs:
-        side = get_side(candidate, rival.id)
-        if side is None or (candidate.id, rival.id) in answered:
-            continue
-        if side.failed or all(get_level(rival, item) != "same change" for item in covered):
-            return candidate, rival
-    return None
 
 
 async def _review_in_both_orders(

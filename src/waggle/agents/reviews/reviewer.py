@@ -15,6 +15,7 @@ from waggle.agents.runs import prompts
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX
 from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
 from waggle.agents.runs.rebases import apply_change
+from waggle.agents.runs.submission import format_exit_status
 from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.clients.output import reply
 from waggle.clients.output.final_message import split_follow_ups, truncate_middle
@@ -37,6 +38,7 @@ from waggle.worktree import commits
 from waggle.worktree.diff import PROMPT_DIFF_CHARS_MAX
 
 DROPPED_REASON = "(its reason may hold a secret and was dropped)"
+STDERR_REASON = "(its reason is on standard error, which stays in the log of its device)"
 REVIEW_TIMEOUT_S = 600.0
 CHECK_CHARS_MAX = 500
 FILES_LISTED_MAX = 60
@@ -117,6 +119,15 @@ _GRADE = re.compile(r"\W*(?:(?:low|medium)(?:[-/]|[ -]to[ -]))?(low|medium|high)
 _NO_CHECK = re.compile(r"\W*(none|nothing|n/?a)?\W*", re.IGNORECASE)
 
 
+class NoDecisionError(WaggleError):
+    """A reviewer has run, and reached no decision."""
+
+    observation: str = ""
+    """What waggle observed, without the output of a plain command, which may not be synced."""
+    until_ms: int | None = None
+    """When its client expects to be available again, if it reported that."""
+
+
 class ReviewAnswer(Struct, frozen=True, kw_only=True):
     """The parts of a reviewer's final message."""
 
@@ -166,21 +177,20 @@ def record_review(
     space.append(Draft(body=body), vote.by)
 
 
-def choose_reviewer(authors: Sequence[str], agents: Sequence[str]) -> str | None:
-    """Return which of `agents` reviews the work of the agents `authors`, or None if none can.
+def rank_reviewers(authors: Sequence[str], agents: Sequence[str]) -> list[str]:
+    """Return those of `agents` that can review the work of the agents `authors`, best first.
 
     Another vendor is preferred, then another model.
     """
     writers = [command_lines.resolve_agent_spec(author) for author in authors]
     commands = {spec: command_lines.resolve_agent_spec(spec) for spec in agents}
-    return min(
+    return sorted(
         (spec for spec, command in commands.items() if command.judges_unasked),
         key=lambda spec: (
             commands[spec].vendor in {writer.vendor for writer in writers},
             (commands[spec].vendor, commands[spec].model)
             in {(writer.vendor, writer.model) for writer in writers},
         ),
-        default=None,
     )
 
 
@@ -214,9 +224,9 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
 ) -> ReviewerVote:
     """Have the agent `spec` review `change`, a base and a commit, made for the task `prompt`.
 
-    `on_answer` receives the answer, with its cost, however the reviewer exits. Raise `failed` if
-    the reviewer reaches no decision. `approved` is the version that was approved before a rebase.
-    `attachments` are the files that `prompt` names.
+    `on_answer` receives the answer, with its cost, however the reviewer exits. Raise
+    NoDecisionError if it reaches no decision. `approved` is the version that was approved before a
+    rebase. `attachments` are the files that `prompt` names.
     """
     commit, request = await asyncio.to_thread(
         _build_review_commit_and_prompt,
@@ -272,22 +282,33 @@ def find_review_mark(message: str) -> reply.Mark | None:
 def read_review(answer: ClientAnswer) -> ReviewAnswer:
     """Return the review in `answer`."""
     review = parse_review(answer.final_message)
-    if review.rejects is None:
-        # Without a decision the candidate may land, so a rejection counts even there.
-        misplaced = parse_review(answer.stderr)
-        if misplaced.rejects:
-            return misplaced
+    if review.rejects is None and parse_review(answer.stderr).rejects:
+        # Asking again would let chance overturn the rejection.
+        return ReviewAnswer(rejects=True, reason=STDERR_REASON, risk=None, check="", follow_ups=())
     return review
 
 
-def build_no_decision_error(answer: ClientAnswer, log_path: str) -> WaggleError:
+def build_no_decision_error(answer: ClientAnswer, log_path: str) -> NoDecisionError:
     """Return the error for a reviewer's `answer` that cannot be used."""
-    detail = "it ran out of time" if answer.process_end.timed_out else answer.summary.last_message
-    return WaggleError(
-        "failed",
-        f"{answer.command.name} reached no decision: {detail.removesuffix('.') or 'no output'}",
-        describe_output(answer, log_path),
-    )
+    observation = _describe_missing_decision(answer)
+    message = f"{answer.command.name} reached no decision: {observation}"
+    last_message = answer.summary.last_message.removesuffix(".")
+    if last_message and answer.summary.error is None:
+        message += f"; its last output was: {last_message}"
+    error = NoDecisionError("failed", message, describe_output(answer, log_path))
+    error.observation = observation
+    error.until_ms = answer.outage.until_ms if answer.outage else None
+    return error
+
+
+def _describe_missing_decision(answer: ClientAnswer) -> str:
+    if error := answer.summary.error:
+        return sanitize_line(error.message, CHECK_CHARS_MAX).removesuffix(".")
+    if answer.process_end.timed_out:
+        return "it ran out of time"
+    if answer.process_end.exit:
+        return f"it ended with {format_exit_status(answer.process_end.exit)}"
+    return "its reply does not end with one"
 
 
 def describe_output(answer: ClientAnswer, log_path: str) -> str:
@@ -367,7 +388,7 @@ def parse_rejection_and_reason(message: str) -> tuple[bool | None, str]:
             rejects = decision["word"].lower() in {"reject", "refuse"}
             if rejects or not _DOUBT.search(last_line):
                 return rejects, reason
-    # A rejection in the wrong place still counts: without a decision, the candidate may land.
+    # A rejection in the wrong place still counts, so that a second try cannot overturn it.
     return (True, message.strip()) if _REJECTION_LINE.search(message) else (None, "")
 
 

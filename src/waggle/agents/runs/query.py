@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 from collections.abc import Callable, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import partial
 
 from msgspec import Struct
@@ -18,6 +18,7 @@ from waggle.agents.runs import answer_copies
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.streams import read_stream
+from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS, ClientFailure
 from waggle.clients.output.erasures import apply_erasures
 from waggle.clients.output.final_message import (
     MESSAGE_CHARS_MAX,
@@ -66,14 +67,23 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
     denied_hosts: tuple[str, ...] = ()
     """The hosts that the network allow-list kept the agent from reaching."""
 
+    @property
+    def outage(self) -> ClientFailure | None:
+        """The client's error, if it is one for which an agent is paused."""
+        error = self.summary.error
+        return error if error and error.kind in PAUSING_ERROR_KINDS else None
+
     def build_cost_entry(self, name: str, task: str | None = None) -> AskEnd:
-        """Return the log entry for this query's cost. `name` is the agent's role."""
+        """Return the log entry for this query's cost and outage. `name` is the agent's role."""
+        outage = self.outage
         return AskEnd(
             command=command_lines.abbreviate_home(self.spec),
             name=name,
             task=task,
             tokens=self.summary.tokens,
             cost_microusd=self.summary.cost_microusd,
+            outage=outage.kind if outage else "",
+            until=outage.until_ms if outage else None,
         )
 
 
@@ -131,7 +141,9 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
             process_end = await _wait_for_exit(agent_process, timeout_s, pid_file, log_path)
             services.raise_for_failure(log_path, was_stopped=process_end.timed_out)
         finally:
-            answer = _read_answer(spec, tree.home, stdout_path, process_end, find_mark, on_warning)
+            answer = _read_answer(
+                spec, tree.home, stdout_path, process_end, find_mark, on_warning, test_env.now_ms()
+            )
             answer = _prefer_answer_file(answer, tree.tree, answer_file)
             on_answer(answer)
     finally:
@@ -171,14 +183,16 @@ async def _query_endpoint(
     )
     reply = await endpoint_calls.call_endpoint(call)
     remove_if_present(log_path)
-    reader = _create_reader(command)
+    reader = _create_reader(command, test_env.now_ms())
     reader.feed(endpoint_calls.append_to_transcript(log_path, reply))
     process_end = ProcessEnd(exit=int(bool(reply.failure)), timed_out=False, duration_ms=0)
     return build_answer(spec, reader.summary, reader.read_reply(), process_end)
 
 
-def _create_reader(command: command_lines.AgentCommand) -> TranscriptReader:
-    return TranscriptReader(command.output_format, lambda: datetime.fromtimestamp(0, UTC))
+def _create_reader(command: command_lines.AgentCommand, now_ms: int) -> TranscriptReader:
+    # Clients name the end of a limit in local time, or as a duration.
+    now = datetime.fromtimestamp(now_ms / 1000)  # noqa: DTZ006
+    return TranscriptReader(command.output_format, lambda: now)
 
 
 def describe_access(spec: str, checkout: str) -> str:
@@ -268,9 +282,10 @@ def _read_answer(
     process_end: ProcessEnd,
     find_mark: FindMark,
     on_warning: Callable[[str], object],
+    now_ms: int,
 ) -> ClientAnswer:
     command = command_lines.resolve_agent_spec(spec)
-    reader = _create_reader(command)
+    reader = _create_reader(command, now_ms)
     stderr = apply_erasures(read_stream(split_output.get_stderr_path(stdout_path)))
     # The order of the streams is lost. Their errors are past only if the agent has succeeded.
     has_failed = bool(process_end.exit or process_end.timed_out)

@@ -20,7 +20,16 @@ lacks, a refusal, a prompt or conversation that exceeds the model's context, a r
 off, or any other error.
 """
 
-PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent", "no_model"})
+_OUTAGES = {
+    "limit": "it reported a usage limit",
+    "login": "it reported a missing or invalid login",
+    "credit": "it reported that it has no credit",
+    "busy": "it reported that its model is overloaded",
+    "lost": "it reported a broken connection",
+    "silent": "its model did not respond",
+    "no_model": "its server lacks the model",
+}
+PAUSING_ERROR_KINDS = frozenset(_OUTAGES)
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
 
 _ERROR_PATTERNS: Mapping[ClientErrorKind, str] = {
@@ -72,6 +81,11 @@ def classify_error(message: str) -> ClientErrorKind | None:
         ),
         None,
     )
+
+
+def describe_outage(kind: str) -> str:
+    """Return what an error of a pausing `kind` means, which may be one of a later version."""
+    return _OUTAGES.get(kind, "it was unavailable")
 
 
 def is_error_notice(line: str, own_pattern: str) -> bool:

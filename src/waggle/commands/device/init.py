@@ -18,6 +18,7 @@ from waggle.git.remote import find_remotes
 from waggle.git.subprocess_git import Git
 from waggle.onboarding.installer import plan_edits
 from waggle.project.detection import propose_test_settings
+from waggle.project.policy_sources import read_checkout_policy
 from waggle.project.service_detection import propose_services
 from waggle.project.settings_file import LocalPolicyFile, add_settings
 from waggle.store import config
@@ -26,6 +27,9 @@ from waggle.view.trust import format_trust_command
 _PUSH_NOTES = (
     "`work`, `land`, `sync` and `up` push your prompts, candidates and checkpoints to the remote",
     "to keep them here, set `local_only = true` in .git/waggle/config.toml",
+)
+_HOLD_RISK_PROPOSAL = (
+    'with `hold_risk = "high"` in .waggle.toml, high-risk and ungraded changes wait for you'
 )
 
 
@@ -127,6 +131,7 @@ def _set_up_device(
     has_remote = bool(remotes) or "origin" in Git(repository.git_dir).run_text("remote").split()
     # The first push is announced too, but by then it is too late to change the setting.
     will_push = created and has_remote
+    holds_risk = read_checkout_policy(context.checkout).hold_risk is not None
     return Initialised(
         replica=owner.replica,
         created=created,
@@ -138,6 +143,7 @@ def _set_up_device(
         notes=(*(agent_plan.notes if agent_plan else ()), *(_PUSH_NOTES if will_push else ())),
         proposal=propose_test_settings(context.checkout, services=service_keys),
         services=services,
+        optional_settings=() if holds_risk else (_HOLD_RISK_PROPOSAL,),
     )
 
 

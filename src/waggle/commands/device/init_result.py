@@ -47,6 +47,8 @@ class Initialised(Model, frozen=True, kw_only=True):
     written: bool | None = None
     """Whether `--write` or `--draft` changed `.waggle.toml`. None without those options."""
     draft: DraftedSettings | None = None
+    optional_settings: tuple[str, ...] = ()
+    """Settings that are worth a thought. `--write` omits them, because they hold back changes."""
 
 
 _ACTION_LABELS = {"made": "created", "taken out": "removed waggle's part"}
@@ -72,6 +74,7 @@ def format_init(result: Initialised) -> Iterator[str]:
         yield "wrote: .waggle.toml"
     elif result.written is not None:
         yield "nothing to add, so .waggle.toml was not written"
+    yield from (f"optional: {setting}" for setting in result.optional_settings)
     yield from _format_next_steps(result)
 
 

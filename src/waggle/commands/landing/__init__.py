@@ -3,6 +3,7 @@
 land               `next` and `land`
 combine            `combine`, which merges two candidates
 output             result types and text for the integration branch
+risky_changes      names the high-risk changes that have landed
 suites             the queue's test commands, for the commands that run them
 background_sync    connects the background sync to a command
 untrusted          explains that candidates from untrusted devices do not land

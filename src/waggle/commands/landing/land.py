@@ -19,6 +19,11 @@ from waggle.commands.landing.output import (
     format_branch_status,
     list_conflicting_candidates,
 )
+from waggle.commands.landing.risky_changes import (
+    RiskyChange,
+    format_risky_changes,
+    list_risky_changes,
+)
 from waggle.commands.landing.suites import (
     build_tests_and_run_baseline,
     build_winner_suite,
@@ -164,6 +169,8 @@ class Landed(Model, frozen=True, kw_only=True):
     """The number of tasks that have yet to land on each other branch."""
     awaiting_rebase: int = 0
     """The number of candidates that did not land because they conflict or break the tests."""
+    high_risk: tuple[RiskyChange, ...] = ()
+    """The candidates that landed although a reviewer graded their risk as high."""
 
 
 def _format_landed(result: Landed) -> Iterator[str]:
@@ -188,6 +195,7 @@ def _format_landed(result: Landed) -> Iterator[str]:
         yield f"{subject} moved from {before} to {result.commit[:12]}: {changes}."
         yield summarize_tests(result.already_failing, tested=result.tested)
         yield from (f"  tested with: {sanitize_line(line)}" for line in result.test_commands)
+        yield from format_risky_changes(result.high_risk)
         if result.update_command:
             yield f"Your local branch has not moved. To update it, run `{result.update_command}`."
     yield from format_untrusted_candidates(result.untrusted)
@@ -288,7 +296,8 @@ def _land_snapshot(context: Context, snapshot: Snapshot, *, run_hooks: bool) -> 
     changed = (*candidates, *snapshot.branch.reverted)
     refresh_snapshot(context, *(snapshot.queue.candidates[item].task for item in changed))
     update_command = build_update_command(context.repository, target, commit)
-    return replace(report, commit=commit, update_command=update_command)
+    high_risk = list_risky_changes(context.space, candidates)
+    return replace(report, commit=commit, update_command=update_command, high_risk=high_risk)
 
 
 def _count_forge_candidates(snapshot: Snapshot) -> int:

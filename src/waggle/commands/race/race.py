@@ -31,7 +31,7 @@ from waggle.commands.race.request import (
     require_runnable_agent,
     save_request,
 )
-from waggle.commands.race.review import rank_race, review_race
+from waggle.commands.race.review import explain_owed_judgment, rank_race, review_race
 from waggle.commands.results import choose
 from waggle.commands.results.question import QuestionShape, ask_questions
 from waggle.commands.tasks.output import build_claim_release
@@ -45,7 +45,6 @@ from waggle.state.runs import Run, list_runs
 from waggle.state.task_entries import TaskRemove
 from waggle.state.tasks import Task
 from waggle.testrunner.comparison.contenders import list_uncompared_pairs
-from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.suites import baselines
 from waggle.testrunner.suites.baselines import has_baseline
 from waggle.testrunner.suites.untested import describe_untested_parts
@@ -238,7 +237,7 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     result = _conclude_race(context, request, touched, running_race, questions)
     if not request.land:
         return result
-    return _land_winner(context, task, result, config.options, running_race.settings)
+    return _land_winner(context, running_race, result, config.options)
 
 
 def _prepare_next_race(context: Context, task: str, request: RaceRequest) -> RaceRequest:
@@ -254,11 +253,12 @@ def _prepare_next_race(context: Context, task: str, request: RaceRequest) -> Rac
 
 
 def _land_winner(
-    context: Context, task: Task, result: RaceResult, options: TestOptions, settings: TestSettings
+    context: Context, race: Race, result: RaceResult, options: TestOptions
 ) -> RaceResult:
     """Land the winner on the user's branch, if the tests single it out."""
     from waggle.commands.landing.land import land_race_candidate
 
+    task, settings = race.task, race.settings
     outcome = leaderboard.rank_candidates(context.space, task.id, with_advice=False)
     open_choice = describe_open_choice(outcome)
     review = result.winner.briefing.review if result.winner else None
@@ -274,6 +274,8 @@ def _land_winner(
     elif review and review.decision == "rejected" and result.winner.decision != "approved":
         approve = f"waggle approve {shorten_id(result.winner.id)}"
         reason = f"the judge rejected the leading candidate; `{approve}` overrules that"
+    elif race.judge and (owed := explain_owed_judgment(context.space, outcome)):
+        reason = owed
     else:
         pending = settings.slow_commands
         if result.winner.verdict and len(result.winner.verdict.commands) < len(

@@ -10,4 +10,5 @@ remark          `remark`, which sends review comments to an agent
 single_run      one attempt outside a worker, for such feedback
 cost            `cost`
 summary         the queue's part of `status`
+unreviewed      the changes in it that no reviewer has seen
 """

@@ -34,7 +34,8 @@ from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import AttemptPlan, QueuedCandidate
 from waggle.workqueue.scheduling.leaderboard import load_briefing
 from waggle.workqueue.settings import policy
-from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, ReviewPolicy
+from waggle.workqueue.workers.delivery import Delivery, DeliveryContext
+from waggle.workqueue.workers.reviewers import Reviewers
 
 
 def run_single_attempt(context: Context, task: Task, previous_candidate: str, slot: int) -> None:
@@ -106,16 +107,14 @@ def _build_delivery(
     context: Context, task: Task, run: Run, previous: QueuedCandidate, tests: QueueTests
 ) -> Delivery:
     """Return a worker's delivery for `run`, with the dependencies and message of `previous`."""
-    review = policy.read_policy(context.repository, tests.onto).policy
     was_reviewed = load_briefing(context.space, previous.id).review is not None
     delivery_context = DeliveryContext(
         space=context.space,
         by=context.agent,
         tests=tests,
-        reviews=ReviewPolicy(
-            explain_operator_review=review.explain_required_review,
-            is_deferred=was_reviewed or previous.is_review_owed,
-        ),
+        reviewers=Reviewers(context.space),
+        policy=policy.read_policy(context.repository, tests.onto).policy,
+        defers_reviews=was_reviewed or previous.is_review_owed,
         listen=context.on_event,
         session=context.environ.get("WAGGLE_SESSION"),
     )

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 
 import msgspec
@@ -23,6 +23,11 @@ from waggle.commands.change_rows import (
 )
 from waggle.commands.context import Context
 from waggle.commands.forge_links import read_forge_links
+from waggle.commands.worker.unreviewed import (
+    UnreviewedChange,
+    format_unreviewed_changes,
+    list_unreviewed_changes,
+)
 from waggle.log.entry import DEVICE_CHARS, format_writer
 from waggle.ranking.briefing_text import sort_riskiest_first
 from waggle.ranking.briefings import Briefing
@@ -135,6 +140,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """The ready tasks whose agent had finished when its worker stopped."""
     tests_fail: bool = False
     """Whether what would land was tested, and tests fail that do not fail on the target."""
+    unreviewed: tuple[UnreviewedChange, ...] = ()
+    """The changes without an agent's review that would land, or landed in the last 24 hours."""
 
 
 Morning = QueueSummary  # the released name
@@ -194,6 +201,7 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         failed=select_by_state("failed"),
         for_you=select_by_state("review"),
         resting=_list_paused_agents(context, db, now_ms),
+        unreviewed=list_unreviewed_changes(context.space, cached.results, now_ms - DAY_MS),
         cost_microusd=_sum_recent_costs(db, now_ms),
         results=results,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
@@ -271,9 +279,36 @@ def _list_paused_agents(
 
     An agent with no known end time is listed for a day, or until it has run again.
     """
-    if not runs.has_paused_run(db):
-        return []
     trusted = get_trusted_replicas(db, context.space.replica)
+    paused = _list_paused_reviewers(context.space, trusted, now_ms)
+    if runs.has_paused_run(db):
+        paused |= _list_paused_authors(context, db, trusted, now_ms)
+    return list(paused.values())
+
+
+def _list_paused_reviewers(
+    space: LocalSpace, trusted: Collection[str], now_ms: int
+) -> dict[str, ClientBackoff]:
+    """Return the agents that have answered a query with the time at which their limit ends."""
+    from waggle.state import query_costs
+
+    paused = {}
+    for outage in query_costs.list_outages(space.refresh_view(), now_ms):
+        if outage.replica in trusted and outage.until_ms > now_ms:
+            # These are slow to import, and an outage is rare.
+            from waggle.agents.command_lines import resolve_logged_spec
+            from waggle.clients.output.client_errors import describe_outage
+
+            agent = resolve_logged_spec(outage.command).name
+            name = format_writer(f"{outage.replica}/{agent}", space.replica)
+            until = format_local_time(outage.until_ms)
+            paused[name] = ClientBackoff(name=name, why=describe_outage(outage.kind), until=until)
+    return paused
+
+
+def _list_paused_authors(
+    context: Context, db: sqlite3.Connection, trusted: Collection[str], now_ms: int
+) -> dict[str, ClientBackoff]:
     paused: dict[str, ClientBackoff] = {}
     for run in sorted(runs.list_worker_runs(db), key=lambda run: run.ended_at):
         if run.replica not in trusted or run.status in {None, "stopped"}:
@@ -284,7 +319,7 @@ def _list_paused_agents(
         elif now_ms < (run.until or (run.ended_at >> 16) + DAY_MS):
             until = format_local_time(run.until) if run.until else None
             paused[name] = ClientBackoff(name=name, why=run.note, until=until)
-    return list(paused.values())
+    return paused
 
 
 def format_pending_decisions(summary: QueueSummary) -> Iterator[str]:
@@ -415,6 +450,7 @@ def _format_landing_footer(summary: QueueSummary) -> Iterator[str]:
         yield f"  added packages: {format_truncated_list(packages, 10)}"
     if strays := sorted({path for verdict in verdicts for path in verdict.stray_files}):
         yield f"  stray files: {format_truncated_list(strays, 10)}"
+    yield from format_unreviewed_changes(summary.unreviewed)
     if summary.already_failing:
         label = f"tests    already failing on {sanitize_line(summary.onto)}: "
         yield _fill_line_with_tests(label, summary.already_failing)

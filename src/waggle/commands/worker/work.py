@@ -22,6 +22,11 @@ from waggle.commands.forge.rounds import ForgeProblem, format_problem
 from waggle.commands.forge_links import LinkedTask, format_linked_tasks, list_active_linked_tasks
 from waggle.commands.landing.background_sync import build_background_sync
 from waggle.commands.landing.output import BranchShape, build_branch_model, format_branch_status
+from waggle.commands.landing.risky_changes import (
+    RiskyChange,
+    format_risky_changes,
+    list_risky_changes,
+)
 from waggle.commands.members.enroll import enroll_or_ensure_store, sync_and_check_invitation
 from waggle.commands.operation import operation
 from waggle.commands.worker.config import (
@@ -80,6 +85,10 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
     """The open tasks that are effects, with what they wait for."""
     answers: tuple[TaskAnswers, ...] = ()
     """The tasks that were answered, voted on or decided during the run."""
+    not_reviewed: str | None = None
+    """Which reviews stay owed because the reviewers failed, and what to do about it."""
+    high_risk: tuple[RiskyChange, ...] = ()
+    """Those of `landed` whose risk a reviewer graded as high."""
 
 
 Worked = QueueRunResult  # the released name
@@ -89,6 +98,7 @@ def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
     yield f"started {format_count(result.started, 'agent run')}"
     for answers in result.answers:
         yield from format_answered_task(answers, SUMMARY if len(result.answers) == 1 else BRIEF)
+    yield from format_risky_changes(result.high_risk)
     yield from format_branch_status(result.branch)
     yield from format_effect_tasks(result.effects)
     yield from format_linked_tasks(result.forge)
@@ -99,6 +109,8 @@ def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
         yield "next: review and merge the pull requests; `waggle work` acts on their CI and reviews"
     if result.not_started:
         yield f"not started: {sanitize_line(result.not_started, 2000)}"
+    if result.not_reviewed and result.not_reviewed != result.not_landed:
+        yield f"not reviewed: {result.not_reviewed}"
     if not result.pushed:
         yield "not pushed: a remote lacks the results; keep this clone and run `waggle sync`"
     if result.not_landed:
@@ -115,6 +127,8 @@ def _get_exit_status(result: QueueRunResult) -> int:
     if not result.pushed:
         return EXIT_PARTIAL  # first, because it tells a job script to keep the clone
     if result.branch.counts.get("failed") or result.not_landed or result.not_started:
+        return EXIT_FAILED
+    if result.not_reviewed:
         return EXIT_FAILED
     if any(effect.state in {"failed", "in doubt"} for effect in result.effects):
         return EXIT_FAILED
@@ -211,7 +225,9 @@ def _process_queue(
         started=summary.started,
         landed=list(summary.landed),
         branch=branch,
-        not_landed=summary.not_landed if request.land else None,
+        not_landed=(summary.not_landed or summary.not_reviewed) if request.land else None,
+        not_reviewed=summary.not_reviewed,
+        high_risk=list_risky_changes(context.space, summary.landed),
         forge=list_active_linked_tasks(context.space),
         forge_problems=poller.problems,
         not_started=summary.not_started,

@@ -63,7 +63,7 @@ class Branch(Struct, frozen=True, kw_only=True):
     rebase_depths: Mapping[str, int] = {}
     """For each task with an excluded candidate: how many commits the base of a rebase needs."""
     due_reviews: Mapping[str, str] = {}
-    """For each task that is left out until a reviewer is asked: the candidate to review."""
+    """For each task that is left out until a reviewer decides: the candidate to review."""
     reverted: tuple[str, ...] = ()
     """Candidates in the target that the first commit reverts."""
     blocked_reason: str = ""

@@ -59,7 +59,9 @@ class LandingRules:
         reason = self._policy.explain_required_review(sorted(paths))
         reason = reason or _explain_unexcused_failures(candidate, self._policy)
         if not reason and task is not None and task.is_from_forge:
-            return explain_ci_change(sorted(paths))
+            reason = explain_ci_change(sorted(paths))
+        if not reason and not candidate.lacks_agent_review:  # that review will grade it
+            reason = self._policy.explain_risk_hold(candidate.risk)
         return reason
 
 

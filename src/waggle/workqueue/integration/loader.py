@@ -12,10 +12,11 @@ import msgspec
 from waggle.agents import command_lines
 from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader
 from waggle.ranking import candidates, rulings
+from waggle.ranking.briefings import read_highest_risks
 from waggle.ranking.candidates import LandableCandidate
 from waggle.ranking.verdicts import Verdict, read_verdicts
 from waggle.space import LocalSpace
-from waggle.state import branch, claims, forge, pauses, runs, steering, task_lists
+from waggle.state import branch, claims, forge, pauses, query_costs, runs, steering, task_lists
 from waggle.state.agent_questions import list_questions
 from waggle.state.branch import TreeTestResult
 from waggle.state.effect_tasks import is_effect_writer
@@ -23,6 +24,7 @@ from waggle.state.fields import WORKER_NAME_PREFIX, FieldWrite
 from waggle.state.runs import PlannedRun
 from waggle.state.tasks import Task, read_latest_edits
 from waggle.utils.clock import make_timestamp, timestamp_to_millis
+from waggle.utils.grouping import group_by
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_count
 from waggle.view.pools import filter_enrolled, is_enrolled
@@ -54,6 +56,8 @@ from waggle.workqueue.integration.model import (
 EARLY_EXIT_MS = 60_000
 FLAKY_REPORT_MS = 7 * 24 * 3600 * 1000
 """How long a test is listed as flaky after it was last reported."""
+OUTAGE_AGE_MS_MAX = 3_600_000
+"""No agent rests longer than this after an outage whose end it did not name."""
 DURATION_SAMPLES = 12
 """The longest of this many recent test runs is taken as the duration of the next one."""
 RECENT_RESULTS = 64
@@ -132,6 +136,7 @@ def load_queue_state(
         find_duplicate_tasks(space),
     )
     tasks = apply_chosen_answers(tasks, answers)
+    failed_reviews = query_costs.list_failed_reviews(db, trusted, only)
     queue = QueueState(
         tasks=hold_effect_tasks(space, apply_issue_links(tasks, records)),
         answers=answers,
@@ -141,6 +146,8 @@ def load_queue_state(
         failures_since_ms=failures_since_ms,
         revisions=compute_revisions(records, queued_candidates, attempts),
         paused=_get_pause_reason(db),
+        failed_reviews=group_by(failed_reviews, lambda failure: failure.task),
+        outages=query_costs.list_outages(db, now_ms - OUTAGE_AGE_MS_MAX),
     )
     return add_test_results(space, queue, tests) if only is None else queue
 
@@ -247,6 +254,7 @@ def _load_candidates(
     decided_at = dict(sorted((row.task, chosen[row.id]) for row in landable if row.id in chosen))
     decisions = _OperatorDecisions(db, {row.task for row in landable})
     verdicts = read_verdicts(db, [row.id for row in landable], trusted)
+    risks = read_highest_risks(db, [row.id for row in landable], trusted)
     enrolled = filter_enrolled(db, {get_writer_replica(row.author) for row in landable})
     loaded = {}
     for row in landable:
@@ -270,6 +278,7 @@ def _load_candidates(
             chosen=row.id in chosen,
             review=review or "",
             is_review_owed=_is_review_owed(row, verdict) and not has_failed,
+            risk=risks.get(row.id),
             approved_at=approved_at,
             rejected_at=rejected_at,
             blame=blamed.get(row.id),
@@ -572,5 +581,5 @@ def _classify_outcome(run: PlannedRun, candidate: QueuedCandidate | None) -> Att
 
 
 def get_vendor(command: str) -> str:
-    """Return the owner of an agent's usage limits: a known client's name, or its program's."""
+    """Return the vendor of the agent `command`: a known client's, or else its program's name."""
     return command_lines.resolve_logged_spec(command).vendor

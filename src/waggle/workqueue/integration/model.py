@@ -6,18 +6,20 @@ build them directly to simulate queue runs.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 
 from msgspec import Struct
 
 from waggle.ranking.answer_choice import AnswerDecision
+from waggle.ranking.briefings import Risk
 from waggle.ranking.findings import RankingFinding
 from waggle.ranking.verdicts import Verdict
 from waggle.state.agent_questions import AgentQuestion
 from waggle.state.branch import Blame
 from waggle.state.fields import WORKER_NAME_PREFIX
 from waggle.state.forge_entries import ForgeFeedback
+from waggle.state.query_costs import AgentOutage, FailedReview
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.ids import get_writer_name
 from waggle.utils.text import shorten_id
@@ -41,13 +43,33 @@ NEWER_REVIEW = "it needs a newer version of waggle, which knows whether the revi
 UNCOMPARED_REASON = "its candidates have not been compared yet, which `waggle work` does"
 
 
-def describe_due_review(candidate: str) -> str:
+def describe_due_review(candidate: str, failures: Sequence[FailedReview] = ()) -> str:
     """Return that `candidate` waits for the reviewer, and the commands that end the wait."""
     name = shorten_id(candidate)
+    state = f"the reviewer has not seen {name} yet"
+    if failures:
+        state = f"the review of {name} is still owed ({_describe_failures(failures)})"
     return (
-        f"the reviewer has not seen {name} yet: `waggle work` with a reviewer has it reviewed, "
-        f"and `waggle approve {name}` accepts it without that"
+        f"{state}: `waggle work` with a reviewer has it reviewed, and `waggle approve {name}` "
+        "accepts it without that"
     )
+
+
+def describe_due_comparison(task: str, failures: Sequence[FailedReview]) -> str:
+    """Return that the candidates of `task` wait for their comparison, and what ends the wait."""
+    if not failures:
+        return UNCOMPARED_REASON
+    return (
+        f"the reviewer still owes the comparison of its candidates ({_describe_failures(failures)})"
+        f": `waggle work` with a reviewer asks again, or approve one of those in `waggle choose "
+        f"{shorten_id(task)}`"
+    )
+
+
+def _describe_failures(failures: Sequence[FailedReview]) -> str:
+    """Return the latest reason of each agent among `failures`."""
+    latest = {failure.command: failure.reason for failure in failures}
+    return "; ".join(latest.values())
 
 
 class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
@@ -123,7 +145,9 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     review: str = ""
     """Why a person must approve it first, or "" if no approval is needed."""
     is_review_owed: bool = False
-    """Whether it was published before its review, and no reviewer has been asked since."""
+    """Whether it was published before its review, and no reviewer has decided since."""
+    risk: Risk | None = None
+    """The highest grade that a reviewer gave it."""
     approved_at: int = 0
     rejected_at: int = 0
     """The time of the operator's latest decision in milliseconds, or 0 if there is none."""
@@ -165,7 +189,7 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
 
     @property
     def lacks_agent_review(self) -> bool:
-        """Whether it may go nowhere until a reviewer is asked. The operator can overrule that."""
+        """Whether it may go nowhere until a reviewer decides. The operator can overrule that."""
         return self.is_review_owed and not self.approved
 
     @property
@@ -225,7 +249,7 @@ class Attempt(Struct, frozen=True, kw_only=True, gc=False):
     agent: str
     """Its name in the race of its task."""
     vendor: str
-    """The owner of its usage limits: the client's name, or the command's for an unknown client."""
+    """Its client's vendor, or the command's name for an unknown client."""
     at: int
     command: str = ""
     """Its client's name or command line."""
@@ -241,7 +265,7 @@ class Attempt(Struct, frozen=True, kw_only=True, gc=False):
     at_limit: bool = False
     """Whether it was paused because its client was unavailable, such as at a usage limit."""
     until_ms: int = 0
-    """When its vendor is available again, if that is known."""
+    """When its agent is available again, if that is known."""
     rebases: str | None = None
     """The candidate that it was asked to rebase onto the branch."""
     checkpoint: str | None = None
@@ -405,6 +429,22 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The candidates that may have landed before, which only a person lands."""
     answers: Mapping[str, AnswerDecision] = {}
     """The answers to each task that asks for one."""
+    failed_reviews: Mapping[str, Sequence[FailedReview]] = {}
+    """The reviews of each task that ended without a decision, oldest first."""
+    outages: Sequence[AgentOutage] = ()
+    """The recent queries whose agents were unavailable."""
+
+    def list_failed_reviews(self, candidate: str) -> list[FailedReview]:
+        """Return the reviews of `candidate` that ended without a decision, oldest first."""
+        queued = self.candidates[candidate]
+        failures = self.failed_reviews.get(queued.task, ())
+        return [failure for failure in failures if failure.commit == queued.commit]
+
+    def list_failed_comparisons(self, task: str, rivals: Iterable[str]) -> list[FailedReview]:
+        """Return the reviewer's failures to compare the candidates `rivals` of `task`."""
+        complete_at = max((self.candidates[rival].at for rival in rivals), default=0)
+        failures = self.failed_reviews.get(task, ())
+        return [failure for failure in failures if not failure.commit and failure.at > complete_at]
 
     def find_due_review(self, leader: str, finding: RankingFinding | None) -> str | None:
         """Return the next candidate to review before `leader` may represent its task, if any.

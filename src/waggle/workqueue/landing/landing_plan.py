@@ -231,9 +231,9 @@ def _merge_candidates_onto(
             name = shorten_id(candidate_id)
             raise WaggleError(
                 "failed",
-                f"nothing was changed: the reviewer has not seen {name}",
-                f"Workers review only a task's leading candidate. Read `waggle diff {name}`, run "
-                f"`waggle approve {name}`, and repeat this command.",
+                f"nothing was changed: the reviewer has not seen {name}, or reached no decision",
+                f"`waggle work` has only a task's leading candidate reviewed. Read `waggle diff "
+                f"{name}`, run `waggle approve {name}`, and repeat this command.",
             )
         changes = tree.merge(candidate.base, candidate.commit)
         if isinstance(changes, MergeConflict):

@@ -10,7 +10,8 @@ working_set        leaves settled tasks out of a refresh
 landings           records what has landed on it
 rivals             holds a task's candidates until they are compared and their dispute is settled
 rounds             counts the independent attempts at a task
-usage_limits       which clients are at a usage limit
+usage_limits       which agents are at a usage limit
+review_turns       which agent is asked next for a review, and when
 task_states        marks tasks as done or reopens them
 leaderboard        reads and ranks one task's candidates
 status_cache       the last snapshot, stored for commands that must be fast

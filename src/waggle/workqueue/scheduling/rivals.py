@@ -12,6 +12,7 @@ from collections.abc import Collection, Sequence
 from msgspec.structs import replace
 
 from waggle.ranking.outcome import Outcome
+from waggle.ranking.review_order import find_pair_to_review
 from waggle.space import LocalSpace
 from waggle.testrunner.comparison.contenders import list_uncompared_pairs
 from waggle.utils.grouping import group_by
@@ -81,7 +82,11 @@ def hold_disputed_candidates(
             continue
         ranked = leaderboard.rank_among(space, task, ids, with_track_records=False)
         passing, is_decided = list_passing_ids(rivals), any(item.approved for item in rivals)
-        if not is_decided and (is_race_open or _has_uncompared_pair(space, ranked, passing)):
+        if not is_decided and (
+            is_race_open
+            or _has_uncompared_pair(space, ranked, passing)
+            or _is_comparison_owed(queue_state, ranked, passing)
+        ):
             uncompared[task], held[task] = passing, UNCOMPARED_REASON
         elif not is_decided and ranked.finding.needs_person:
             findings[task], held[task] = ranked.finding, ranked.finding.line
@@ -133,6 +138,14 @@ def _has_uncompared_pair(space: LocalSpace, ranked: Outcome, passing: Collection
     digests = {place.candidate.id: place.candidate.result for place in ranked.places}
     pairs = list_uncompared_pairs(space, ranked.task, passing)
     return any(digests[first.id] != digests[second.id] for first, second in pairs)
+
+
+def _is_comparison_owed(queue_state: QueueState, ranked: Outcome, passing: Collection[str]) -> bool:
+    """Return whether the reviewer has failed to compare `passing`, and none was chosen since."""
+    if not queue_state.list_failed_comparisons(ranked.task, passing):
+        return False
+    is_chosen = any(queue_state.candidates[candidate].chosen for candidate in passing)
+    return not is_chosen and find_pair_to_review(ranked) is not None
 
 
 def _set_losers_aside(

@@ -17,11 +17,11 @@ from waggle.utils.text import format_count, shorten_id
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.merge_order import list_prerequisites
 from waggle.workqueue.integration.model import (
-    UNCOMPARED_REASON,
     Attempt,
     QueuedCandidate,
     QueuedTask,
     QueueState,
+    describe_due_comparison,
     describe_due_review,
 )
 from waggle.workqueue.scheduling import retries
@@ -261,7 +261,7 @@ def _compute_round_state(
     return ready
 
 
-def _compute_unblocked_task_state(  # noqa: PLR0911 - one return for each rule
+def _compute_unblocked_task_state(
     queue_state: QueueState,
     branch: Branch,
     task: QueuedTask,
@@ -288,10 +288,8 @@ def _compute_unblocked_task_state(  # noqa: PLR0911 - one return for each rule
     holder = queue_state.holders.get(task.id)
     if holder is not None and holder.blocks_workers(now_ms):
         return ScheduledTask(task=task.id, state="running", reason=holder.writer, failures=failures)
-    if task.id in queue_state.uncompared:
-        return ScheduledTask(task=task.id, state="waiting", reason=UNCOMPARED_REASON)
-    if due := branch.due_reviews.get(task.id):
-        return ScheduledTask(task=task.id, state="waiting", reason=describe_due_review(due))
+    if owed := _explain_owed_review(queue_state, branch, task.id):
+        return ScheduledTask(task=task.id, state="waiting", reason=owed)
     if question := _find_open_question(task, attempts):
         return ScheduledTask(task=task.id, state="needs_input", reason=question, failures=failures)
     excluded = sorted(
@@ -320,6 +318,16 @@ def _compute_unblocked_task_state(  # noqa: PLR0911 - one return for each rule
         failures=failures,
         candidate_to_rebase=to_rebase,
     )
+
+
+def _explain_owed_review(queue_state: QueueState, branch: Branch, task: str) -> str:
+    """Return which comparison or review `task` waits for, or "" if it waits for none."""
+    if task in queue_state.uncompared:
+        failures = queue_state.list_failed_comparisons(task, queue_state.uncompared[task])
+        return describe_due_comparison(task, failures)
+    if due := branch.due_reviews.get(task):
+        return describe_due_review(due, queue_state.list_failed_reviews(due))
+    return ""
 
 
 def _fail_if_retry_is_futile(

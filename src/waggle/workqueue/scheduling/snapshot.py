@@ -76,11 +76,15 @@ class Snapshot(Struct, frozen=True, kw_only=True):
                 doubts[task] = doubt
         return doubts
 
+    def list_tasks_awaiting_reviewer(self) -> list[str]:
+        """Return the tasks that wait for the comparison of their candidates, or for a review."""
+        return list(dict.fromkeys((*self.review_branch.due_reviews, *self.queue.uncompared)))
+
     def list_notices(self) -> dict[str, str]:
         """Return why tasks wait for a person, other than for an approval or an answer, by task."""
         tasks = self.queue.tasks.values()
         notices = {task.id: task.hold for task in tasks if task.needs_person and not task.dropped}
-        for task in (*self.review_branch.due_reviews, *self.queue.uncompared):
+        for task in self.list_tasks_awaiting_reviewer():
             scheduled = self.tasks[task]
             if scheduled.state == "waiting" and not scheduled.waits_for:
                 notices.setdefault(task, scheduled.reason)

@@ -1,4 +1,7 @@
-"""Which clients are at a usage limit, judged by their latest attempts. Pure."""
+"""Which agents are at a usage limit, judged by their latest attempts and queries. Pure.
+
+A limit pauses only the agent that reported it, because each model of a client can have its own.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +10,13 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
+from waggle.agents import command_lines
+from waggle.clients.output.client_errors import describe_outage
+from waggle.state.query_costs import AgentOutage
 from waggle.workqueue.integration.model import Attempt
 
+QUICK_RETRIES_MS = (5_000, 20_000)
+"""The first delays after a judge, a reviewer or a check has given no result."""
 VENDOR_BACKOFF_MS = (300_000, 600_000, 1_200_000, 2_400_000, 3_600_000)
 """Increasing delays for a client whose runs keep ending immediately without changes."""
 VENDOR_BACKOFF_MS_MIN = 30_000
@@ -17,58 +25,92 @@ EARLY_EXITS_MAX = 2
 """After this many such runs in a row, the client is assumed to be at a usage limit."""
 
 
-class VendorBackoff(Struct, frozen=True):
-    """Until when the agents of a vendor do not start, and what was observed."""
+class AgentBackoff(Struct, frozen=True):
+    """Until when an agent does not start, and what was observed."""
 
     until_ms: int
     reason: str
 
 
-def get_vendor_backoffs(
-    attempts: Iterable[Attempt], replica: str, now_ms: int
-) -> dict[str, VendorBackoff]:
-    """Return the vendors that are backing off on this device.
+def get_agent_backoffs(
+    attempts: Iterable[Attempt],
+    outages: Iterable[AgentOutage],
+    replica: str,
+    now_ms: int,
+    started_ms: int = 0,
+) -> dict[str, AgentBackoff]:
+    """Return the agents that back off on the device `replica`, by their commands in the log.
 
     A client that reports when its limit ends waits until then. One whose runs end immediately
     without changes twice in a row is assumed to be at a limit whose message waggle does not
-    recognize.
+    recognize. `started_ms` is when the worker was started.
     """
-    backoffs: dict[str, VendorBackoff] = {}
-    early_exits: Counter[str] = Counter()
     local_attempts = [
         attempt
         for attempt in attempts
-        if attempt.replica == replica and attempt.outcome != "running"
+        if attempt.replica == replica and not _is_outdated_pause(attempt, started_ms)
     ]
-    for attempt in sorted(local_attempts, key=lambda attempt: attempt.ended_ms):
-        vendor = attempt.vendor
+    backoffs = _back_off_after_attempts(local_attempts)
+    for outage in outages:
+        # The user may have logged in or started the server before they restarted the worker.
+        is_current = outage.until_ms or outage.at_ms >= started_ms
+        if outage.replica == replica and is_current:
+            name = command_lines.resolve_logged_spec(outage.command).name
+            reason = f"{name} was paused: {describe_outage(outage.kind)}"
+            backoff = _back_off_after_pause(outage.at_ms, outage.until_ms, reason, None)
+            earlier = backoffs.get(outage.command, backoff)
+            backoffs[outage.command] = max(earlier, backoff, key=lambda item: item.until_ms)
+    return {agent: backoff for agent, backoff in backoffs.items() if backoff.until_ms > now_ms}
+
+
+def _back_off_after_attempts(attempts: Iterable[Attempt]) -> dict[str, AgentBackoff]:
+    backoffs: dict[str, AgentBackoff] = {}
+    early_exits: Counter[str] = Counter()
+    ended = [attempt for attempt in attempts if attempt.outcome != "running"]
+    for attempt in sorted(ended, key=lambda attempt: attempt.ended_ms):
+        agent = attempt.command
         if attempt.prompt_too_long:
             continue  # the task is at fault, so this neither starts nor ends a backoff
         if attempt.outcome == "paused":
             if attempt.at_limit:
-                backoffs[vendor] = _back_off_after_pause(attempt, backoffs.get(vendor))
+                reason = f"{attempt.agent} was paused: {attempt.note}"
+                backoffs[agent] = _back_off_after_pause(
+                    attempt.ended_ms, attempt.until_ms, reason, backoffs.get(agent)
+                )
             continue  # otherwise its worker stopped it, which says nothing about the client
-        early_exits[vendor] = early_exits[vendor] + 1 if attempt.ended_early else 0
-        if early_exits[vendor] >= EARLY_EXITS_MAX:
-            backoffs[vendor] = _back_off_after_early_exits(attempt, early_exits[vendor])
+        early_exits[agent] = early_exits[agent] + 1 if attempt.ended_early else 0
+        if early_exits[agent] >= EARLY_EXITS_MAX:
+            backoffs[agent] = _back_off_after_early_exits(attempt, early_exits[agent])
         else:
-            backoffs.pop(vendor, None)
-    return {vendor: backoff for vendor, backoff in backoffs.items() if backoff.until_ms > now_ms}
+            backoffs.pop(agent, None)
+    return backoffs
 
 
-def _back_off_after_pause(attempt: Attempt, earlier: VendorBackoff | None) -> VendorBackoff:
-    until_ms = attempt.until_ms or attempt.ended_ms + VENDOR_BACKOFF_MS[0]
-    # A run that gives no time must not shorten the backoff of one that did.
-    if earlier and not attempt.until_ms and earlier.until_ms > until_ms:
+def _is_outdated_pause(attempt: Attempt, started_ms: int) -> bool:
+    """Return whether an earlier worker has paused an endpoint, and no server asked for a wait.
+
+    The user may have started the server, pulled the model or corrected the key since then.
+    """
+    if not attempt.at_limit or attempt.until_ms or attempt.ended_ms >= started_ms:
+        return False
+    return command_lines.is_endpoint(attempt.command)
+
+
+def _back_off_after_pause(
+    paused_ms: int, named_until_ms: int, reason: str, earlier: AgentBackoff | None
+) -> AgentBackoff:
+    until_ms = named_until_ms or paused_ms + VENDOR_BACKOFF_MS[0]
+    until_ms = max(until_ms, paused_ms + VENDOR_BACKOFF_MS_MIN)
+    # A pause that gives no time must not shorten the backoff of one that did.
+    if earlier and earlier.until_ms > until_ms and not named_until_ms:
         return earlier
-    until_ms = max(until_ms, attempt.ended_ms + VENDOR_BACKOFF_MS_MIN)
-    return VendorBackoff(until_ms, f"{attempt.agent} was paused: {attempt.note}")
+    return AgentBackoff(until_ms, reason)
 
 
-def _back_off_after_early_exits(attempt: Attempt, count: int) -> VendorBackoff:
+def _back_off_after_early_exits(attempt: Attempt, count: int) -> AgentBackoff:
     step = min(count - EARLY_EXITS_MAX, len(VENDOR_BACKOFF_MS) - 1)
     reason = (
         f"{attempt.agent} exited immediately without changes {count} times in a row, as a client "
         "does at a usage limit"
     )
-    return VendorBackoff(attempt.ended_ms + VENDOR_BACKOFF_MS[step], reason)
+    return AgentBackoff(attempt.ended_ms + VENDOR_BACKOFF_MS[step], reason)

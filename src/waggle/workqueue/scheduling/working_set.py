@@ -159,7 +159,7 @@ def _iter_samples(space: LocalSpace, queue: QueueState) -> Iterator[str]:
     # Usage limits and usual durations.
     groups = group_by(
         sorted(queue.attempts, key=lambda item: item.ended_ms),
-        lambda item: (item.vendor, item.replica == space.replica, item.outcome, item.at_limit),
+        lambda item: (item.command, item.replica == space.replica, item.outcome, item.at_limit),
     )
     for attempts in groups.values():
         yield from (item.task for item in attempts[-joining.RECENT_ATTEMPTS :])

@@ -20,6 +20,7 @@ from waggle.agents import acp, command_lines
 from waggle.clients import CLIENTS
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
+from waggle.ranking.briefings import RISKS, Risk
 from waggle.sandbox import service_spec
 from waggle.sandbox.network import hosts
 from waggle.sandbox.service_spec import SERVICES_MAX, Service, Services, TrySettings
@@ -97,6 +98,10 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     """The reason for each step or job of CI that waggle leaves out on purpose."""
     review: Annotated[tuple[Line, ...], Meta(max_length=GLOBS_MAX)] = ()
     """Globs of paths whose changes need a person's approval. `.waggle.toml` is always included."""
+    hold_risk: Risk | None = None
+    """The lowest grade with which a change needs a person's approval, as an ungraded one does."""
+    race_reviewer: bool = True
+    """Whether one of a race's agents compares and grades its changes, unless a judge is named."""
     agents: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
     """The allowed clients, such as `claude` or `codex:MODEL`. If empty, any agent is allowed."""
     budget: Budget = Budget()
@@ -117,6 +122,17 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
         protected = filter_protected_paths(paths, (POLICY_FILE, *self.review))
         protected = list(dict.fromkeys([*protected, *self.filter_service_files(paths)]))
         return f"it changes {format_truncated_list(protected, 3)}" if protected else ""
+
+    def explain_risk_hold(self, risk: Risk | None) -> str:
+        """Return why a change with the grade `risk` needs a person's approval, or "" if not."""
+        if self.hold_risk is None:
+            return ""
+        setting = f'`hold_risk = "{self.hold_risk}"`'
+        if risk is None:
+            return f"no reviewer has graded its risk, and the project sets {setting}"
+        if RISKS.index(risk) >= RISKS.index(self.hold_risk):
+            return f"the reviewer graded its risk as {risk}, and the project sets {setting}"
+        return ""
 
     def filter_service_files(self, paths: Iterable[str]) -> list[str]:
         """Return those of `paths` that a service uses outside the sandbox."""

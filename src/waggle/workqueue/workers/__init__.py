@@ -16,7 +16,8 @@ worker_factory      builds those from the arguments and the target's policy
 task_runner         runs one agent on one task
 task_dirs           removes the directories of tasks that have ended
 delivery            judges and publishes what an agent submitted
-owed_reviews        reviews one of several candidates once it leads
+reviewers           whose turn it is to review, and the record of their failures
+owed_reviews        gives the reviews and comparisons that are still owed
 question_retries    when a failed judge or check is tried again
 idle_refresh        skips a rebuild of the branches that would change nothing
 background_sync     syncs quietly beside a worker, a race or a landing

@@ -1,7 +1,8 @@
 """Turn what a worker's agent submitted into a candidate with a verdict.
 
 The candidate is judged before it is published, so every device learns both at the same moment.
-Only the review of one of several attempts is left for later; see owed_reviews.py.
+A review stays owed if no reviewer gives it now, or if the candidate is one of several attempts;
+see owed_reviews.py.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import asyncio
 import contextlib
 import os
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import cache, partial
 
 from msgspec import Struct, field
@@ -20,7 +21,6 @@ from waggle.agents.events import Event, EventName
 from waggle.agents.reviews.judging import Judgement, Origin, judge_candidate, record_checks
 from waggle.agents.reviews.reviewer import (
     ReviewerVote,
-    choose_reviewer,
     load_task_text,
     record_review,
     review_candidate,
@@ -55,28 +55,13 @@ from waggle.workqueue.integration.model import (
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.landing.commit_hooks import run_commit_hooks
 from waggle.workqueue.settings.ci_files import explain_ci_change
+from waggle.workqueue.settings.policy import WorkPolicy
+from waggle.workqueue.workers.reviewers import Reviewers
 from waggle.worktree import commits
 from waggle.worktree.diff import is_same_change
 
 HoldTestSlot = Callable[[Callable[[], None]], contextlib.AbstractAsyncContextManager[object]]
 """Waits until a change may be tested, and first calls its argument if it has to wait."""
-
-
-class ReviewPolicy(Struct, frozen=True, kw_only=True):
-    """Who reviews a worker's candidates."""
-
-    reviewer: str | None = None
-    """The agent that `--reviewer` names."""
-    pool: tuple[str, ...] = ()
-    """Otherwise a known client among these agents does."""
-    is_deferred: bool = False
-    """Whether a candidate needs a review that only a later worker can give."""
-    explain_operator_review: Callable[[Sequence[str]], str]
-    """Returns why a change of the given paths needs the operator; "" if it does not."""
-
-    def select(self, authors: Sequence[str]) -> str | None:
-        """Return the agent that reviews the work of the agents `authors`, or None if none can."""
-        return self.reviewer or choose_reviewer(authors, self.pool)
 
 
 class DeliveryContext(Struct, frozen=True, kw_only=True):
@@ -86,8 +71,11 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     by: Agent
     """The worker."""
     tests: QueueTests
-    reviews: ReviewPolicy
+    reviewers: Reviewers
+    policy: WorkPolicy
     listen: Callable[[Event], None]
+    defers_reviews: bool = False
+    """Whether a candidate needs a review that only a later worker can give."""
     session: str | None = None
     publishing: set[tuple[str, int]] = field(default_factory=set)
     """The task and slot of each run whose candidate is being tested, reviewed or published."""
@@ -102,7 +90,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
         *,
         approved: tuple[str, str] | None = None,
     ) -> ReviewerVote | None:
-        """Emit `started`, and return the vote of `reviewer` on `change`; warn if it gives none."""
+        """Emit `started`, and return the vote of `reviewer` on `change`, or log its failure."""
         self.listen(started)
         space, runner = self.space, self.tests.runner
         _, commit = change
@@ -125,9 +113,16 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
                 attachments=list_answer_files(space, task),
             )
         except WaggleError as error:
-            message = f"{error.message}; keeping the verdict of the tests"
-            self.listen(replace(started, event="warning", message=message))
+            self.report_failed_review(reviewer, commit, error, started)
             return None
+
+    def report_failed_review(
+        self, reviewer: str, commit: str | None, error: WaggleError, started: Event
+    ) -> None:
+        """Log and announce that `reviewer` gave no review of `commit`, or no comparison."""
+        self.reviewers.record_failure(reviewer, started.task, commit, error, self.by)
+        message = f"the review stays owed, because {error.message}. {error.next_step}"
+        self.listen(replace(started, event="warning", message=message))
 
 
 class Delivery:
@@ -201,7 +196,7 @@ class Delivery:
             denied_hosts=submission.denied_hosts,
             origin=submission.origin,
             text_hash=submission.text_hash,
-            worker_report=await self._build_report(gate_result, submission.commit),
+            worker_report=await self._build_report(gate_result, submission.commit, vote),
             key=f"work/{self.task.id[:16]}/{self.run.slot}/candidate/{submission.commit[:12]}",
         )
         if written is not None:
@@ -276,15 +271,15 @@ class Delivery:
     async def _review_or_defer(
         self, gate_result: GateResult, commit: str
     ) -> tuple[GateResult, ReviewerVote | None]:
-        """Return the result after the review and the vote, unless the review can wait."""
-        plan, verdict = self.plan, gate_result.verdict
-        reviewer = self.context.reviews.select([plan.agent])
-        if not _may_land(verdict):
+        """Return the result after the review and the vote, or else with the review owed."""
+        plan, verdict, reviewers = self.plan, gate_result.verdict, self.context.reviewers
+        wants_review = self.context.defers_reviews or reviewers.list_suitable([plan.agent])
+        if not (wants_review and _may_land(verdict)):
             return gate_result, None
-        if self.context.reviews.is_deferred or (reviewer and plan.is_race):
-            return replace(gate_result, verdict=replace(verdict, is_review_owed=True)), None
-        if reviewer is None:
-            return gate_result, None
+        owed = replace(gate_result, verdict=replace(verdict, is_review_owed=True))
+        reviewer = reviewers.select_available([plan.agent])
+        if reviewer is None or plan.is_race:
+            return owed, None
         vote = await self.context.request_review(
             reviewer,
             self.task,
@@ -293,14 +288,18 @@ class Delivery:
             Event(event="reviewing", task=self.task.id, slot=self.run.slot, agent=self.run.name),
             approved=plan.rebased_change if plan.was_approved else None,
         )
-        return self._apply_vote(gate_result, vote) if vote else gate_result, vote
+        if vote is None:
+            return owed, None
+        return self._apply_vote(gate_result, vote), vote
 
     def _apply_vote(self, gate_result: GateResult, vote: ReviewerVote) -> GateResult:
         if vote.rejects:
             return to_rejected_result(self.space, gate_result, describe_rejection(vote))
         return replace(gate_result, verdict=replace(gate_result.verdict, approved_by=vote.by.name))
 
-    async def _build_report(self, gate_result: GateResult, commit: str) -> WorkerReport:
+    async def _build_report(
+        self, gate_result: GateResult, commit: str, vote: ReviewerVote | None
+    ) -> WorkerReport:
         verdict, rebased = gate_result.verdict, self.plan.rebases
         repeats = None
         if old_change := self.plan.rebased_change:
@@ -308,26 +307,33 @@ class Delivery:
                 is_same_change, self.space.repository, old_change, (self.base, commit)
             )
             repeats = rebased if is_same else None
+        review = await asyncio.to_thread(self._explain_required_approval, gate_result, commit, vote)
         return WorkerReport(
             base=self.base,
             on=self.plan.based_on,
             passed=_may_land(verdict),
             rivals=self.plan.is_race,
-            review=await asyncio.to_thread(self._explain_required_approval, gate_result, commit)
-            or None,
+            review=review or None,
             verdict=replace(verdict, counted_with=self.context.tests.digest),
             held_for=self.plan.held_for[-HELD_FOR_MAX:],
             repeats=repeats,
         )
 
-    def _explain_required_approval(self, gate_result: GateResult, commit: str) -> str:
+    def _explain_required_approval(
+        self, gate_result: GateResult, commit: str, vote: ReviewerVote | None
+    ) -> str:
         """Return why the candidate needs approval, or the marker for older versions."""
         if gate_result.verdict.awaits_review and not gate_result.verdict.is_review_owed:
             return gate_result.verdict.reason
         changed = commits.list_file_changes(self.space.repository, self.base, commit)
-        if reason := self.context.reviews.explain_operator_review([file.path for file in changed]):
+        if reason := self.context.policy.explain_required_review([file.path for file in changed]):
             return reason
         if self._is_from_forge and (reason := explain_ci_change(file.path for file in changed)):
+            return reason
+        # Older versions do not know `hold_risk`, but they obey this reason.
+        is_graded_later = gate_result.verdict.is_review_owed
+        reason = self.context.policy.explain_risk_hold(vote.risk if vote else None)
+        if reason and _may_land(gate_result.verdict) and not is_graded_later:
             return reason
         return self._select_version_marker(gate_result, commit)
 

@@ -6,10 +6,11 @@ from collections import Counter
 
 from waggle.agents.reviews.answer_jury import QuestionStalledError
 from waggle.errors import WaggleError
-from waggle.workqueue.scheduling.usage_limits import VENDOR_BACKOFF_MS, VENDOR_BACKOFF_MS_MIN
-
-QUICK_RETRIES_MS = (5_000, 20_000)
-"""The first delays. After those, only a worker that has a reason to wait tries again."""
+from waggle.workqueue.scheduling.usage_limits import (
+    QUICK_RETRIES_MS,
+    VENDOR_BACKOFF_MS,
+    VENDOR_BACKOFF_MS_MIN,
+)
 
 
 class QuestionRetries:

@@ -15,12 +15,11 @@ from waggle.state.runs import list_race_tasks
 from waggle.utils.text import format_count, format_local_time, sanitize_line
 from waggle.view.pools import is_enrolled
 from waggle.view.trust import get_trusted_replicas, list_replicas_with_future_entries
-from waggle.workqueue.integration.loader import get_vendor
-from waggle.workqueue.integration.model import Attempt, QueuedTask, QueueState
+from waggle.workqueue.integration.model import QueuedTask, QueueState
 from waggle.workqueue.scheduling.budget import compute_budget_use
 from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.scheduling.usage_limits import VendorBackoff, get_vendor_backoffs
+from waggle.workqueue.scheduling.usage_limits import AgentBackoff, get_agent_backoffs
 from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 DISK_BYTES_MIN = 10**9
@@ -188,9 +187,9 @@ class StartConditions(Struct, frozen=True):
         return compute_budget_use(db, trusted, since_ms=since_ms, task=task)
 
     def list_available_agents(self, queue_state: QueueState) -> list[str]:
-        """Return the agents whose clients are not at a usage limit on this device."""
+        """Return the agents that are not at a usage limit on this device."""
         backoffs = self._find_backoffs(queue_state)
-        return [agent for agent in self.options.agents if get_vendor(agent) not in backoffs]
+        return [agent for agent in self.options.agents if agent not in backoffs]
 
     def list_allowed_agents(self, task: QueuedTask, current: AttemptRound | None) -> list[str]:
         """Return the agents that may attempt `task` in its `current` round, ignoring limits."""
@@ -204,25 +203,19 @@ class StartConditions(Struct, frozen=True):
     def explain_usage_limit(self, queue_state: QueueState, agents: Collection[str]) -> str:
         """Return until when and why all of `agents` back off, or "" if one is available."""
         backoffs = self._find_backoffs(queue_state)
-        vendors = [get_vendor(agent) for agent in agents]
-        if not vendors or any(vendor not in backoffs for vendor in vendors):
+        if not agents or any(agent not in backoffs for agent in agents):
             return ""
-        first = min((backoffs[vendor] for vendor in vendors), key=lambda backoff: backoff.until_ms)
+        first = min((backoffs[agent] for agent in agents), key=lambda backoff: backoff.until_ms)
         reason = sanitize_line(first.reason, NOTE_CHARS_MAX)
         return f"no agent can start before {format_local_time(first.until_ms)}: {reason}"
 
-    def _find_backoffs(self, queue_state: QueueState) -> dict[str, VendorBackoff]:
-        attempts = [item for item in queue_state.attempts if not self._is_outdated_pause(item)]
-        return get_vendor_backoffs(attempts, self.space.replica, self.now_ms())
-
-    def _is_outdated_pause(self, attempt: Attempt) -> bool:
-        """Return whether an earlier worker has paused an endpoint, and no server asked for a wait.
-
-        The user may have started the server, pulled the model or corrected the key since then.
-        """
-        if not attempt.at_limit or attempt.until_ms or attempt.ended_ms >= self.started_ms:
-            return False
-        return command_lines.is_endpoint(attempt.command)
+    def _find_backoffs(self, queue: QueueState) -> dict[str, AgentBackoff]:
+        """Return the backoff of each of the worker's agents that has one."""
+        logged = get_agent_backoffs(
+            queue.attempts, queue.outages, self.space.replica, self.now_ms(), self.started_ms
+        )
+        commands = {agent: command_lines.abbreviate_home(agent) for agent in self.options.agents}
+        return {agent: logged[command] for agent, command in commands.items() if command in logged}
 
 
 def _filter_suitable_agents(task: QueuedTask, agents: Collection[str]) -> list[str]:

@@ -13,14 +13,14 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
-from waggle.agents.events import Event, EventName
+from waggle.agents.events import Event
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.feedback import build_revision_prompt_and_work
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
 from waggle.agents.reviews.answer_jury import AnswerJury, Judges
 from waggle.agents.reviews.comparison import compare_candidates
-from waggle.agents.reviews.pair_review import PairReviewer
+from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.endpoint_attempt import EndpointAttempt, get_attempt_class
 from waggle.agents.runs.instructions import build_instructions, describe_pull_request
@@ -56,7 +56,7 @@ from waggle.workqueue.scheduling.rivals import (
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
-from waggle.workqueue.workers.owed_reviews import run_owed_review
+from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, run_owed_review
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
 from waggle.worktree import commits
 
@@ -364,11 +364,11 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
     def list_judges(self, resting_agents: Collection[str] = ()) -> Judges:
         """Return the agents that vote on answers. Those at a usage limit do only if all are."""
-        reviews = self.delivery.reviews
-        available = [agent for agent in reviews.pool if agent not in resting_agents]
+        reviewers = self.delivery.reviewers
+        available = [agent for agent in reviewers.pool if agent not in resting_agents]
         if not Judges(agents=available).list_specs():
-            available = list(reviews.pool)
-        return Judges(named=reviews.reviewer, agents=available)
+            available = list(reviewers.pool)
+        return Judges(named=reviewers.named, agents=available)
 
     async def choose_candidate(self, task: str) -> None:
         """Compare the passing candidates of `task`, review the leader, and record the choice.
@@ -380,9 +380,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             queue_state = self._load_task_state(task)
             rivals = group_rivals_by_task(queue_state).get(task, [])
             passing = list_passing_ids(rivals)
-            authors = [item.command for item in queue_state.attempts if item.candidate in passing]
             if len(passing) > 1 and passing != compared:
-                await self._compare_candidates(task, passing, authors)
+                if not await self._compare_candidates(queue_state, task, passing):
+                    return  # the task waits until the reviewer has compared them
                 compared = passing
             ranked = leaderboard.rank_among(self.space, task, {item.id for item in rivals})
             order = (place.candidate.id for place in ranked.places)
@@ -394,8 +394,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             due = winner and queue_state.find_due_review(winner.id, ranked.finding)
             if not due:
                 break
-            was_asked = await self._review_candidate(task, due)
-            if not was_asked:  # the branch leaves the task out until another worker asks
+            was_reviewed = await self._review_candidate(task, due)
+            if not was_reviewed:  # the branch leaves the task out until it is
                 break
         if winner:
             self.space.append(Draft(body=ResultChosen(candidate=winner.id)), self.by)
@@ -426,32 +426,39 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             self.delivery.publishing.discard((task, _COMPARISON_SLOT))
 
     async def _compare_candidates(
-        self, task_id: str, passing: Collection[str], authors: Sequence[str]
-    ) -> None:
-        """Run the comparison step on `passing`. Raise NotJudgedError if it cannot be run."""
+        self, queue_state: QueueState, task_id: str, passing: Sequence[str]
+    ) -> bool:
+        """Compare `passing` by their tests and by the reviewer. Return False if that stays owed.
 
-        def report(event: EventName, message: str) -> None:
-            self.listen(Event(event=event, task=task_id, message=message))
+        Raise NotJudgedError if the tests cannot be run.
+        """
+
+        def report(message: str) -> None:
+            self.listen(Event(event="testing", task=task_id, message=message))
 
         task, delivery = find_task(self.space.refresh_view(), task_id), self.delivery
+        turn = find_turn_to_compare(delivery, queue_state, task_id, passing)
+        if turn is None or turn.due_ms > self.space.runtime.now_ms():
+            return False
         with self._judging_candidates(task_id, "compared"):
             runner = (await delivery.tests.with_extra_commands(task.body.tests)).runner
-            spec = delivery.reviews.select([*map(command_lines.expand_home, authors)])
-            reviewer = (
-                None
-                if spec is None
-                else PairReviewer(
-                    spec=spec,
-                    by=self.by,
-                    environments=runner.environments,
-                    directory=runner.directory,
-                    warn=partial(report, "warning"),
-                    rank=partial(leaderboard.rank_among, self.space, task_id, passing),
-                )
+            await compare_candidates(runner, task, report, among=passing)
+            if not turn.agent:
+                return True
+            reviewer = PairReviewer(
+                spec=turn.agent,
+                by=self.by,
+                environments=runner.environments,
+                directory=runner.directory,
+                rank=partial(leaderboard.rank_among, self.space, task_id, passing),
             )
-            await compare_candidates(
-                runner, task, partial(report, "testing"), reviewer, among=passing
-            )
+            try:
+                await review_pairs(self.space, task, reviewer)
+            except WaggleError as error:
+                started = Event(event="reviewing", task=task_id)
+                delivery.report_failed_review(turn.agent, None, error, started)
+                return False
+        return True
 
     def _find_resumable_run(
         self, task: Task, plan: AttemptPlan, resumed: Collection[str]

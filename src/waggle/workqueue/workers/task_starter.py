@@ -22,13 +22,14 @@ from waggle.workqueue.scheduling import checkpoint_sync, joining
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start
 from waggle.workqueue.scheduling.other_work import describe_other_tasks
+from waggle.workqueue.scheduling.review_turns import ReviewTurn
 from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, map_exclusions_to_claimed_tasks
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_order import list_startable_tasks
 from waggle.workqueue.scheduling.start_point import StartPoint, find_start_point
 from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
-from waggle.workqueue.workers.owed_reviews import select_reviewer
+from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, find_turn_to_review
 from waggle.workqueue.workers.running_attempts import RunningAttempts
 from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_runner import AttemptContext
@@ -71,8 +72,8 @@ class TaskStarter:
         self.started = 0
         self.taken: set[str] = set()
         """The tasks that it has started and not lost to another worker."""
-        self._compared: set[tuple[str, ...]] = set()
-        """The groups of candidates whose comparison it has started."""
+        self._compared: dict[tuple[str, ...], int] = {}
+        """The groups whose comparison it has started, and how often that had failed before."""
         self._spread = 1
         """The next task is chosen at random among this many, to avoid the workers it lost to."""
 
@@ -86,24 +87,36 @@ class TaskStarter:
             return snapshot.queue.holders[task].is_worker and self._worker.options.max_tasks is None
         if scheduled.round and not self._can_advance_round(snapshot, scheduled, scheduled.round):
             return False
-        has_work = scheduled.state == "ready" or self._needs_comparison(snapshot, task)
+        has_work = scheduled.state == "ready" or self.find_review_turn(snapshot, task) is not None
         has_work = has_work or (scheduled.state == "waiting" and scheduled.round is not None)
-        has_work = has_work or self._find_due_review(snapshot, task) is not None
         return has_work and self._worker.conditions.may_take_task(snapshot.queue.tasks[task])
 
-    def _needs_comparison(self, snapshot: Snapshot, task: str) -> bool:
-        candidates = snapshot.queue.uncompared.get(task)
-        return (
-            candidates is not None
-            and candidates not in self._compared
-            and not snapshot.tasks[task].round
-        )
+    def find_review_turn(self, snapshot: Snapshot, task: str) -> ReviewTurn | None:
+        """Return when this worker can give the comparison or review that `task` waits for."""
+        return self._find_comparison_turn(snapshot, task) or self._find_single_turn(snapshot, task)
+
+    def _find_comparison_turn(self, snapshot: Snapshot, task: str) -> ReviewTurn | None:
+        queue, candidates = snapshot.queue, snapshot.queue.uncompared.get(task)
+        if candidates is None or snapshot.tasks[task].round:
+            return None
+        # Only a reviewer's failure is a reason to repeat a comparison.
+        if self._compared.get(candidates) == len(queue.list_failed_comparisons(task, candidates)):
+            return None
+        return find_turn_to_compare(self._worker.attempts.delivery, queue, task, candidates)
+
+    def _find_single_turn(self, snapshot: Snapshot, task: str) -> ReviewTurn | None:
+        due = snapshot.review_branch.due_reviews.get(task)
+        if due is None:
+            return None
+        return find_turn_to_review(self._worker.attempts.delivery, snapshot.queue, due)
+
+    def _is_due(self, turn: ReviewTurn | None) -> bool:
+        return turn is not None and turn.due_ms <= self._now_ms()
 
     def _find_due_review(self, snapshot: Snapshot, task: str) -> str | None:
-        """Return the candidate whose review `task` waits for, if this worker can give it."""
-        due = snapshot.review_branch.due_reviews.get(task)
-        if due and select_reviewer(self._worker.attempts.delivery, snapshot.queue, due):
-            return due
+        """Return the candidate whose review `task` waits for, if this worker can give it now."""
+        if self._is_due(self._find_single_turn(snapshot, task)):
+            return snapshot.review_branch.due_reviews[task]
         return None
 
     def _can_advance_round(
@@ -209,8 +222,10 @@ class TaskStarter:
     def _start_comparisons(self, snapshot: Snapshot) -> None:
         """Compare the candidates of a race that was cut short, or of several workers."""
         for task, candidates in snapshot.queue.uncompared.items():
-            if self._needs_comparison(snapshot, task) and self._can_judge_now(snapshot, task):
-                self._compared.add(candidates)
+            turn = self._find_comparison_turn(snapshot, task)
+            if self._is_due(turn) and self._can_judge_now(snapshot, task):
+                failures = snapshot.queue.list_failed_comparisons(task, candidates)
+                self._compared[candidates] = len(failures)
                 plan = AttemptPlan(task=task, agent="", base=snapshot.target.commit)
                 self._running.start(
                     self._worker.attempts, [plan], self._worker.attempts.claim_task(task)

@@ -11,15 +11,17 @@ import asyncio
 import threading
 from functools import partial
 
+from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.events import EventName
 from waggle.errors import WaggleError
 from waggle.state import claims
 from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
 from waggle.utils.keep_awake import postpone_sleep
-from waggle.utils.text import shorten_id
+from waggle.utils.text import format_count, format_local_time, shorten_id
 from waggle.utils.waiting import finish_despite_cancellation, wait_at_most
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
+from waggle.workqueue.scheduling.review_turns import ReviewTurn
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.scheduling.start_order import are_tasks_entangled, list_startable_tasks
 from waggle.workqueue.scheduling.start_point import find_start_point
@@ -108,6 +110,7 @@ class Worker:
                 await self._cleaner.remove_task_dirs(snapshot, self.running.list_tasks())
                 await self._checkpoints.push_if_due(snapshot, self.attempts.space.replica)
                 pause_s = self._companion.clamp_to_next_round(pause_s)
+                pause_s = self._clamp_to_next_review(snapshot, pause_s)
                 # Others may have written by the end of the pause.
                 await wait_at_most(self.wakeup.wait(), self._clamp_to_end_time(snapshot, pause_s))
                 self.wakeup.clear()  # later events may be missing from the next snapshot
@@ -152,6 +155,7 @@ class Worker:
             landed=tuple(self.branch_tester.landed),
             not_landed=self.branch_tester.get_landing_refusal(snapshot),
             not_started=conditions.explain_refused_work(snapshot) if has_refused else None,
+            not_reviewed=self._explain_missing_reviews(snapshot),
             is_pushed=is_pushed,
         )
 
@@ -193,6 +197,40 @@ class Worker:
         end_ms = self.options.until_ms if is_closing else self._get_closing_time_ms(snapshot)
         remaining_s = pause_s if end_ms is None else (end_ms - self.context.now_ms()) / 1000
         return max(0.0, min(pause_s, remaining_s))
+
+    def _clamp_to_next_review(self, snapshot: Snapshot, pause_s: float) -> float:
+        """Shorten a pause so that it ends when a reviewer may be asked again."""
+        now_ms = self.context.now_ms()
+        turns = self._list_later_reviews(snapshot).values()
+        return min([pause_s, *((turn.due_ms - now_ms) / 1000 for turn in turns)])
+
+    def _list_later_reviews(self, snapshot: Snapshot) -> dict[str, ReviewTurn]:
+        """Return the reviews that this worker will ask for after a wait, by task."""
+        later = {}
+        for task in snapshot.list_tasks_awaiting_reviewer():
+            turn = self._starter.find_review_turn(snapshot, task)
+            is_later = turn is not None and turn.due_ms > self.context.now_ms()
+            if turn and is_later and self.conditions.may_take_task(snapshot.queue.tasks[task]):
+                later[task] = turn
+        return later
+
+    def _explain_missing_reviews(self, snapshot: Snapshot) -> str | None:
+        """Return which reviews stay owed because this worker's reviewers were unavailable."""
+        later, replica = self._list_later_reviews(snapshot), self.attempts.space.replica
+        missing = []
+        for task in snapshot.list_tasks_awaiting_reviewer():
+            failures = snapshot.queue.failed_reviews.get(task, ())
+            has_failed_here = any(failure.replica == replica for failure in failures)
+            is_mine = self.conditions.may_take_task(snapshot.queue.tasks[task])
+            if task in later or (has_failed_here and is_mine):
+                missing.append(task)
+        if not missing:
+            return None
+        return (
+            f"no reviewer has decided on {format_count(len(missing), 'task')}, whose changes are "
+            "kept. Repeat this command once a reviewer works; `waggle status` shows the causes, "
+            "and how to approve a change yourself"
+        )
 
     def _get_closing_time_ms(self, snapshot: Snapshot) -> int | None:
         """Return when the agents must stop so that the branch is tested by the end time."""
@@ -281,6 +319,7 @@ class Worker:
         snapshot = await asyncio.to_thread(self._take_snapshot)
         if mark_tasks_done_or_reopened(self.attempts.space, self.attempts.by, snapshot):
             self.wakeup.set()  # the next sync sends it to the others
+        self.attempts.delivery.reviewers.attempts = snapshot.queue.attempts
         self.context.observe(snapshot, len(self.running))
         return snapshot, pause_s
 
@@ -418,7 +457,11 @@ class Worker:
         """Say once what an idle worker is waiting for, since it would otherwise seem to hang."""
         if self.running or self._reported_block_reason:
             return
-        for task, reason in self.conditions.explain_delays(snapshot).items():
+        delays = self.conditions.explain_delays(snapshot)
+        for task, turn in self._list_later_reviews(snapshot).items():
+            name = resolve_agent_spec(turn.agent).name
+            delays[task] = f"{name} is asked for its review at {format_local_time(turn.due_ms)}"
+        for task, reason in delays.items():
             if (task, reason) not in self._reported_delays:
                 self._reported_delays.add((task, reason))
                 self._notify("waiting", reason, task)

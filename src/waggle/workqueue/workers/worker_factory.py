@@ -24,13 +24,14 @@ from waggle.space import LocalSpace
 from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES, RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.utils.local_time import find_last_time
-from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.integration.branch_tests import build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
-from waggle.workqueue.workers.delivery import DeliveryContext, ReviewPolicy
+from waggle.workqueue.workers.delivery import DeliveryContext
+from waggle.workqueue.workers.reviewers import Reviewers
 from waggle.workqueue.workers.task_runner import AttemptContext, ClosableBrokers
 from waggle.workqueue.workers.worker_setup import WorkerConfig, WorkerOptions
 
@@ -92,6 +93,7 @@ class WorkerFactory:
         self._open_brokers = open_brokers
         self._listen = listen
         self._now_ms = now_ms
+        self._started_ms = now_ms()
         self._loaded_policy = LoadedPolicy(policy=WorkPolicy())
         self._effective_policy = self._loaded_policy.policy
 
@@ -168,12 +170,24 @@ class WorkerFactory:
             task_microusd=_to_microusd(effective_policy.budget.task),
             since_ms=_get_last_noon_ms(self._now_ms()),
         )
-        reviews = ReviewPolicy(
-            reviewer=arguments.reviewer and self._anchor_paths(arguments.reviewer, target_commit),
+        reviewers = Reviewers(
+            self._space,
+            named=arguments.reviewer and self._anchor_paths(arguments.reviewer, target_commit),
             pool=options.agents if arguments.agents_review else (),
-            explain_operator_review=effective_policy.explain_required_review,
+            is_disabled=not arguments.agents_review,
+            started_ms=self._started_ms,
+            has_end_time=options.until_ms is not None,
         )
-        attempts = self._build_attempt_context(options.jobs, tests, reviews, config)
+        delivery = DeliveryContext(
+            space=self._space,
+            by=self.by,
+            tests=tests,
+            reviewers=reviewers,
+            policy=effective_policy,
+            listen=self._listen,
+            session=arguments.session,
+        )
+        attempts = self._build_attempt_context(options.jobs, delivery, config)
         self.test_env = test_env
         self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
         return WorkerConfig(options=options, attempts=attempts, tests=tests)
@@ -182,7 +196,7 @@ class WorkerFactory:
         return anchor_command_paths(agent, self._repository, target_commit, self._arguments.cwd)
 
     def _build_attempt_context(
-        self, jobs: int, tests: QueueTests, reviews: ReviewPolicy, config: TestConfig
+        self, jobs: int, delivery: DeliveryContext, config: TestConfig
     ) -> AttemptContext:
         arguments = self._arguments
         return AttemptContext(
@@ -198,14 +212,7 @@ class WorkerFactory:
                 silence_s=arguments.silence_s,
                 session=arguments.session,
             ),
-            delivery=DeliveryContext(
-                space=self._space,
-                by=self.by,
-                tests=tests,
-                reviews=reviews,
-                listen=self._listen,
-                session=arguments.session,
-            ),
+            delivery=delivery,
             listen=self._listen,
         )
 

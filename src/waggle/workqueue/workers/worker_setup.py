@@ -126,6 +126,8 @@ class WorkerSummary(Struct, frozen=True, kw_only=True):
     """Why the branch's final tip could not land."""
     not_started: str | None = None
     """Why it started none of the ready tasks, and what to do about that."""
+    not_reviewed: str | None = None
+    """Which reviews stay owed because its reviewers failed, and what to do about that."""
     is_pushed: bool = True
     """False if it ran agents and could not push its log."""
 

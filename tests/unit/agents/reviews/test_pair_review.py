@@ -8,9 +8,9 @@ from tests.unit.ranking.test_outcome import make_tally
 
 from waggle.agents.reviews.pair_review import (
     combine_answers,
-    find_pair_to_review,
     parse_pair_answer,
 )
+from waggle.ranking.review_order import find_pair_to_review
 
 
 @pytest.mark.parametrize(

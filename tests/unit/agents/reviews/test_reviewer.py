@@ -15,10 +15,10 @@ from waggle.agents.reviews.prompt_diff import (
     load_prompt_diff,
 )
 from waggle.agents.reviews.reviewer import (
-    choose_reviewer,
     load_task_text,
     parse_rejection_and_reason,
     parse_review,
+    rank_reviewers,
 )
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent
@@ -58,7 +58,7 @@ def commit_files(repo_root: Path, files: Mapping[str, str | None]) -> str:
     ],
 )
 def test_another_vendor_is_preferred(author: str, agents: list[str], reviewer: str | None) -> None:
-    assert choose_reviewer([author], agents) == reviewer
+    assert next(iter(rank_reviewers([author], agents)), None) == reviewer
 
 
 @pytest.mark.parametrize(

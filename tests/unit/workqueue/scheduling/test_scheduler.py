@@ -28,7 +28,6 @@ from waggle.workqueue.scheduling.joining import (
 from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX, CONFLICTS_PER_FAILURE, RETRY_DELAYS_MS
 from waggle.workqueue.scheduling.scheduler import compute_task_states
 from waggle.workqueue.scheduling.start_order import has_started_since_claim, list_startable_tasks
-from waggle.workqueue.scheduling.usage_limits import get_vendor_backoffs
 
 STEP = NewCommit(changes=(), message="", name="", email="", at_s=0)
 
@@ -112,36 +111,6 @@ def test_tasks_start_from_accepted_work_unless_a_failure_puts_it_in_doubt() -> N
     assert find_base("ab", "d") == 1
     assert find_base("a", w=blamed_rival) == 1
     assert find_base("ac", w=blamed_rival) == 3
-
-
-def test_a_task_that_is_too_large_neither_starts_nor_ends_a_backoff() -> None:
-    attempt = Attempt(task="t", replica="a", slot=1, agent="x", vendor="x", at=0, outcome="spent")
-    early = replace(attempt, ended_early=True)
-    too_large = replace(early, prompt_too_long=True)
-    assert get_vendor_backoffs([early, too_large, too_large], "a", 1) == {}
-    assert [*get_vendor_backoffs([early, early, too_large], "a", 1)] == ["x"]
-
-
-def test_only_a_client_at_a_limit_backs_off() -> None:
-    """A client that its worker stopped may start again immediately."""
-    attempt = Attempt(task="t", replica="a", slot=1, agent="x", vendor="x", at=0, outcome="paused")
-    assert get_vendor_backoffs([attempt], "a", 1) == {}
-    limited = replace(attempt, at_limit=True, until_ms=9_000_000)
-    without_time = replace(limited, until_ms=0, ended_ms=1)
-    assert get_vendor_backoffs([limited, without_time], "a", 1)["x"].until_ms == 9_000_000
-    already_over = replace(limited, ended_ms=9_000_001)
-    assert [*get_vendor_backoffs([already_over], "a", 9_000_002)] == ["x"]
-    assert [*get_vendor_backoffs([replace(attempt, at_limit=True)], "a", 1)] == ["x"]
-
-
-def test_backoff_gives_the_reason_that_was_observed() -> None:
-    attempt = Attempt(task="t", replica="a", slot=1, agent="x", vendor="x", at=0, outcome="spent")
-    paused = replace(attempt, outcome="paused", at_limit=True, note="wrong key")
-    assert get_vendor_backoffs([paused], "a", 1)["x"].reason == "x was paused: wrong key"
-    limited = replace(paused, until_ms=9_000_000, note="weekly limit")
-    assert "weekly limit" in get_vendor_backoffs([limited, paused], "a", 1)["x"].reason
-    early = replace(attempt, ended_early=True)
-    assert "without changes 3 times" in get_vendor_backoffs([early] * 3, "a", 1)["x"].reason
 
 
 def test_started_attempt_continues_although_its_claim_was_later() -> None:

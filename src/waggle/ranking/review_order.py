@@ -1,0 +1,36 @@
+"""Which two candidates of a task the reviewer compares next. Pure."""
+
+from __future__ import annotations
+
+from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.outcome import Outcome
+from waggle.ranking.rivals import get_level, get_side
+from waggle.ranking.rules import index_passing
+
+Pair = tuple[BallotCandidate, BallotCandidate]
+
+
+def find_pair_to_review(outcome: Outcome, *, is_adviser: bool = False) -> Pair | None:
+    """Return the next two candidates to compare. Advice does not replace a reviewer's answer."""
+    passing = index_passing(place.candidate for place in outcome.places)
+    if outcome.status != "leading" or outcome.places[0].candidate.id not in passing:
+        return None
+    leader, *rivals = passing.values()
+    pairs = [(leader, rival) for rival in rivals]
+    if outcome.finding.kind == "disagree":
+        first, second = outcome.finding.candidates
+        pairs.insert(0, (passing[first], passing[second]))
+    answered = {
+        (candidate.id, side.rival)
+        for candidate in passing.values()
+        for side in candidate.comparisons
+        if side.pair.reviewer or (is_adviser and side.pair.adviser)
+    }
+    covered = [leader, *(rival for rival in rivals if (leader.id, rival.id) in answered)]
+    for candidate, rival in pairs:
+        side = get_side(candidate, rival.id)
+        if side is None or (candidate.id, rival.id) in answered:
+            continue
+        if side.failed or all(get_level(rival, item) != "same change" for item in covered):
+            return candidate, rival
+    return None

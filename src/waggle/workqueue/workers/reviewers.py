@@ -1,0 +1,102 @@
+"""A worker's reviewers: whose turn it is, and the record of their failures."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from waggle.agents import command_lines
+from waggle.agents.reviews.reviewer import NoDecisionError, clean_reason, rank_reviewers
+from waggle.errors import WaggleError
+from waggle.log.entry import Agent
+from waggle.space import Draft, LocalSpace
+from waggle.state.query_costs import FailedReview, ReviewFailure, list_outages
+from waggle.workqueue.integration.loader import OUTAGE_AGE_MS_MAX
+from waggle.workqueue.integration.model import Attempt, QueueState
+from waggle.workqueue.scheduling.review_turns import ReviewTurn, find_review_turn
+from waggle.workqueue.scheduling.usage_limits import get_agent_backoffs
+
+
+class Reviewers:
+    """The agents that review on this device, under one configuration of a worker."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        *,
+        named: str | None = None,
+        pool: Sequence[str] = (),
+        is_disabled: bool = False,
+        started_ms: int = 0,
+        has_end_time: bool = False,
+    ) -> None:
+        self.named = named
+        """The agent that `--reviewer` names."""
+        self.pool = pool
+        """Otherwise the known clients among these agents review."""
+        self.attempts: Sequence[Attempt] = ()
+        """The attempts in the worker's last snapshot, in which an author may have met its limit."""
+        self._space = space
+        self._is_disabled = is_disabled
+        self._started_ms = started_ms
+        self._has_end_time = has_end_time
+
+    def list_suitable(self, authors: Sequence[str]) -> list[str]:
+        """Return the agents that can review the work of the agents `authors`, best first."""
+        return [self.named] if self.named else rank_reviewers(authors, self.pool)
+
+    def find_turn(
+        self, authors: Sequence[str], failures: Iterable[FailedReview] = ()
+    ) -> ReviewTurn | None:
+        """Return who reviews the work of `authors` after `failures`; None if nobody here does."""
+        space, now_ms = self._space, self._space.runtime.now_ms()
+        outages = list_outages(space.refresh_view(), now_ms - OUTAGE_AGE_MS_MAX)
+        return find_review_turn(
+            self.list_suitable(authors),
+            [failure for failure in failures if failure.replica == space.replica],
+            get_agent_backoffs(self.attempts, outages, space.replica, now_ms, self._started_ms),
+            now_ms=now_ms,
+            started_ms=self._started_ms,
+            has_end_time=self._has_end_time,
+        )
+
+    def select_available(
+        self, authors: Sequence[str], failures: Iterable[FailedReview] = ()
+    ) -> str | None:
+        """Return the agent whose turn it is, unless the review has to wait."""
+        turn = self.find_turn(authors, failures)
+        if turn is None or turn.due_ms > self._space.runtime.now_ms():
+            return None
+        return turn.agent
+
+    def waives_review(self, queue: QueueState, task: str) -> bool:
+        """Return whether the user has answered a failed review of `task` with `--no-reviewer`.
+
+        The option does not waive a review that only another device has asked for.
+        """
+        failures = queue.failed_reviews.get(task, ())
+        return self._is_disabled and any(item.replica == self._space.replica for item in failures)
+
+    def record_failure(
+        self, agent: str, task: str, commit: str | None, error: WaggleError, by: Agent
+    ) -> None:
+        """Log that `agent` gave no review of `commit`, or no comparison if that is None."""
+        name = command_lines.resolve_agent_spec(agent).name
+        reason, until_ms = f"{name} could not be run: see the worker's output", None
+        if isinstance(error, NoDecisionError):
+            reason, until_ms = f"{name} reached no decision: {error.observation}", error.until_ms
+        if self._space.scan_for_secrets(reason, place="reason"):
+            reason = f"{name} reached no decision"
+        failure = ReviewFailure(
+            command=command_lines.abbreviate_home(agent),
+            task=task,
+            commit=commit,
+            reason=clean_reason(reason),
+            until=until_ms,
+        )
+        self._space.append(Draft(body=failure), by)
+
+
+def list_authors(queue: QueueState, candidates: Sequence[str]) -> list[str]:
+    """Return the agents that made `candidates`."""
+    commands = (attempt.command for attempt in queue.attempts if attempt.candidate in candidates)
+    return [command_lines.expand_home(command) for command in commands]

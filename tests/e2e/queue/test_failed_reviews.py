@@ -1,0 +1,88 @@
+"""A review stays owed until it is given, and a grade can hold a change."""
+
+from __future__ import annotations
+
+import pytest
+from tests.support.queue.reviewers import Critic, exhaust_model, install_claude, skip_waits
+
+from waggle.errors import EXIT_FAILED
+
+HOLD_RISK = 'tests = ["true"]\nplaceholder_tests = true\nhold_risk = "high"\n'
+
+
+@pytest.fixture
+def critic(team, monkeypatch):
+    skip_waits(monkeypatch)
+    return Critic(team)
+
+
+def list_unreviewed(team):
+    changes = team.json("status")["work"]["unreviewed"]
+    return [(change["title"], change["landed"]) for change in changes]
+
+
+def test_another_model_reviews_and_works_while_one_is_at_its_limit(team):
+    install_claude(team)
+    exhaust_model(team, "opus", seconds=7200)
+    first = team.add_task("first", "--assignee=claude:sonnet")
+    team.add_task("second", "--depends", first)
+    ran = team.waggle("work", "--agent=claude:opus", "--agent=claude:sonnet", "--land", "--no-join")
+    assert (ran.status, team.list_changes()) == (0, {"first", "second"})
+    roles = ("opus-review", "opus-work", "sonnet-review", "sonnet-work")
+    assert [team.count_marks(role) for role in roles] == [1, 0, 2, 2]
+    assert "paused   claude:opus until" in team.waggle("status").out
+    assert list_unreviewed(team) == []
+
+
+@pytest.mark.usefixtures("critic")
+def test_worker_waits_for_the_limit_of_its_only_reviewer(team):
+    install_claude(team)
+    exhaust_model(team, "opus", seconds=0)
+    team.add_task("first")
+    assert len(team.work("--reviewer=claude:opus", "--land")["landed"]) == 1
+    assert (team.count_marks("first"), team.count_marks("opus-review")) == (1, 2)
+
+
+def test_person_can_go_without_a_review_that_has_failed(team, critic):
+    other = team.add_device()
+    critic.fail("review", "reply on standard error")
+    for title in ("first", "second"):
+        team.add_task(title)
+    ran = team.work(critic.option, "--land", statuses=(EXIT_FAILED,))
+    assert "no reviewer has decided on 2 tasks" in ran["not_landed"]
+    assert team.count_marks("review") == 6
+
+    assert team.work("--no-reviewer", "--land", cwd=other)["landed"] == []
+    assert "critic reached no decision" in team.read_notices(other)["first"]
+    assert "quince-7" not in team.waggle("log", "--limit=0", "--json", cwd=other).out
+    team.follow_advice(team.read_notices()["first"], 1)
+    assert list_unreviewed(team) == [("first", False)]
+    team.work("--no-reviewer", "--land")
+    assert team.list_changes() == {"first", "second"}
+    assert sorted(list_unreviewed(team)) == [("first", True), ("second", True)]
+    assert "not reviewed by an agent" in team.waggle("status").out
+
+
+def test_grade_holds_a_change_only_if_the_project_says_so(team, critic):
+    team.add_task("risky")
+    assert [item["title"] for item in team.work(critic.option, "--land")["high_risk"]] == ["risky"]
+
+    for title in ("risky2", "safe"):
+        team.add_task(title)
+    team.work(critic.option)
+    (team.colleague / "held.toml").write_text(HOLD_RISK)
+    team.push_as_colleague(
+        "mv -f .waggle.toml old.toml",
+        "add held.toml",
+        "mv held.toml .waggle.toml",
+        "commit -qm Hold",
+    )
+    team.add_task("ungraded")
+    held = team.work("--no-reviewer", "--land")["branch"]["in_review"]
+    assert team.list_changes() == {"risky", "safe"}
+    reasons = {task["title"]: task["why"] for task in held}
+    assert "graded its risk as high" in reasons["risky2"]
+    assert "no reviewer has graded" in reasons["ungraded"]
+    team.json("approve", *(task["result"] for task in held))
+    (line,) = [line for line in team.waggle("land").out.splitlines() if "high risk" in line]
+    assert "risky2" in line
