@@ -32,6 +32,8 @@ from bench.clients.work_queue import (
 
 PARTS = ("first", "second", "third")
 REJECTION = "This is only a stub."
+_REPORT = "I wrote it.\n\nCOMMIT MESSAGE:\nAdd a part"
+"""Clients send the latest commits to the model, so those must not look like a task."""
 _TASK = re.compile(r"(?<!- )Write the file (\w+)\.txt")
 
 
@@ -90,7 +92,7 @@ class LimitScript:
             self.attempts[part] += 1
         is_stub = part == PARTS[1] and REJECTION not in conversation.text
         content = "stub" if is_stub else "complete"
-        return run_then_reply(conversation, f"echo {content} > {part}.txt", "I wrote it.")
+        return run_then_reply(conversation, f"echo {content} > {part}.txt", _REPORT)
 
     def _review_part(self, conversation: Conversation, part: str) -> Reply:
         if self.read_target(part):

@@ -318,6 +318,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
                     reason = "tests that fail on the target could not check it"
                     verdict = Verdict(kind="needs_review", reason=reason)
                 message = event.message or format_verdict(verdict)
+                if verdict.is_review_owed and not plan.is_race:
+                    message += "; its review is still owed"
                 event = replace(event, verdict=verdict.kind, message=message)
             self.listen(event)
 
