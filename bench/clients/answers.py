@@ -176,11 +176,13 @@ def run_variant(
     script = PortScript(interruption, variant)
     with ScriptedModel(script) as model:
         project = work_queue.create_project(directory, programs, model.get_scenario_url("repair"))
+        # waggle switches background tasks off, but a user's settings take precedence.
+        content: dict[str, Any] = {"env": {"CLAUDE_CODE_DISABLE_BACKGROUND_TASKS": "0"}}
         if interruption == "a Stop hook":
-            hooks = {"Stop": [{"hooks": [{"type": "command", "command": _STOP_HOOK}]}]}
-            settings = directory / "home" / ".claude" / "settings.json"
-            settings.parent.mkdir(exist_ok=True)
-            settings.write_text(json.dumps({"hooks": hooks}), encoding="utf-8")
+            content["hooks"] = {"Stop": [{"hooks": [{"type": "command", "command": _STOP_HOOK}]}]}
+        settings = directory / "home" / ".claude" / "settings.json"
+        settings.parent.mkdir(exist_ok=True)
+        settings.write_text(json.dumps(content), encoding="utf-8")
         options = [f"--agent={agent}" for agent in variant.agents]
         if variant.schema:
             options.append(f"--schema={variant.schema}")

@@ -281,6 +281,7 @@ def build_launch(
         env = {**client.environ, **sandbox_env}
         if prompt[:1] and prompt[0] in client.command_prefixes:
             prompt = f"Task: {prompt}"
+    env.update(get_client(find_configured_client(command)).foreground_environ)
     if not can_nest:
         env.update(item for known in CLIENTS for item in known.no_nesting_environ.items())
     if client.needs_interrupt and not command.acp:

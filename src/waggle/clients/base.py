@@ -83,6 +83,8 @@ class Client(Struct, frozen=True, kw_only=True):
     """Variables that let the client read its prompt, or waggle parse its output."""
     no_nesting_environ: Mapping[str, str] = {}
     """Variables that switch off the client's own sandbox, however the client is started."""
+    foreground_environ: Mapping[str, str] = {}
+    """Variables that make it finish each command within its turn, and exit when that ends."""
     needs_interrupt: bool = False
     """Whether the client reports its usage when it is stopped only if it gets SIGINT first."""
     acp: AcpAgent | None = None

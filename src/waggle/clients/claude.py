@@ -23,6 +23,9 @@ from waggle.onboarding.installer import MCP_SERVER_NAME, STDIO_SERVER, Preset
 from waggle.onboarding.jsonc import JsonEntry
 from waggle.utils.parsing import get_nested
 
+BACKGROUND_TIMEOUT_MS_MAX = 7_200_000
+"""The longest time limit that Claude Code lets its model give to a background command."""
+
 
 def parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     """Parse a Claude Code event. Some other clients print a subset of the same format."""
@@ -185,6 +188,13 @@ CLAUDE = Client(
         instruction="Give your conclusion by calling StructuredOutput right after your evidence.",
     ),
     command_prefixes="/",
+    # After its reply, Claude Code waits ten minutes for a background task. Nothing shows whether
+    # that is a forgotten server or a test whose result the model needs, so there must be none.
+    # A command may take as long as it could in the background, and `server &` still works.
+    foreground_environ={
+        "CLAUDE_CODE_DISABLE_BACKGROUND_TASKS": "1",
+        "BASH_MAX_TIMEOUT_MS": str(BACKGROUND_TIMEOUT_MS_MAX),
+    },
     key_pattern="ANTHROPIC_|CLAUDE_|AWS_BEARER_TOKEN_BEDROCK$",
     source="https://docs.claude.com/en/docs/claude-code/headless",
     note=(

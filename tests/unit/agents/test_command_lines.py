@@ -138,6 +138,14 @@ def test_unsandboxed_client_may_vary_the_tests_commit_and_call_waggle(name: str)
         assert any(spelling in arg for spelling in spellings for arg in launched.argv)
 
 
+@pytest.mark.parametrize(
+    "spec", ["claude", "claude -p", "npx @anthropic-ai/claude-code -p", "acp:claude-agent-acp"]
+)
+def test_claude_code_has_no_background_task_to_wait_for(spec: str) -> None:
+    launch = build_launch(resolve_agent_spec(spec), "go", sandboxed=True)
+    assert launch.env["CLAUDE_CODE_DISABLE_BACKGROUND_TASKS"] == "1"
+
+
 def test_clients_own_sandbox_is_off_where_sandboxes_do_not_nest() -> None:
     claude, gemini = (
         build_launch(resolve_agent_spec(name), "go", sandboxed=True, can_nest=False)
