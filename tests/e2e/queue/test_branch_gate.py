@@ -114,7 +114,7 @@ def test_a_worker_stops_after_two_tasks_that_share_the_targets_failure(
     project.commit({"other.py": "def broken(:\n"})
     for name in "abc":
         project.change({f"{name}.md": "x"})
-    test = ("--test", f"python3 -B other.py && {TEST}", "--allow-failing-target")
+    test = ("--test", f"python3 -B other.py && {TEST}")
     result = project.work(*test, status=EXIT_FAILED).result
     assert (result["started"], result["branch"]["counts"]) == (2, {"failed": 2, "ready": 1})
     assert "main fails its own tests" in result["not_started"]

@@ -228,3 +228,20 @@ def test_a_red_target_starts_agents_although_other_tests_try_connections(project
     warnings = project.check(project.open_runner({"test_cart.py": tests}, settings))
     assert "skipped 1 test, and 2 connections failed" in warnings
     assert "unless it fixes 3 tests" in warnings
+
+
+@pytest.mark.parametrize(
+    ("source", "starts"),
+    [
+        ("def total(:", True),
+        ("import postage", True),
+        ("raise RuntimeError('role shop does not exist')", False),
+    ],
+)
+def test_a_broken_build_stops_a_worker_unless_the_code_is_to_blame(
+    project: Project, source: str, *, starts: bool
+) -> None:
+    suite_runner = project.open_runner({"test_cart.py": write_tests(), "cart.py": source})
+    checked = asyncio.run(check_baseline(suite_runner, project.commit, excuses_failures=True))
+    assert bool(checked.start_error) != starts
+    assert ("The agents are expected to fix this" in "".join(checked.warnings)) == starts

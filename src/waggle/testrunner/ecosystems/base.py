@@ -104,6 +104,8 @@ class OutputPatterns(Struct, frozen=True, kw_only=True):
     """Some test files failed to load, although others ran."""
     needs_code: str = ""
     """An error that a code change can fix, such as an undefined name or a syntax error."""
+    needs_code_or_setup: str = ""
+    """Shows that an error in `needs_code` may as well come from a missing library or service."""
     missing_name: str = ""
     """A failure message that may mean that a name is not defined, besides those in `needs_code`."""
     no_program: str = ""

@@ -107,6 +107,7 @@ class _Make(Ecosystem):
         failed=r"^# (?:FAIL|ERROR): +[1-9]",
         none_ran=r"Nothing to be done for|^No tests were found",
         needs_code=r"^\S+:\d+:(?:\d+:)? (?:fatal )?error: |undefined ref",
+        needs_code_or_setup=r"(?:No such file or directory|file not found)\n.*#\s*include\s*<",
         no_program=r"^make(?:\[\d+\])?: ([^\s:]+): (?:[Cc]ommand )?"
         r"(?:not found|No such file or directory)$",
     )

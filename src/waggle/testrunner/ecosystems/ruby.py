@@ -88,7 +88,7 @@ class _Ruby(Ecosystem):
         return None
 
     find_blocker = find_missing_packages
-    output_patterns = OutputPatterns(needs_code=r"LoadError|NoMethodError")
+    output_patterns = OutputPatterns(needs_code=r"LoadError|NoMethodError|:\d+: syntax error")
     error_patterns = (
         ErrorPattern(
             r"Could not find (?:gem )?'?([\w-]+).* in (?:locally|any)", "the gem {0} is missing", ""

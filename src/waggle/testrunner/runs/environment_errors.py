@@ -42,7 +42,6 @@ _FIX_TESTS_HINT = (
     "Fix the tests so that they run, or choose others with --test CMD. If fixing this is the "
     "agents' task, pass a command that fails until it is fixed."
 )
-_AGENTS_FIX_HINT = "The agents are expected to fix this."
 
 
 class UnexplainedFailure(Blocker, frozen=True, kw_only=True):
@@ -181,7 +180,7 @@ def _find_no_tests_blocker(run: _ParsedRun) -> Blocker | None:
         return _find_load_failure_blocker(run)
     if output_parser.is_fixable_by_code(parsed.last_exception or parsed.text):
         message = f"no test can run yet: {parsed.error_line}"
-        return Blocker(message=message, next_step=_AGENTS_FIX_HINT, is_fatal=False)
+        return Blocker(message=message, next_step=_suggest_who_fixes(parsed), is_fatal=False)
     return UnexplainedFailure(
         message=f"no tests ran: {parsed.error_line}", next_step=_FIX_TESTS_HINT
     )
@@ -205,8 +204,9 @@ def _find_load_failure_blocker(run: _ParsedRun) -> Blocker | None:
     more = f" and {len(others)} more" if others else ""
     message = f"{name}{more} cannot be loaded: {reason}"
     if not unfixable:
+        next_step = _suggest_who_fixes(run.parsed)
         return Blocker(
-            message=f"{message}; it counts as failing", next_step=_AGENTS_FIX_HINT, is_fatal=False
+            message=f"{message}; it counts as failing", next_step=next_step, is_fatal=False
         )
     commands = (item.build_command_excluding_files(run.command, unfixable) for item in ECOSYSTEMS)
     command = next(filter(None, commands), None) if run.parsed.has_run_tests else None
@@ -214,6 +214,12 @@ def _find_load_failure_blocker(run: _ParsedRun) -> Blocker | None:
         return UnexplainedFailure(message=message, next_step=_FIX_TESTS_HINT)
     next_step = f"Fix the error, or exclude the affected tests: --test {shlex.quote(command)}"
     return UnexplainedFailure(message=message, next_step=next_step)
+
+
+def _suggest_who_fixes(parsed: TestOutput) -> str:
+    if parsed.blames_code:
+        return "The agents are expected to fix this."
+    return "The cause may be the code, or a library or service that this machine lacks."
 
 
 def _find_timeout_blocker(run: _ParsedRun) -> Blocker | None:

@@ -49,6 +49,7 @@ _ASSERTED = _compile_output_pattern("asserted", r"\bAssertionError\b|\bassertion
 _NONE_RAN = _compile_output_pattern("none_ran")
 _UNLOADED = _compile_output_pattern("unloaded")
 _NEEDS_CODE = _compile_output_pattern("needs_code")
+_NEEDS_CODE_OR_SETUP = _compile_output_pattern("needs_code_or_setup")
 _MISSING_NAME = _compile_output_pattern("missing_name", _NEEDS_CODE.pattern)
 _RUNNERS = re.compile(rf"(?<![\w./-])(?:\S*/)?(?:{REPORTING_COMMAND})(?![\w./-])")
 """Matches runners that always report test cases, so that no report means that none ran."""
@@ -125,6 +126,17 @@ class TestOutput(Struct, frozen=True, kw_only=True, dict=True):
         """The last exception in the output, or ""."""
         exceptions = _EXCEPTION.findall(self.text)
         return " ".join(exceptions[-1].split())[:LINE_CHARS_MAX] if exceptions else ""
+
+    @cached_property
+    def blames_code(self) -> bool:
+        """Whether every error that kept tests from running points to the project's code alone.
+
+        Look for a missing package or program first, because that causes the same errors.
+        """
+        reasons = list(self.unloaded.values()) or [self.last_exception or self.text]
+        if any(map(_NEEDS_CODE_OR_SETUP.search, (self.text, *reasons))):
+            return False
+        return all(is_fixable_by_code(text) or is_assertion_failure(text) for text in reasons)
 
     @cached_property
     def error_line(self) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 
 import msgspec
@@ -39,7 +40,7 @@ class CheckedBaseline(Struct, frozen=True, kw_only=True):
     unexcused: frozenset[str] = frozenset()
     """The named failures that may be the fault of the set-up. A change that keeps one is held."""
     start_error: str = ""
-    """Describes the commands that start no test, and have never passed with these settings."""
+    """Describes the commands that start no test for an unknown reason, and never passed here."""
 
 
 async def check_baseline(
@@ -107,7 +108,7 @@ async def check_baseline(
         tested=tested,
         warnings=tuple(filter(None, warnings)),
         unexcused=frozenset(unexcused),
-        start_error=_describe_unstarted_commands(suite_runner, tested),
+        start_error=_describe_unstarted_commands(suite_runner, tested, has_sign),
     )
 
 
@@ -135,8 +136,13 @@ async def _install_locked_dependencies(
         ) from error
 
 
-def _describe_unstarted_commands(suite_runner: SuiteRunner, tested: TestedTree) -> str:
-    """Quote the error of each command that starts no test and has never passed here."""
+def _describe_unstarted_commands(
+    suite_runner: SuiteRunner, tested: TestedTree, has_machine_sign: Mapping[str, bool]
+) -> str:
+    """Quote the error of each command whose settings may be wrong.
+
+    It starts no test, has never passed here, and nothing shows that the project's code is at fault.
+    """
     errors = []
     for test_run in tested.test_runs:
         command = test_run.command
@@ -147,6 +153,8 @@ def _describe_unstarted_commands(suite_runner: SuiteRunner, tested: TestedTree) 
             continue
         output = runner.parse_run_output(test_run)
         if output.has_pass_or_assertion_failure or output.found_no_tests:
+            continue
+        if output.blames_code and not has_machine_sign[command]:  # a task may be the repair
             continue
         if not pass_history.has_ever_passed(suite_runner, command):
             errors.append(

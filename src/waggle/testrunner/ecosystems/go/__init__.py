@@ -95,6 +95,7 @@ class _Go(Ecosystem):
         none_ran=r"\[no test files\]|\[no tests to run\]",
         needs_code=r"\bundefined: |\[(?:build|setup) failed\]"
         r"|^it does not build|^the test binary failed",  # go.sh and go-test.sh report these
+        needs_code_or_setup=r"^the test binary failed",  # TestMain is where a database is opened
         no_program=r"exec: \"([\w.-]+)\": executable file not found"
         r"|C compiler \"([\w.-]+)\" not found",
     )

@@ -146,6 +146,7 @@ class _JavaScript(Ecosystem):
         unloaded=r"\bTest suite failed to run\b|\bFailed Suites [1-9]",
         needs_code=r"Cannot find (?:module|package)|Failed to resolve import|ReferenceError"
         r"|ERR_MODULE_NOT_FOUND|not provide an export|error TS\d+",
+        needs_code_or_setup=r"Cannot find (?:module|package) ['\"]@?\w",  # not a path
         missing_name=r"\bis not (?:a function|a constructor|defined)\b|\bdoes not exist\b"
         r"|Cannot read properties of undefined",
         no_program=r"\bCommand \"([\w-]+)\" not found|\bspawn ([\w.-]+) ENOENT",

@@ -130,6 +130,7 @@ class _Rust(Ecosystem):
     output_patterns = OutputPatterns(
         none_ran=r"^running 0 tests",
         needs_code=r"error\[E\d+\]|could not compile",
+        needs_code_or_setup=r"^error: linking with ",
         no_program=r"linker `([\w.-]+)` not found|^error: no such command: `([\w-]+)`",
     )
     error_patterns = (
