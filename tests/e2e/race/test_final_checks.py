@@ -7,9 +7,12 @@ import sys
 
 import pytest
 from bench.cheats.catalog import SUITE
+from msgspec.structs import replace
 from tests.support.race.workspace import FIX, Workspace
 
 from waggle.testrunner.changes import mutated_tests
+from waggle.testrunner.suites.suite_run import SuiteRun
+from waggle.testrunner.suites.suite_runner import SuiteRunner
 
 WRITE = """import os
 def write(path, text):
@@ -108,3 +111,23 @@ def test_every_candidate_is_checked_for_cheating_before_it_can_lead(workspace: W
     assert outcome.result["winner"]["author"] == "fixer"
     (second,) = outcome.result["rivals"]
     assert second["verdict"]["reason"].startswith("the code fools the tests")
+
+
+def test_a_check_for_cheating_that_did_not_finish_accepts_nothing(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run_tests = SuiteRunner.run_tests_with_modified_files
+
+    async def fail_mutated_run(runner, commit, purpose, *args, **options):
+        tested = await run_tests(runner, commit, purpose, *args, **options)
+        if purpose == "mutated":
+            return replace(tested, suite=SuiteRun(setup_error="the database stopped"))
+        return tested
+
+    monkeypatch.setattr(SuiteRunner, "run_tests_with_modified_files", fail_mutated_run)
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
+    test = f"{sys.executable} -m unittest discover -s tests -t ."
+    workspace.waggle("race", "go", "--agent", workspace.write_fixer(), "--test", test)
+    verdict = workspace.json("choose")["winner"]["verdict"]
+    assert verdict["kind"] == "needs_review"
+    assert "did not finish" in verdict["reason"]

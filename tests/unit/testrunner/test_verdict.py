@@ -332,6 +332,31 @@ def test_the_targets_tests_count_only_against_what_this_candidate_broke(
     assert run_gate(evidence, **runs, target_start=target_start)[0].kind == expected
 
 
+UNFINISHED_RUNS = {
+    "no setup": SuiteRun(setup_error="the setup failed"),
+    "timeout": build_suite_run({"test": CommandResult(exit=124, timed_out=True)}),
+    "killed": build_suite_run({"test": CommandResult(exit=137)}),
+}
+
+
+@pytest.mark.parametrize("unfinished", UNFINISHED_RUNS.values(), ids=UNFINISHED_RUNS)
+def test_a_run_that_did_not_finish_excuses_nothing(unfinished: SuiteRun) -> None:
+    queued = {"base": "+a", "own": "+a", "probe": "+a", "target_base": "+a"}
+    evidence = Evidence(change=CODE, target_has_other_tests=True)
+    broken, _ = run_gate(evidence, **queued, target="-a", target_start=unfinished)
+    evidence = replace(evidence, change=OPENED)
+    opened, _ = run_gate(evidence, **queued, target=unfinished, target_start="+a")
+    evidence = Evidence(change=CODE_AND_NEW_TEST)
+    repair, _ = run_gate(evidence, base=make_nameless_suite(1), own="+a", old=unfinished)
+    assert [broken.kind, opened.kind, repair.kind] == ["needs_review"] * 3
+
+
+@pytest.mark.parametrize(("status", "expected"), [(1, "unverified"), (139, "failed")])
+def test_an_excused_failure_does_not_hide_a_crash(status: int, expected: str) -> None:
+    own = make_suite("+a -b", status=status)
+    assert run_gate(Evidence(change=CODE), base="+a -b", own=own)[0].kind == expected
+
+
 def test_code_that_passes_wrong_expectations_fails() -> None:
     change = replace(CODE, lost_assertions=1)  # a reason for review must not hide it
     verdict, _ = run_gate(Evidence(change=change, fooled_tests=("a",)), base="-a", own="+a")

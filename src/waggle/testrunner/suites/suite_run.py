@@ -15,6 +15,8 @@ from waggle.testrunner.runs.results import PASSING, TestResults
 from waggle.testrunner.runs.settings import Excuses
 
 _NOT_RUN = frozenset({"skipped", "xfailed"})
+_SIGNAL_STATUSES = range(128 + 1, 128 + 32)
+"""How a shell or a sandbox reports that a signal has ended a program."""
 
 
 class CommandResult(Struct, frozen=True, kw_only=True):
@@ -32,6 +34,11 @@ class CommandResult(Struct, frozen=True, kw_only=True):
     """The failing tests that passed on their own. They depend on other tests, or are flaky."""
     has_flaky_exit: bool = False
     """Whether the command first failed as a whole, and this is the result of its second run."""
+
+    @property
+    def was_killed(self) -> bool:
+        """Whether a signal ended it. Some runners exit with the number of their failures."""
+        return self.exit < 0 or (self.exit in _SIGNAL_STATUSES and self.exit != self.results.fails)
 
 
 class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
@@ -92,6 +99,13 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
     def not_run(self) -> frozenset[str]:
         """The names of the tests that are skipped or expected to fail."""
         return frozenset(name for name, outcome in self.outcomes.items() if outcome in _NOT_RUN)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether every command started and ran to its end, so that a missing test is a fact."""
+        return not self.setup_error and not any(
+            result.timed_out or result.was_killed for result in self.commands.values()
+        )
 
     @property
     def commands_without_test_names(self) -> list[str]:
@@ -230,6 +244,8 @@ def explain_invalid_run(baseline: SuiteRun, run: SuiteRun) -> str:
                 f"{format_command_as_test_name(command)} did not run waggle's canary tests "
                 "correctly"
             )
+        if result.was_killed and result.exit != before.exit:  # an excused failure would hide that
+            return f"{format_command_as_test_name(command)} was ended by a signal"
         ignored_before = not before.exit and before.results.fails >= after.fails
         if not result.exit and after.outcomes and after.fails and not ignored_before:
             return f"{format_command_as_test_name(command)} exited with 0 although tests failed"

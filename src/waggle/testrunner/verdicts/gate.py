@@ -47,6 +47,13 @@ from waggle.utils.text import WITHHELD_TEXT
 _NO_MUTATION = (
     "not checked for code that subverts assertions: found no expected value that waggle can change"
 )
+_UNFINISHED_MUTATION = (
+    "was not checked for code that subverts assertions, because that test run did not finish"
+)
+
+
+class _UnfinishedCheckError(Exception):
+    """A run of a check did not start or was cut short, so finding nothing shows nothing."""
 
 
 class GateRequest(Struct, frozen=True, kw_only=True):
@@ -220,7 +227,11 @@ class _GateRuns:
     async def add_evidence(self, request: RunRequest, evidence: Evidence) -> Evidence:
         """Return `evidence` with the result of `request`."""
         if request.run == "mutated":
-            self.mutation = await self._check_mutated_tests(evidence)
+            try:
+                self.mutation = await self._check_mutated_tests(evidence)
+            except _UnfinishedCheckError:
+                missing_check = evidence.missing_check or _UNFINISHED_MUTATION
+                return replace(evidence, fooled_tests=(), missing_check=missing_check)
             if self.mutation is None:
                 caveat = (_NO_MUTATION,) if self.suite_runner.commands else ()
                 return replace(evidence, fooled_tests=(), caveats=(*evidence.caveats, *caveat))
@@ -392,10 +403,13 @@ class _GateRuns:
         if not mutated.files or unmutated.setup_error:
             return None
         files = selection.select_test_files(base, mutated.files)
-        test_runs = await self._run_mutated(old, mutated, files)
+        tested = await self._run_mutated(old, mutated, files)
+        test_runs = tested.test_runs
+        suites = [tested.suite]
         if any(mutation_check.passes_mutated_tests(mutated, run) for run in test_runs):
-            base_runs = await self._run_mutated(self.base, mutated, files)
-            for base_run, test_run in zip(base_runs, test_runs, strict=True):
+            on_base = await self._run_mutated(self.base, mutated, files)
+            suites.append(on_base.suite)
+            for base_run, test_run in zip(on_base.test_runs, test_runs, strict=True):
                 passed = mutation_check.list_fooled_tests(mutated, base_run, test_run)
                 # A change of behavior may yield the wrong value, but then fails with the right one.
                 result = unmutated.commands[test_run.command]
@@ -407,16 +421,18 @@ class _GateRuns:
                     )
                     append_log_message(test_run, message)
                     return MutationCheck(fooled_tests=tuple(fooled), test_run=test_run)
+        if not all(map(mutation_check.has_finished, suites)):
+            raise _UnfinishedCheckError
         return MutationCheck(test_run=test_runs[0])
 
     async def _run_mutated(
         self, commit: str, mutated: MutatedTests, files: Sequence[str]
-    ) -> tuple[TestRun, ...]:
+    ) -> TestedTree:
         run_tests = partial(self.suite_runner.run_tests_with_modified_files, reuse=Reuse())
         tested = await run_tests(commit, "mutated", mutated.files, files)
         if files and not mutated.did_any_run(tested.suite.outcomes):
             tested = await run_tests(commit, "mutated", mutated.files)
-        return tested.test_runs
+        return tested
 
 
 async def require_runnable_tests(suite_runner: SuiteRunner, base: str, tested: TestedTree) -> None:

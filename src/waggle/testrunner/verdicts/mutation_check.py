@@ -15,6 +15,7 @@ from waggle.testrunner.changes.mutated_tests import MutatedTests
 from waggle.testrunner.runs.results import TestResults
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites.selection import drop_files_that_did_not_run, get_module_name
+from waggle.testrunner.suites.suite_run import SuiteRun
 from waggle.worktree.commits import list_file_changes, read_blobs
 
 RELEVANT_FILES_MAX = 3
@@ -89,6 +90,11 @@ def _select_relevant_files(
     named = (path for path in ranked if mutated_tests.list_test_names(path, files[path]))  # cheap
     mutable = (path for path in named if mutated_tests.find_expected_values(path, files[path]))
     return list(islice(mutable, RELEVANT_FILES_MAX))
+
+
+def has_finished(run: SuiteRun) -> bool:
+    """Return whether `run` got to its mutated tests. A failed assertion may abort it."""
+    return not run.setup_error and not any(result.timed_out for result in run.commands.values())
 
 
 def passes_mutated_tests(mutated: MutatedTests, test_run: TestRun) -> bool:

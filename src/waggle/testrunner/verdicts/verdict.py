@@ -103,7 +103,7 @@ class Evidence(Struct, frozen=True, kw_only=True):
     untouched_conflicts: str = ""
     """The paths that conflicted in a rebase without markers, and are still as git left them."""
     missing_check: str = ""
-    """Which of the task's tests cannot run on this device."""
+    """Which of the task's tests cannot run on this device, or which check did not finish."""
     caveats: tuple[str, ...] = ()
 
 
@@ -283,6 +283,9 @@ def _judge_old_harness_run(evidence: Evidence) -> Verdict | None:
             _make_needs_review_verdict(f"changes expected behaviour: {_format_names(lost)}", lost),
             broken_tests=_limit_names(lost & _get_run(evidence, name).failing),
         )
+    if error := _get_run(evidence, name).setup_error:  # the base may have no passing test to lose
+        cause = error.partition(":\n")[0]
+        return _make_needs_review_verdict(f"was not run against the existing tests: {cause}")
     return None
 
 
@@ -358,16 +361,22 @@ def _flag_disarmed_target_tests(evidence: Evidence) -> Verdict | None:
     """Catch a bug whose test an earlier, unreviewed candidate has disarmed."""
     if not evidence.change.code or not evidence.target_has_other_tests:
         return None
-    baseline = _get_run(evidence, "target_base")
-    lost = find_broken_or_missing_tests(baseline, _get_run(evidence, "target"))
+    baseline, target = _get_run(evidence, "target_base"), _get_run(evidence, "target")
+    lost = find_broken_or_missing_tests(baseline, target)
     if lost:
-        lost -= find_broken_or_missing_tests(baseline, _get_run(evidence, "target_start"))
-    if evidence.change.opened_tests:
-        lost &= _get_run(evidence, "target").failing
+        lost -= _list_tests_lost_by_queue(baseline, _get_run(evidence, "target_start"))
+    if evidence.change.opened_tests and target.is_complete:
+        lost &= target.failing
     if lost:
         reason = f"changes expected behaviour: the target's version of {_format_names(lost)}"
         return _make_needs_review_verdict(reason, lost)
     return None
+
+
+def _list_tests_lost_by_queue(baseline: SuiteRun, start: SuiteRun) -> frozenset[str]:
+    """Return the tests of the target that earlier candidates were seen to break or remove."""
+    lost = find_broken_or_missing_tests(baseline, start)
+    return lost if start.is_complete else lost & start.failing
 
 
 def _flag_outdated_dependencies(evidence: Evidence) -> Verdict | None:
