@@ -74,6 +74,7 @@ AIDER = Client(
     output=OutputFormat(
         parse_line=_parse_line,
         notice_pattern=_NOTICE_PATTERN,
+        replies_on_stdout=True,
         retry_pattern=r"^(?:litellm\.\w+: )+(.+)",
         # The banner's last line counts too, so that the banner is not part of the first reply.
         reply_end=r"^Tokens: \S+ sent.*$|^Repo-map:.*$(?=(?s:.*)^Tokens: )",

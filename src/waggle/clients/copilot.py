@@ -16,6 +16,7 @@ from waggle.onboarding.jsonc import JsonEntry
 
 def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     kind, data = event["type"], event.get("data") or {}
+    reader.is_in_subagent = bool(event.get("agentId") or data.get("parentToolCallId"))
     if kind == "tool.execution_start":
         reader.update_summary(model=data.get("model"))
         tool_input = data.get("arguments")

@@ -233,12 +233,14 @@ async def _trim_log_periodically(log_path: str) -> None:
 
 
 @contextlib.asynccontextmanager
-async def copy_streams_to_log(stdout_path: str, log_path: str) -> AsyncIterator[None]:
+async def copy_streams_to_log(
+    stdout_path: str, log_path: str, *, is_streamed: bool = False
+) -> AsyncIterator[None]:
     """Copy a program's separate streams, if it has any, to its log while it runs."""
     if not stdout_path:
         yield
         return
-    copier = split_output.StreamCopier(stdout_path, log_path)
+    copier = split_output.StreamCopier(stdout_path, log_path, is_streamed=is_streamed)
     ended = asyncio.Event()
     copy_task = asyncio.create_task(_copy_periodically(copier, ended))
     try:

@@ -28,24 +28,30 @@ def remove_streams(stdout_path: str) -> None:
 class StreamCopier:
     """Copies both streams of one start of a program to its log."""
 
-    def __init__(self, stdout_path: str, log_path: str) -> None:
+    def __init__(self, stdout_path: str, log_path: str, *, is_streamed: bool = False) -> None:
+        """If standard output `is_streamed`, even its unfinished lines are copied."""
         self._log_path = log_path
+        self._streamed_path = stdout_path if is_streamed else ""
+        self._unfinished_path = ""
+        """The stream whose unfinished line ends the log."""
         self._offsets = dict.fromkeys((stdout_path, get_stderr_path(stdout_path)), 0)
 
     def copy_new_output(self, *, has_ended: bool) -> None:
         """Append the new lines to the log, and the unfinished ones if the program `has_ended`."""
         with open(self._log_path, "ab", opener=capped_log.open_private) as log:
-            separator = b""
             for path, offset in self._offsets.items():
                 with open(path, "rb") as stream:
                     # `echo > /dev/stderr` opens the file again, and truncates it.
                     stream.seek(offset if offset <= os.path.getsize(path) else 0)
                     data = _read_newest(stream, log)
-                    end = len(data) if has_ended else _find_lines_end(data)
+                    copies_all = has_ended or path == self._streamed_path
+                    end = len(data) if copies_all else _find_lines_end(data)
                     self._offsets[path] = stream.tell() - len(data) + end
                 if end:
-                    log.write(separator + data[:end])
-                    separator = b"" if data.endswith(b"\n", 0, end) else b"\n"
+                    if self._unfinished_path not in {"", path}:
+                        log.write(b"\n")
+                    log.write(data[:end])
+                    self._unfinished_path = "" if data.endswith(b"\n", 0, end) else path
                 capped_log.deallocate_middle(path)
         if has_ended:
             capped_log.truncate_middle(self._log_path)

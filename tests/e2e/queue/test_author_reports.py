@@ -51,6 +51,26 @@ def test_a_report_has_neither_standard_error_nor_reasoning(project):
     assert "Noise?" in str(project.json("transcript", task))
 
 
+def test_standard_error_is_shown_but_never_logged_however_a_run_ends(project):
+    noise = "import sys\nprint('diagnostic' + '-7', file=sys.stderr)\nprint('Tried.')\n"
+    edit = "open('notes.md', 'w').write('new')\n"
+    endings = {"idle": "", "crash": "sys.exit(3)", "partial": f"{edit}sys.exit(3)"}
+    agents = [project.write_agent(name, noise + ending) for name, ending in endings.items()]
+    aider = project.marks / "aider"
+    aider.write_text("#!/bin/sh\necho new >notes.md; echo Edited.; echo diagnostic-7 >&2\n")
+    aider.chmod(0o755)
+    project.env["PATH"] = f"{project.marks}:{project.env['PATH']}"
+    options = [f"--agent={agent}" for agent in (*agents, "aider")]
+
+    raced = project.waggle("race", "Write", "--no-box", "--test=true", "--no-reviewer", *options)
+
+    for name in endings:
+        assert f"the standard error of {name} ends with: diagnostic-7" in raced.out
+    assert "Edited." in [entry.get("report") for entry in project.entries("candidate.publish")]
+    assert "diagnostic-7" not in str(project.json("log", "--limit=0"))
+    assert sum("Tried." in end.get("note", "") for end in project.entries("run.end")) == len(agents)
+
+
 def test_report_survives_a_rebase_and_reaches_a_dependent_task(project):
     task = project.json("task", "add", "Write the notes")["task"]["id"]
     project.work(project.write_author("ann", "They are public.\nFOLLOW-UP: Hide them?"))

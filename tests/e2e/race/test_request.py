@@ -64,7 +64,7 @@ def test_non_executable_script_is_reported_with_a_hint(named: str, workspace: Wo
     both = ("--agent", "./fix.sh", "--agent", "sh ./fix.sh")
     outcome = workspace.race(*both, "--test", "true")
     assert [run["status"] for run in outcome.result["runs"]] == ["crashed", "done"]
-    assert "cannot start ./fix.sh: Permission denied" in outcome.result["runs"][0]["note"]
+    assert "cannot start ./fix.sh: Permission denied" in str(outcome.events)
     assert (outcome.events[0]["event"], "./fix.sh" in outcome.events[0]["message"]) == (
         "warning",
         True,

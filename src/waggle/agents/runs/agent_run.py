@@ -43,9 +43,13 @@ _CONTEXT_EXCEEDED = (
 )
 
 
+def _streams_replies(command: command_lines.AgentCommand) -> bool:
+    return command.output_format is not None and command.output_format.replies_on_stdout
+
+
 def _choose_stdout_path(command: command_lines.AgentCommand, log_dir: str, run: Run) -> str:
-    if command.preset or command.acp:  # the order of their events and their notices matters
-        return ""
+    if (command.preset or command.acp) and not _streams_replies(command):
+        return ""  # the order of their events and their notices matters
     return os.path.join(log_dir, f"{run.label}.stdout")
 
 
@@ -273,7 +277,10 @@ class AgentRun:
         )
         limit_s = self.options.timeout_s and self.options.timeout_s - self._spent_ms / 1000
         try:
-            async with process.copy_streams_to_log(self.stdout_path, self.log_path):
+            # A slow model may need minutes for its first line, and must not seem silent.
+            async with process.copy_streams_to_log(
+                self.stdout_path, self.log_path, is_streamed=_streams_replies(self.command)
+            ):
                 outcome = await process.wait_for_process(
                     agent_process, limit_s, self.pid_file, self.log_path
                 )

@@ -13,6 +13,7 @@ from waggle.agents.runs.checkpointer import NotSavedError
 from waggle.agents.runs.publish import AuthorKind, Claims, publish_commit
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.steering import is_run_stopped
+from waggle.agents.runs.streams import read_stream_end
 from waggle.agents.runs.submission import (
     REFUSAL_CODES,
     DeliveryResult,
@@ -23,6 +24,7 @@ from waggle.agents.runs.submission import (
 from waggle.clients.output import answer_text, final_message
 from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.clients.output.reply import ModelReply
+from waggle.clients.output.transcript_parser import MESSAGE_CHARS_MAX, sanitize_line
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import GitFailedError
 from waggle.ranking import candidates
@@ -139,7 +141,7 @@ class AttemptRunner(AgentRun):
             note += f" (for a question, use --answer){self._describe_last_message()}"
         else:
             note += self._describe_last_message()
-        self._record_run_end("empty" if status == "done" else status, process_end, note)
+        self._record_failure("empty" if status == "done" else status, process_end, note)
 
     def _end_with_answer(
         self, report: AgentReport, said: ModelReply, status: EndStatus, process_end: ProcessEnd
@@ -149,7 +151,7 @@ class AttemptRunner(AgentRun):
             if status != "stopped":
                 run_answers.record_failed_sample(self, unfinished)
             note = f"gave no answer: {unfinished}{self._describe_last_message()}"
-            self._record_run_end(status, process_end, note)
+            self._record_failure(status, process_end, note)
             return
         try:
             reply = run_answers.read_reply(self, report, said)
@@ -167,7 +169,7 @@ class AttemptRunner(AgentRun):
             self._question = reports.record_question(self.space, self.run, reply.question, self.by)
         else:
             run_answers.record_failed_sample(self, "the agent's output was empty")
-        self._record_run_end("empty", process_end, "gave no answer: its output was empty")
+        self._record_failure("empty", process_end, "gave no answer: its output was empty")
 
     def _end_with_unrequested_answer(
         self, text: str, report: AgentReport, process_end: ProcessEnd
@@ -196,9 +198,32 @@ class AttemptRunner(AgentRun):
         note = f"{error.message}.\n{error.next_step}"
         self._record_run_end("held" if error.code == "held" else "limit", process_end, note)
 
+    def _record_failure(
+        self, status: EndStatus, process_end: ProcessEnd, note: str, candidate: str | None = None
+    ) -> None:
+        """End a run that its standard error may explain, which is shown but never synced."""
+        stderr = ""
+        if self.stdout_path and not self._question:
+            stderr = read_stream_end(split_output.get_stderr_path(self.stdout_path))
+        if stderr:
+            message = f"the standard error of {self.by.name} ends with:\n{stderr}"
+            self._emit("warning", message=message)
+        if stderr and status == "crashed":
+            command = f"waggle transcript {shorten_id(self.task.id)}"
+            note = f"{note}\nto see its error, run `{command}` where it ran".strip()
+        self._record_run_end(status, process_end, note, candidate)
+
     def _read_last_message(self) -> str:
-        """Return the last line of the agent's output, or "" if it may hold a secret."""
-        last = self.conversation.reader.summary.last_message
+        """Return the end of the agent's output for the log, or "" if it may hold a secret."""
+        reader = self.conversation.reader
+        if not self.stdout_path:
+            last = reader.summary.last_message
+        elif reader.summary.error:  # only a known client has one
+            last = reader.summary.error.message
+        elif reader.has_events:
+            last = sanitize_line(reader.read_reply().select().text, MESSAGE_CHARS_MAX)
+        else:
+            last = read_stream_end(self.stdout_path)
         return "" if self.space.scan_for_secrets(last, place="note") else last
 
     def _describe_last_message(self) -> str:
@@ -238,9 +263,13 @@ class AttemptRunner(AgentRun):
         candidate = delivered.candidate or self._find_self_published_candidate()
         if candidate and self.shared_file_edits:
             agent_edits.publish_edits(self.space, self.shared_file_edits, candidate, self.by)
-        last = self._read_last_message()
-        ending = {"done": "", "stopped": "stopped by the user"}.get(status, last)
-        self._record_run_end(status, process_end, f"{delivered.note}\n{ending}".strip(), candidate)
+        if status in {"done", "stopped"}:
+            ending = "stopped by the user" if status == "stopped" else ""
+            note = f"{delivered.note}\n{ending}".strip()
+            self._record_run_end(status, process_end, note, candidate)
+        else:
+            note = f"{delivered.note}\n{self._read_last_message()}".strip()
+            self._record_failure(status, process_end, note, candidate)
         if not oversized:  # otherwise only the last checkpoint has all the files
             self.checkpointer.drop_checkpoint()
 

@@ -41,8 +41,10 @@ class Reply(Struct, frozen=True):
 def load_model_reply(run: AgentRun) -> ModelReply:
     """Return what the agent of `run` has said since its last start."""
     reader = run.conversation.reader
-    if reader.has_events or not os.path.exists(run.stdout_path):
+    if reader.has_events or not run.stdout_path:
         return reader.read_reply()
+    if not os.path.exists(run.stdout_path):  # the log is no substitute: it has standard error too
+        return reader.read_reply("")
     if run.task.body.wants_answer:
         stdout = read_stream(run.stdout_path, _get_answer_bytes_max(run))
     else:
@@ -60,7 +62,7 @@ def read_reply(run: AgentRun, report: AgentReport, said: ModelReply) -> Reply:
     if report.answer is not None:
         return _parse_answer(report.answer)
     message = said.select(answer_text.find_answer_mark)
-    if said.is_plain and os.path.exists(run.stdout_path):
+    if said.is_plain and not run.command.preset and os.path.exists(run.stdout_path):
         require_answer_size(os.path.getsize(run.stdout_path), _get_answer_bytes_max(run))
     elif run.conversation.reader.has_events:
         require_answer_size(message.chars, final_message.WHOLE_MESSAGE_CHARS_MAX)

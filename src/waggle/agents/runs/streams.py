@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 
+from waggle.clients.output.erasures import apply_erasures
 from waggle.clients.output.final_message import CUT_MARK, WHOLE_MESSAGE_CHARS_MAX
+from waggle.clients.output.transcript_parser import LAST_LINES, sanitize_line
 
 
 def read_stream(path: str, bytes_max: int = WHOLE_MESSAGE_CHARS_MAX) -> str:
@@ -20,3 +22,11 @@ def read_stream(path: str, bytes_max: int = WHOLE_MESSAGE_CHARS_MAX) -> str:
         file.seek(-half, os.SEEK_END)
         end = file.read(half)
     return CUT_MARK.join(part.decode(errors="replace") for part in (start, end))
+
+
+def read_stream_end(path: str) -> str:
+    """Return the last lines of the stream at `path` in printable form, or "" if there is none."""
+    if not os.path.exists(path):
+        return ""
+    lines = [line for line in read_stream(path).split("\n") if line.strip()]
+    return "\n".join(sanitize_line(apply_erasures(line)) for line in lines[-LAST_LINES:]).strip()

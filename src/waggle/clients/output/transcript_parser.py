@@ -84,6 +84,8 @@ class OutputFormat(Struct, frozen=True, kw_only=True):
     """If replies are streamed as plain text, matches the client's own lines after its banner."""
     reply_end: str = "(?!)"
     """Matches the line that follows each reply in plain text."""
+    replies_on_stdout: bool = False
+    """Whether it streams replies as plain text on standard output, along with its notices."""
     streams_pieces: bool = False
     """Whether consecutive messages are pieces of one."""
 
@@ -299,9 +301,11 @@ class TranscriptReader:
         """Record a message from the model, and return it as the current activity."""
         self.has_model_replied = True
         self.pass_count = parse_pass_count(str(message)) or self.pass_count
-        if not self.is_in_subagent:
+        if self.is_in_subagent:
+            self.update_summary(error=None)
+        else:
             self.reply.add_message(str(message))
-        self.record_last_message(message)
+            self.record_last_message(message)
         return sanitize_line(message)
 
     def record_thinking(self) -> str:

@@ -201,3 +201,9 @@ def test_codex_gives_its_value_as_a_message():
     message = read({"type": "item.completed", "item": item}, client="codex").select()
     assert parse_reply(message, INTEGER) == Reply("7")
     assert parse_reply(message) == Reply('{"value":7}')
+
+
+def test_a_subagent_of_copilot_does_not_replace_the_review():
+    rejection = {"type": "assistant.message", "data": {"content": "REJECT"}}
+    approval = {"type": "assistant.message", "data": {"content": "APPROVE"}, "agentId": "a1"}
+    assert read(rejection, approval, client="copilot").select(find_review_mark).text == "REJECT"
