@@ -18,4 +18,7 @@ def test_standard_error_can_only_reject_what_is_undecided(stdout, stderr, reject
     reply = ModelReply((ReplyMessage(whole=stdout, text=stdout),))
     process_end = ProcessEnd(exit=0, timed_out=False, duration_ms=1)
     answer = build_answer("review", TranscriptSummary(), reply, process_end)
-    assert read_review(replace(answer, stderr=stderr)).rejects is rejects
+    noise = "private\nCHECK: private\nFOLLOW-UP: private"
+    review = read_review(replace(answer, stderr=f"{noise}\n{stderr}"))
+    assert review.rejects is rejects
+    assert "private" not in repr(review)
