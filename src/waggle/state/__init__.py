@@ -35,6 +35,7 @@ retirement.py        which devices have finished for good
 branch.py            test results and landings of the integration branch
 targets.py           the branch that each task is meant for
 pauses.py            whether queue work is paused
+start_gate.py        whether agents and effects may start
 costs.py             what agents cost
 query_costs.py       the costs and failures of planning and judging queries
 file_saves.py        saves of shared files

@@ -1,0 +1,71 @@
+"""The gate that agents and effects both pass: whether this device may start anything now."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from waggle.space import LocalSpace
+from waggle.state.pauses import find_active_pause
+from waggle.state.replicas import Replica, list_replicas
+from waggle.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
+from waggle.utils.text import format_epoch_ms, shorten_id
+from waggle.view.pools import is_enrolled
+from waggle.view.trust import count_unaccepted_entries, get_trusted_replicas
+
+
+class StartBlock(Struct, frozen=True):
+    """Why no agent and no effect starts."""
+
+    reason: str
+    """The cause, and what ends it."""
+    is_pause: bool = False
+    """Whether the operator asked for it. Otherwise this device lacks part of the picture."""
+
+
+def find_start_block(space: LocalSpace) -> StartBlock | None:
+    """Return why no agent and no effect may start in `space` now, or None if they may."""
+    db = space.refresh_view()
+    held_back = [item for item in count_unaccepted_entries(db) if has_authority(space, item)]
+    if held_back:
+        # Any of their entries could be a pause, a rejection or a new dependency.
+        for replica in list_replicas(space):
+            if replica.replica in held_back and (reason := _explain_held_entries(replica)):
+                return StartBlock(reason)
+    pause = find_active_pause(db)  # last, because held entries may have been applied meanwhile
+    if pause is None:
+        return None
+    reason = pause.reason or "no reason given"
+    return StartBlock(f"work is paused: {reason}; `waggle resume` ends the pause", is_pause=True)
+
+
+def has_authority(space: LocalSpace, replica: str) -> bool:
+    """Return whether nothing may start while entries of `replica` are missing.
+
+    A stranger or an invited worker must not be able to stop every other device.
+    """
+    db = space.refresh_view()
+    is_trusted = replica in get_trusted_replicas(db, space.replica)
+    is_listed = replica in space.view.policy.trusted
+    return (is_trusted or is_listed) and not is_enrolled(db, replica)
+
+
+def _explain_held_entries(replica: Replica) -> str:
+    """Return why entries of `replica` are not applied, or "" if the operator has ruled them out."""
+    device = shorten_id(replica.replica)
+    if replica.held_back == "distrusted":
+        return ""
+    if replica.future:
+        due = format_epoch_ms(timestamp_to_millis(replica.at) - DRIFT_MS_MAX)
+        admit = f"waggle members admit {device} {shorten_id(replica.last)} --reason clock"
+        return (
+            f"entries of device {device} are ahead of this device's clock and are not applied "
+            f"before {due}, so nothing starts. Correct the clock that is wrong; `{admit}` applies "
+            "them now"
+        )
+    if replica.forked == "open":
+        admit = f"waggle members admit {device} {shorten_id(replica.last)} --reason fork"
+        return (
+            f"device {device} wrote two histories and neither is applied, so nothing starts. "
+            f"`waggle verify` shows the fork; `{admit}` keeps the longest history"
+        )
+    return ""
