@@ -464,11 +464,6 @@ def count_unaccepted_entries(db: sqlite3.Connection) -> dict[str, int]:
     return dict(db.execute(query))
 
 
-def list_replicas_with_future_entries(db: sqlite3.Connection) -> list[str]:
-    """Return the replicas whose next entry is not accepted yet because it is in the future."""
-    return [replica for (replica,) in db.execute("SELECT replica FROM scanned WHERE wakes > 0")]
-
-
 def load_scans(db: sqlite3.Connection) -> dict[str, LogScan]:
     """Return the latest scan of each log, by replica."""
     query = "SELECT replica, seq, id, at, ends, reach, admits, wakes, forked FROM scanned"

@@ -12,9 +12,9 @@ from waggle.agents.runs.submission import NOTE_CHARS_MAX
 from waggle.space import LocalSpace
 from waggle.state.assignees import find_start_obstacle
 from waggle.state.runs import list_race_tasks
+from waggle.state.start_gate import find_start_block
 from waggle.utils.text import format_count, format_local_time, sanitize_line
-from waggle.view.pools import is_enrolled
-from waggle.view.trust import get_trusted_replicas, list_replicas_with_future_entries
+from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.model import QueuedTask, QueueState
 from waggle.workqueue.scheduling.budget import compute_budget_use
 from waggle.workqueue.scheduling.rounds import AttemptRound
@@ -50,21 +50,10 @@ class StartConditions(Struct, frozen=True):
     def explain_start_blocked(self, snapshot: Snapshot) -> str:
         """Return why no agent may start now, or "" if they may."""
         space = self.space
-        db = space.refresh_view()
-        trusted = get_trusted_replicas(db, space.replica)
         if self.policy_error:
             return self.policy_error
-        if snapshot.queue.paused is not None:
-            return f"work is paused: {snapshot.queue.paused}"
-        # One invited worker whose clock is ahead must not stop every other device.
-        if any(
-            replica in trusted and not is_enrolled(db, replica)
-            for replica in list_replicas_with_future_entries(db)
-        ):
-            return (
-                "this device's clock is behind those of other devices; agents start once it is "
-                "corrected"
-            )
+        if block := find_start_block(space):
+            return block.reason
         if self.is_budget_spent():
             return "the budget is used up; see `waggle cost` for details"
         if shutil.disk_usage(space.store_dir).free < DISK_BYTES_MIN:
