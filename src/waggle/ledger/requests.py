@@ -23,7 +23,7 @@ from typing import IO, TYPE_CHECKING, Protocol
 import msgspec
 from msgspec import Struct
 
-from waggle.errors import WaggleError
+from waggle.errors import NotRunError, WaggleError
 from waggle.ledger import effects, factory
 from waggle.ledger.command import read_tail
 from waggle.log.entry import Agent
@@ -39,6 +39,7 @@ from waggle.state.effects import (
     iter_unexpired_requests,
     list_unverified_decisions,
 )
+from waggle.state.start_gate import find_start_block
 from waggle.store.config import CONFIG_BYTES_MAX
 from waggle.store.identity import resolve_agent_fields
 from waggle.utils.files import decode_text
@@ -269,6 +270,9 @@ def spawn_once(
 class TaskService(Protocol):
     """Runs the effects that tasks are assigned to; see workqueue/effects."""
 
+    def sync_logs(self) -> None:
+        """Sync the logs, and raise `not_run` if entries of a trusted device may be missing."""
+
     def poll(self) -> bool:
         """Collect finished effects and start those that are due."""
 
@@ -283,9 +287,14 @@ class Coordinator:
     """
 
     def __init__(
-        self, space: LocalSpace, environ: Mapping[str, str], report: Callable[[str], None]
+        self,
+        space: LocalSpace,
+        environ: Mapping[str, str],
+        report: Callable[[str], None],
+        sync_logs: Callable[[], None],
     ) -> None:
         self._space = space
+        self._sync_logs = sync_logs
         self._environ = dict(environ)
         self._report = report
         self._reported: set[str] = set()
@@ -318,12 +327,23 @@ class Coordinator:
             except WaggleError as error:
                 self._reject_request(request, error.message)
                 continue
-            if self._is_due(request, offer):
+            if self._may_start(request, offer):
                 self._start_effect(request, offer, argv)
+
+    def _may_start(self, request: RecordedRequest, offer: OfferedEffect) -> bool:
+        """Return whether `request` is due and passes the gate, and report what it waits for."""
+        if not self._is_due(request, offer):
+            return False
+        if block := find_start_block(self._space):
+            self.report_once(f"{request.body.effect}: not started: {block.reason}")
+            return False
+        return True
 
     def _is_due(self, request: RecordedRequest, offer: OfferedEffect) -> bool:
         now_ms = self._space.runtime.now_ms()
         if request.id in self._finished or request.id in self._running:
+            return False
+        if now_ms >= request.until_ms:  # it may have expired during a sync
             return False
         if now_ms < max(
             request.requested_ms + offer.after * 1000, self._backoffs.get(request.id, (0, 0))[0]
@@ -360,6 +380,15 @@ class Coordinator:
         if effect is not None and effect.state == "done":
             self._finished.add(request.id)
             return
+        try:
+            # This device may have been off while the operator paused work or refused the request.
+            self._sync_logs()
+        except NotRunError as error:
+            self._schedule_retry(request)
+            self.report_once(f"{key}: {error.message}. {error.next_step}")
+            return
+        if not self._may_start(request, offer):
+            return
         stderr_file = tempfile.TemporaryFile()  # noqa: SIM115 - closed when the process exits
         process = spawn_once(space, offer, key, argv, self._environ, stderr_file)
         self._running[request.id] = request, process, stderr_file
@@ -371,13 +400,16 @@ class Coordinator:
             self._finished.add(request.id)
             self.report_once(f"{request.body.effect}: done")
             return
-        _, backoff_ms = self._backoffs.get(request.id, (0, BACKOFF_MS // 2))
-        backoff_ms = min(BACKOFF_MS_MAX, 2 * backoff_ms)
-        self._backoffs[request.id] = self._space.runtime.now_ms() + backoff_ms, backoff_ms
+        self._schedule_retry(request)
         stderr_tail = " ".join(read_tail(stderr_file, MESSAGE_CHARS_MAX).split())
         self.report_once(
             f"{request.body.effect}: exit status {status}; see `waggle effects`. {stderr_tail}"
         )
+
+    def _schedule_retry(self, request: RecordedRequest) -> None:
+        _, backoff_ms = self._backoffs.get(request.id, (0, BACKOFF_MS // 2))
+        backoff_ms = min(BACKOFF_MS_MAX, 2 * backoff_ms)
+        self._backoffs[request.id] = self._space.runtime.now_ms() + backoff_ms, backoff_ms
 
     def report_once(self, message: str) -> None:
         """Report `message` unless it has been reported before."""
@@ -403,8 +435,8 @@ def start_coordinator(
 
     def run_coordinator(stopped: threading.Event) -> None:
         with closing(open_space()) as space:
-            coordinator = Coordinator(space, environ, report)
             task_service = open_task_service(space)
+            coordinator = Coordinator(space, environ, report, task_service.sync_logs)
             while not stopped.wait(POLL_INTERVAL_S):
                 try:
                     names = ", ".join(sorted(load_offered_effects(store_dir)))

@@ -10,12 +10,15 @@ import msgspec
 import pytest
 from tests.conftest import ANN, World
 
+from waggle import system
 from waggle.errors import WaggleError
 from waggle.ledger import requests
 from waggle.ledger.requests import BACKOFF_MS, Coordinator, OfferedEffect, build_command
 from waggle.log.sshsig import sign_message
+from waggle.log.statements import sign_statement
 from waggle.space import Draft
 from waggle.state.effects import EffectApproval, EffectRequest, find_rejection_reason
+from waggle.state.pauses import WorkPause
 from waggle.store import config, operator_key
 from waggle.sync.session_wait import get_view_token
 
@@ -44,6 +47,8 @@ class CoordinatorDevice:
 
     def __init__(self, world: World) -> None:
         self.clock = world.clock
+        # `once` writes to the log with the real clock, which must not be in this one's future.
+        self.clock.advance_ms(system.now_ms() - world.START_MS)
         store = world.create_store()
         config.update_config(
             store.store_dir, operators=(operator_key.ensure_public_key(os.environ, bytes(32)),)
@@ -52,7 +57,20 @@ class CoordinatorDevice:
         self.file = world.directory / "counted"
         self.reports: list[str] = []
         Path(self.space.store_dir, requests.OFFERS_FILE).write_text(OFFERS)
-        self.coordinator = Coordinator(self.space, os.environ, self.reports.append)
+        self.on_sync: Callable[[], object] = lambda: None
+        """Stands for what a sync brings."""
+        self.coordinator = self.create_coordinator()
+
+    def create_coordinator(self) -> Coordinator:
+        def sync_logs() -> None:
+            self.on_sync()
+
+        return Coordinator(self.space, os.environ, self.reports.append, sync_logs)
+
+    def record_pause(self, *, over: bool, timestamp: int) -> None:
+        unsigned = WorkPause(over=over, made=timestamp, operator="", signature="")
+        key = operator_key.load_private_key(os.environ)
+        self.space.append(Draft(body=sign_statement(key, unsigned, self.space.name)), ANN)
 
     def request_effect(self, offer: str, *values: str, key: str = "one", within_s: int = 60) -> str:
         """Append a request without any validation, and return its id."""
@@ -121,7 +139,7 @@ def test_disallowed_value_runs_nothing_and_is_reported_once(device: CoordinatorD
     device.poll_until_idle()
     seq = get_view_token(device.space)
     device.poll_until_idle()
-    device.coordinator = Coordinator(device.space, os.environ, device.reports.append)
+    device.coordinator = device.create_coordinator()
     device.poll_until_idle()
     reason = "status: not allowed by effects.toml"
     assert device.reports == [f"one: not run: {reason}"] * 2, "once by each process"
@@ -167,6 +185,33 @@ def test_unapproved_request_is_not_run(
     device.record_decision(request, refused=False, timestamp=7)
     device.poll_until_idle()
     assert device.executions == ["released"]
+
+
+def fail_sync(_device: CoordinatorDevice, _request: str) -> None:
+    raise WaggleError("not_run", "the logs could not be synced", "Try again.")
+
+
+@pytest.mark.parametrize(
+    "sync",
+    [
+        fail_sync,
+        approve_then_refuse,
+        lambda device, _request: device.record_pause(over=False, timestamp=5),
+    ],
+)
+def test_request_waits_for_what_the_sync_before_it_reveals(
+    device: CoordinatorDevice, sync: Callable[[CoordinatorDevice, str], None]
+) -> None:
+    request = device.request_effect("count", f"file={device.file}", "status=0")
+    device.on_sync = lambda: sync(device, request)
+    device.poll_until_idle()
+    assert not device.executions
+    device.on_sync = lambda: None
+    device.record_decision(request, refused=False, timestamp=7)
+    device.record_pause(over=True, timestamp=7)
+    device.clock.advance_ms(BACKOFF_MS)
+    device.poll_until_idle()
+    assert device.executions == ["0"]
 
 
 def test_values_fill_placeholders_and_never_add_arguments() -> None:

@@ -11,6 +11,8 @@ import pytest
 from tests.support.queue.team import RELEASE
 from tests.support.race.workspace import is_alive, wait_until
 
+from waggle import system
+
 _DEPLOY = """
 import glob, os
 assert os.path.exists(os.environ["WAGGLE_REPO"] + "/.git/waggle/effects.toml")
@@ -355,6 +357,23 @@ def test_up_learns_of_a_pause_before_it_starts_anything(team):
     daemon = team.start("up", cwd=other)
     message = next(row["message"] for row in daemon.iter_events() if "deploy: " in row["message"])
     assert "paused" in message
+
+
+def test_a_pause_from_a_clock_that_is_ahead_holds_it(team, monkeypatch):
+    other, real_now_ms = team.add_device(), system.now_ms
+    offer(team, cwd=other)
+    add_effect(team, cwd=other)
+    with monkeypatch.context() as patch:
+        patch.setattr(system, "now_ms", lambda: real_now_ms() + 3_600_000)
+        team.json("pause")
+        team.json("sync")
+    reason = serve(team, cwd=other, status=10)[0]["why"]
+    assert team.json("status", cwd=other)["effects"][0]["why"] == reason
+    team.json(*shlex.split(reason.split("`")[1])[1:], cwd=other)
+    assert "paused" in serve(team, cwd=other)[0]["why"]
+    assert list_deployed_files(team) == []
+    team.json("resume", cwd=other)
+    assert serve(team, cwd=other) == []
 
 
 def test_a_running_agent_cannot_edit_an_order_that_bears_its_name(team):

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from waggle.ledger.effects import Effect
+from waggle.state.start_gate import StartBlock
 from waggle.workqueue.effects.rule import (
     CommitRequest,
     Dependency,
@@ -25,7 +26,8 @@ OBSTACLES = [
     {"order_problem": "an agent assigned it"},
     {"is_target_stale": True},
     {"has_pending_revert": True},
-    {"is_paused": True},
+    {"block": StartBlock("work is paused", is_pause=True)},
+    {"block": StartBlock("entries are held back")},
     {"is_stopped": True},
     {"failure": "there is no ledger"},
     {"running_key": "other"},

@@ -25,6 +25,7 @@ from waggle.state.effects import (
     find_first_done_outcome,
     find_rejection_reason,
 )
+from waggle.state.start_gate import find_start_block
 from waggle.state.tasks import find_task
 from waggle.utils.ids import ID_CHARS, normalize_id_prefix
 from waggle.utils.model import Model
@@ -70,6 +71,8 @@ class Effects(Model, frozen=True, kw_only=True):
     """The number of completed effects. They are listed only on request."""
     tasks: tuple[EffectTask, ...] = ()
     """The open tasks that are effects, with what they wait for."""
+    blocked: str = ""
+    """Why this device starts none of the requested effects, such as a pause."""
 
 
 _STATE_ORDER = ("in doubt", "running", "open", "done")
@@ -93,6 +96,8 @@ def _format_effects(result: Effects) -> Iterator[str]:
                 f"  approve it with `waggle effects approve {shorten_id(request.id)}` before "
                 f"{request.until}"
             )
+    if result.blocked:
+        yield f"no request starts here: {sanitize_line(result.blocked, len(result.blocked))}"
     for row in result.effects:
         key = sanitize_line(row.key)
         yield f"{key}  {row.state}, by {sanitize_line(row.by)}, attempt {row.attempt}"
@@ -165,7 +170,17 @@ def effects(
     ]
     rows.sort(key=lambda row: (_STATE_ORDER.index(row.state), row.key))
     done_count = sum(item is not None and item.state == "done" for item in stored.values())
-    return Effects(at=ledger.address, effects=rows, requests=pending, done=done_count, tasks=tasks)
+    # A task shows its own reason.
+    has_asked = any(not row.offer.startswith(TASK_PREFIX) for row in pending)
+    block = find_start_block(space) if has_asked else None
+    return Effects(
+        at=ledger.address,
+        effects=rows,
+        requests=pending,
+        done=done_count,
+        tasks=tasks,
+        blocked=block.reason if block else "",
+    )
 
 
 class Resolved(Model, frozen=True, kw_only=True):

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 
+from waggle import errors
 from waggle.commands.context import Context
 from waggle.commands.landing.background_sync import build_background_sync
+from waggle.errors import WaggleError
+from waggle.git.remote import Remote
 from waggle.space import LocalSpace
+from waggle.state.start_gate import has_authority
 from waggle.state.tasks import Task
+from waggle.sync.git_sync import Exchanged
 from waggle.utils.text import sanitize_line, shorten_id
 from waggle.utils.user_dirs import get_worktrees_dir
 from waggle.workqueue.effects.service import EffectContext
@@ -23,13 +29,12 @@ def build_effect_context(
 ) -> EffectContext:
     """Return what effects need from a command with these options."""
 
-    def sync(space: LocalSpace) -> bool:
+    def sync(space: LocalSpace) -> None:
         if offline:
-            return True
-        chosen = (
-            space.resolve_remotes(remotes, context.cwd) if remotes else space.list_log_remotes()
-        )
-        return build_background_sync(context).try_sync(space, chosen)
+            return
+        if chosen := _resolve_log_remotes(space, remotes, context.cwd):
+            report = build_background_sync(context).sync_with_remotes(space, chosen)
+            require_complete_sync(space, report.remotes)
 
     def notify(task: Task, message: str) -> None:
         context.emit("effect", sanitize_line(f"task {shorten_id(task.id)}: {message}", 2000))
@@ -42,3 +47,33 @@ def build_effect_context(
         onto=onto,
         labels=labels,
     )
+
+
+def _resolve_log_remotes(space: LocalSpace, requested: Sequence[str], cwd: str) -> list[Remote]:
+    """Return the remotes to sync with. Raise `invalid` if it is unclear which have the logs."""
+    if requested:
+        return space.resolve_remotes(requested, cwd)
+    try:
+        return space.resolve_remotes((), space.repository.work_tree or os.curdir)
+    except errors.EnvironmentError:  # there is no remote, so this device works alone
+        return []
+
+
+def require_complete_sync(space: LocalSpace, exchanges: Sequence[Exchanged]) -> None:
+    """Raise `not_run` unless every remote has supplied all that it has from trusted devices."""
+    for exchange in exchanges:
+        # A device may have sent its pause to only one of the remotes.
+        if exchange.trouble and not exchange.fetched:
+            raise WaggleError(
+                "not_run",
+                f"it was not started, because the logs could not be synced with {exchange.remote}",
+                "`waggle sync` shows why.",
+            )
+        for replica in exchange.untaken:
+            if has_authority(space, replica):
+                raise WaggleError(
+                    "not_run",
+                    f"it was not started, because the log of device {shorten_id(replica)} on "
+                    f"{exchange.remote} was rejected",
+                    "`waggle sync` shows why.",
+                )

@@ -16,6 +16,7 @@ from waggle.state import effect_tasks, fields
 from waggle.state.answers import list_used_answers
 from waggle.state.branch import read_landing_records
 from waggle.state.effects import RecordedRequest, iter_unexpired_requests
+from waggle.state.start_gate import find_start_block
 from waggle.state.task_entries import Field
 from waggle.state.tasks import Task, find_task, read_task_fields
 from waggle.utils.ids import get_writer_replica
@@ -126,7 +127,7 @@ class FactReader:
             dependencies=dependencies,
             is_target_stale=snapshot.target.is_stale,
             has_pending_revert=self._has_pending_revert(),
-            is_paused=snapshot.queue.paused is not None,
+            block=find_start_block(self._space),
             is_stopped=snapshot.queue.tasks[task.id].is_stopped,
             failure=failure,
             running_key=next(running, ""),

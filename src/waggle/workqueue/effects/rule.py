@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from waggle.ledger.effects import Effect, format_resolve_commands
 from waggle.state.effects import TaskEffectState
+from waggle.state.start_gate import StartBlock
 from waggle.utils.text import shorten_id
 
 DependencyState = Literal[
@@ -86,7 +87,8 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     dependencies: tuple[Dependency, ...] = ()
     is_target_stale: bool = False
     has_pending_revert: bool = False
-    is_paused: bool = False
+    block: StartBlock | None = None
+    """Why neither agents nor effects start."""
     is_stopped: bool = False
     failure: str = ""
     """Why the ledger cannot be read, or why a try failed too recently for another."""
@@ -166,8 +168,8 @@ def _check_queue(facts: EffectFacts) -> EffectDecision | None:
         return EffectDecision(
             "waiting", f"it waits until a rejected change is reverted on {facts.onto}"
         )
-    if facts.is_paused:
-        return EffectDecision("waiting", "work is paused; `waggle resume` ends the pause")
+    if facts.block is not None:
+        return _explain_block(facts.block)
     if facts.is_stopped:
         command = f"waggle remark {shorten_id(facts.task)} TEXT"
         return EffectDecision("on hold", f"it was stopped; `{command}` continues it")
@@ -176,6 +178,13 @@ def _check_queue(facts: EffectFacts) -> EffectDecision | None:
     if facts.running_key:
         return EffectDecision("waiting", f"it waits for {facts.running_key} to end")
     return None
+
+
+def _explain_block(block: StartBlock) -> EffectDecision:
+    if block.is_pause:
+        return EffectDecision("waiting", block.reason)
+    # Nobody asked for this delay, so `work` must not exit with 0.
+    return EffectDecision("failed", f"it was not started: {block.reason}")
 
 
 def _check_request(facts: EffectFacts, now_ms: int) -> EffectDecision:

@@ -58,8 +58,8 @@ class EffectContext(Struct, frozen=True, kw_only=True):
 
     environ: Mapping[str, str]
     worktrees_dir: str
-    sync: Callable[[LocalSpace], bool]
-    """Syncs the logs, and returns False if no remote could be read."""
+    sync: Callable[[LocalSpace], None]
+    """Syncs the logs, and raises `not_run` if entries of a trusted device may be missing."""
     notify: Callable[[Task, str], None]
     onto: str = ""
     """The only target to serve, or "" for all."""
@@ -108,6 +108,10 @@ class EffectService:
                     self._last_round_ms = self._now_ms()
         is_following = bool(self._launcher.list_followed_keys())
         return self._is_round_due or self._expects_progress or is_following
+
+    def sync_logs(self) -> None:
+        """Sync the logs, and raise `not_run` if entries of a trusted device may be missing."""
+        self._context.sync(self._space)
 
     def detach(self) -> None:
         """Stop following the running effects. Their commands keep running."""
@@ -244,12 +248,7 @@ class EffectService:
         tree = self._launcher.check_out(facts.key, facts.commit)
         try:
             # This device may have been off while someone paused the work or rejected a change.
-            if not self._context.sync(self._space):
-                raise WaggleError(
-                    "not_run",
-                    "it was not started, because the logs could not be synced",
-                    "`waggle sync` shows why.",
-                )
+            self.sync_logs()
             with self._launcher.lock_effect(name) as lock:
                 if self._read_facts_again(task, offer) != facts:
                     return

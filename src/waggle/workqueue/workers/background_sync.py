@@ -85,12 +85,10 @@ class BackgroundSync(Struct, frozen=True):
             )
         return not (has_unsent_content or any(remote.trouble for remote in report.remotes))
 
-    def try_sync(self, space: LocalSpace, remotes: Sequence[Remote]) -> bool:
-        """Sync the open `space` with `remotes`; return False if none of them could be read."""
-        if not remotes:
-            return True  # there is no remote, so this device works alone
+    def sync_with_remotes(self, space: LocalSpace, remotes: Sequence[Remote]) -> Report:
+        """Sync the open `space` with `remotes`, and return what each of them exchanged."""
         report, _ = self._exchange_logs(space, remotes, TIMEOUT_S)
-        return any(remote.fetched or not remote.trouble for remote in report.remotes)
+        return report
 
     @contextlib.contextmanager
     def sync_while_running(self, space: LocalSpace) -> Iterator[None]:
