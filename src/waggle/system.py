@@ -113,7 +113,14 @@ def finalize_exit_status(status: int) -> int:
 
 
 def forward_output(stream: int, chunk: bytes) -> None:
-    """Write a child process's output unchanged to stdout (`stream` 1) or stderr (2)."""
+    """Write a child process's output unchanged to stdout (`stream` 1) or stderr (2).
+
+    A closed pipe (`| head`) is ignored, because the exit status must still be that of the child.
+    """
     file = (sys.stdout if stream == 1 else sys.stderr).buffer
-    file.write(chunk)
-    file.flush()
+    try:
+        file.write(chunk)
+        file.flush()
+    except BrokenPipeError:
+        with open(os.devnull, "wb") as devnull:
+            os.dup2(devnull.fileno(), file.fileno())
