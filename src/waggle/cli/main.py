@@ -34,9 +34,11 @@ ContextFactory = Callable[..., Context]
 
 def _create_local_context(**options: Any) -> Context:  # noqa: ANN401 - passed on to Context
     """Create a context in the current directory."""
-    return Context(
+    context = Context(
         cwd=system.get_cwd(), environ=os.environ, runtime=system.create_runtime(), **options
     )
+    context.stdin_fd = 0
+    return context
 
 
 def main(argv: Sequence[str]) -> int:

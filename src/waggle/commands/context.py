@@ -124,6 +124,8 @@ class Context:
         """Lets the user choose a number from 1 to a maximum with one key press."""
         self.on_output: Callable[[int, bytes], None] = lambda _stream, _chunk: None
         """Receives a subprocess's output as it is produced: stream 1 is stdout, 2 is stderr."""
+        self.stdin_fd: int | None = None
+        """The caller's standard input. None if this process's own input is not meant for it."""
         self.ask_secret: Callable[[str], str] | None = None
         """Prompts for a secret without echoing it. If None, the terminal is used."""
         self.interactive = False
