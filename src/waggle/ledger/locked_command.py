@@ -32,6 +32,8 @@ def run_with_lock(
     except BaseException:  # Ctrl-C or a lost lock: the command must not outlive the lock.
         if process is not None:
             terminate_process(process)
+            # The command was cut short, so its children may still be doing the protected work.
+            held_lock.leave_to_children()
         raise
     return process.returncode
 

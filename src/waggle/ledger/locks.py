@@ -19,7 +19,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.ledger.base import Ledger, WriteConflictError, to_not_run_error, validate_name
 from waggle.ledger.effects import CLOCK_SKEW_MS
-from waggle.ledger.once import acquire_file_lock
+from waggle.ledger.once import acquire_file_lock, revoke_file_lock
 from waggle.log.entry import format_writer
 from waggle.space import LocalSpace
 from waggle.utils.parsing import decode_json
@@ -94,7 +94,7 @@ class Lock:
     def __init__(self, space: LocalSpace, ledger: Ledger, name: str, holder: str) -> None:
         self.name = validate_name(name)
         self.lock_fd: int | None = None
-        """Any process that inherits it keeps the lock on this device. See `acquire_file_lock`."""
+        """A process that inherits it keeps the lock on this device if this one is killed."""
         self._space = space
         self._ledger = ledger
         self._holder = f"{space.replica}/{holder}"
@@ -204,13 +204,19 @@ class Lock:
         ahead = f"{ahead_ms // 60_000} minutes ahead of this device's"
         return f": the lease had expired according to a clock {ahead}"
 
+    def leave_to_children(self) -> None:
+        """Let the processes that inherited `lock_fd` keep the lock here, even after `release`."""
+        self._unlock_locally()
+
     def release(self) -> None:
-        """Release the lock."""
+        """Release the lock, although processes that inherited it may live on."""
         if self._lease is not None:
             # If this fails, the lease expires by itself.
             with suppress(WaggleError), self._ledger.use_short_timeout():
                 self._replace_lease_if_held(Lease(fence=self._lease.fence))
             self._lease = None
+        if self.lock_fd is not None:
+            revoke_file_lock(self.lock_fd)
         self._unlock_locally()
 
     def _replace_lease_if_held(self, lease: Lease) -> bool:

@@ -71,6 +71,8 @@ class OnceRequest(Struct, frozen=True, kw_only=True):
     """
     probe: Callable[[], bool | None] | None = None
     """Checks whether the effect has happened, and returns None if it cannot tell."""
+    check_start: Callable[[], None] | None = None
+    """Raises if a new attempt must not begin. The ledger then stays as it is."""
 
 
 def compute_command_digest(*parts: str) -> str:
@@ -93,6 +95,13 @@ def acquire_file_lock(path: str, *, wait: bool = False) -> int | None:
         os.close(fd)
         return None
     return fd
+
+
+def revoke_file_lock(fd: int) -> None:
+    """Release the lock on `fd` for every process that has inherited it, such as a service."""
+    import fcntl
+
+    fcntl.flock(fd, fcntl.LOCK_UN)
 
 
 def _get_effect_dir(store_dir: str, space: str, key: str) -> str:
@@ -118,6 +127,7 @@ class EffectDirectory:
         self._space = space
         self._ledger = ledger
         self._key = key
+        self._has_attempt_ended = False
         self._now_ms = space.runtime.now_ms
 
     def get_path(self, name: str) -> str:
@@ -133,9 +143,12 @@ class EffectDirectory:
                 f"{self._key} is already running on this device",
                 "Repeat the command to wait for it.",
             )
+        self._has_attempt_ended = False
         try:
             yield self
         finally:
+            if self._has_attempt_ended:
+                revoke_file_lock(self.lock_fd)
             os.close(self.lock_fd)
             self.lock_fd = None
 
@@ -208,6 +221,8 @@ class EffectDirectory:
         )
         logged = find_first_done_outcome(self._space.refresh_view(), self._key)
         if logged is None:
+            if request.check_start is not None:
+                request.check_start()
             with open(self.get_path(attempt.run + _MARKER_SUFFIX), "xb"):
                 pass
             return attempt
@@ -346,6 +361,7 @@ class EffectDirectory:
         Returns the effect and, if the ledger write failed, the reason. Any device that reads the
         log can complete that write later.
         """
+        self._has_attempt_ended = True
         out, outcome = outcome.out, self._redact_outcome(outcome)
         if outcome.kept and not os.path.exists(output_path := self.get_path(f"{effect.run}.out")):
             write_private_file(output_path, out)

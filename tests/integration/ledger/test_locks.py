@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -81,6 +82,23 @@ def test_live_local_holder_keeps_the_lock_and_a_dead_one_does_not(devices: Devic
     assert first.lock_fd is not None
     os.close(first.lock_fd)  # as if its process were killed, so the lease stays in the ledger
     assert second.acquire(LEASE_S) > fence
+    second.release()
+
+
+@pytest.mark.parametrize("has_ended", [True, False])
+def test_inherited_lock_outlasts_a_release_only_if_the_command_was_cut_short(
+    devices: Devices, *, has_ended: bool
+) -> None:
+    device = devices.add()
+    first, second = (Lock(device.space, device.ledger, "staging", "x") for _ in range(2))
+    first.acquire(LEASE_S)
+    assert first.lock_fd is not None
+    with open(os.dup(first.lock_fd), "rb"):  # as a process that the command has started
+        if not has_ended:
+            first.leave_to_children()
+        first.release()
+        with nullcontext() if has_ended else pytest.raises(WaggleError, match="holds the lock"):
+            second.acquire(LEASE_S)
     second.release()
 
 
