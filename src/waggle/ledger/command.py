@@ -3,10 +3,10 @@
 An agent's tool call can time out after a minute, a terminal can be closed, and a login session can
 end. The command keeps running, and the next call with the same key gets its outcome. A runner
 process in its own session therefore locks the effect's directory, and the caller only streams the
-output. The command inherits the lock, so the lock is released only when both processes have exited.
+output. The command inherits the lock, so it stays locked if only the runner is killed.
 
 The runner is a new interpreter, because a fork without exec is unsafe on macOS and with threads. It
-reads its job from stdin and writes reports to stdout.
+reads its job from stdin and writes reports to stdout. See command_input.py for the command's input.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ import subprocess
 import sys
 import time
 import traceback
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import closing, suppress
 from functools import partial
 from typing import IO, NoReturn
 
@@ -29,6 +29,7 @@ from msgspec import Struct
 from waggle.errors import BusyError, WaggleError, wrap_unexpected_error
 from waggle.ledger import effects
 from waggle.ledger.base import Ledger, to_not_run_error
+from waggle.ledger.command_input import STATE_FILE, CommandInput, InputGuard, InputSupplier
 from waggle.ledger.effects import Effect
 from waggle.ledger.once import EffectDirectory, OnceRequest
 from waggle.space import LocalSpace
@@ -60,6 +61,7 @@ class CommandJob(Struct, frozen=True, kw_only=True):
     space: str
     probe: str | None = None
     """A shell command that exits with 0 if the effect has happened, and with 1 if it has not."""
+    input: CommandInput | None = None
 
 
 class EffectCommandResult(Struct, frozen=True, kw_only=True):
@@ -74,25 +76,54 @@ class EffectCommandResult(Struct, frozen=True, kw_only=True):
 
 
 class _RunnerReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A message from the runner to its caller: the location of the output, or the final outcome."""
+    """A message from the runner to its caller: where the output is, a start, or the outcome."""
 
     follow: str = ""
+    pid: int = 0
+    """The command's process id, if this runner has started it."""
     ran: EffectCommandResult | None = None
     error: tuple[str, str, str] | None = None
 
 
 def run_command_once(
-    job: CommandJob, on_output: OutputCallback, runner_module: str = RUNNER_MODULE
+    job: CommandJob,
+    on_output: OutputCallback,
+    runner_module: str = RUNNER_MODULE,
+    *,
+    stdin_fd: int | None = None,
 ) -> EffectCommandResult:
     """Run a command at most once across all devices, or return its recorded outcome.
 
-    Raises the same errors as `EffectDirectory.begin`.
+    The command reads from `stdin_fd`, if given. Raises the same errors as `EffectDirectory.begin`.
     """
-    runner = _start_runner(job, runner_module)
+    try:
+        supplier = InputSupplier(stdin_fd)
+    except OSError as error:
+        raise WaggleError(
+            "not_run",
+            f"cannot pass on the standard input: {error.strerror}; nothing was run",
+            "If the command needs no input, add `</dev/null`.",
+        ) from error
+    with closing(supplier):
+        job = msgspec.structs.replace(job, input=supplier.input)
+        runner = _start_runner(job, runner_module)
+        supplier.close_runner_fds()
+        return _wait_for_runner(job, runner, on_output, supplier)
+
+
+# --- caller ----------------------------------------------------------------------------------
+
+
+def _wait_for_runner(
+    job: CommandJob,
+    runner: subprocess.Popen[bytes],
+    on_output: OutputCallback,
+    supplier: InputSupplier,
+) -> EffectCommandResult:
     assert runner.stdout is not None  # noqa: S101 - a pipe was requested
     exited = watch_exit(runner)
     try:
-        result = _follow_runner(runner.stdout.fileno(), on_output)
+        result = _follow_runner(runner.stdout.fileno(), on_output, supplier)
     except WaggleError:
         exited.wait()
         raise
@@ -101,15 +132,12 @@ def run_command_once(
             "interrupted",
             f"{job.request.key} keeps running in the background",
             "Run the same command again to see its outcome. `waggle effects` lists running "
-            "effects.",
+            f"effects.{supplier.describe_lost_terminal()}",
         ) from None
     finally:
         runner.stdout.close()
     exited.wait()
     return result
-
-
-# --- caller ----------------------------------------------------------------------------------
 
 
 def _start_runner(job: CommandJob, runner_module: str) -> subprocess.Popen[bytes]:
@@ -124,6 +152,7 @@ def _start_runner(job: CommandJob, runner_module: str) -> subprocess.Popen[bytes
                 stdout=subprocess.PIPE,
                 stderr=subprocess.DEVNULL,
                 start_new_session=True,
+                pass_fds=job.input.list_fds() if job.input else (),
             )
             assert runner.stdin is not None  # noqa: S101 - a pipe was requested
             with runner.stdin:
@@ -143,11 +172,14 @@ def _wait_until_readable(fd: int, timeout_s: float) -> bool:
         return bool(selector.select(timeout_s))
 
 
-def _follow_runner(read_fd: int, on_output: OutputCallback) -> EffectCommandResult:
+def _follow_runner(
+    read_fd: int, on_output: OutputCallback, supplier: InputSupplier
+) -> EffectCommandResult:
     """Forward the command's output until the runner reports the outcome."""
     streams: Iterator[bool] = iter(())
     buffer, intervals = b"", iter_poll_intervals()
     while True:
+        supplier.poll()
         is_ready = _wait_until_readable(read_fd, next(intervals))
         if next(streams, False) or is_ready:
             intervals = iter_poll_intervals()
@@ -166,6 +198,7 @@ def _follow_runner(read_fd: int, on_output: OutputCallback) -> EffectCommandResu
             report = decode_json(line, _RunnerReport)
             if report.follow:
                 streams = _tail_output(report.follow, on_output)
+            supplier.command_pid = report.pid or supplier.command_pid
             if report.error:
                 raise WaggleError(*report.error)
             if report.ran:
@@ -207,11 +240,7 @@ def serve_job(open_space: Callable[[CommandJob], tuple[LocalSpace, Ledger]]) -> 
         reset_signals_for_children()
         job = msgspec.convert(json.load(sys.stdin.buffer), CommandJob)
         os.chdir(job.cwd)
-        probe = partial(_probe_whether_effect_happened, job.probe, job) if job.probe else None
-        request = msgspec.structs.replace(job.request, probe=probe)
-        result = _run_or_follow_attempt(
-            *open_space(job), request, job.argv, job.environ, send_report
-        )
+        result = _run_or_follow_attempt(*open_space(job), job, send_report)
         send_report(_RunnerReport(ran=result))
     except WaggleError as error:
         send_report(_RunnerReport(error=(error.code, error.message, error.next_step)))
@@ -238,12 +267,13 @@ def _probe_whether_effect_happened(probe: str, job: CommandJob) -> bool | None:
 def _run_or_follow_attempt(
     space: LocalSpace,
     ledger: Ledger,
-    request: OnceRequest,
-    argv: Sequence[str],
-    environ: Mapping[str, str],
+    job: CommandJob,
     send_report: Callable[[_RunnerReport], None],
 ) -> EffectCommandResult:
-    effect_dir = EffectDirectory(space, ledger, request.key)
+    effect_dir = EffectDirectory(space, ledger, job.request.key)
+    guard = InputGuard(job.input, effect_dir.get_path(STATE_FILE))
+    probe = partial(_probe_whether_effect_happened, job.probe, job) if job.probe else None
+    request = msgspec.structs.replace(job.request, probe=probe, check_start=guard.require_intact)
     followed_run, intervals = "", iter_poll_intervals()
     while True:
         try:
@@ -254,8 +284,9 @@ def _run_or_follow_attempt(
                         return EffectCommandResult(effect=effect, ran_now=True)
                     return _replay_recorded_result(effect_dir, effect, send_report)
                 effect_dir.mark_launched(effect)
+                guard.record_launch()
                 return _execute_attempt(
-                    effect_dir, space.runtime.now_ms, effect, request, argv, environ, send_report
+                    effect_dir, space.runtime.now_ms, effect, job, guard, send_report
                 )
         except BusyError:
             # Another call on this device is running the effect, so share its outcome.
@@ -298,15 +329,16 @@ def _execute_attempt(
     effect_dir: EffectDirectory,
     now_ms: Callable[[], int],
     effect: Effect,
-    request: OnceRequest,
-    argv: Sequence[str],
-    environ: Mapping[str, str],
+    job: CommandJob,
+    guard: InputGuard,
     send_report: Callable[[_RunnerReport], None],
 ) -> EffectCommandResult:
     output_prefix = effect_dir.get_path(effect.run)
     with open(f"{output_prefix}.out", "w+b") as out, open(f"{output_prefix}.err", "w+b") as err:
         send_report(_RunnerReport(follow=output_prefix))
-        status, doubt_reason = _spawn_and_wait(effect_dir, argv, environ, request, effect, out, err)
+        status, doubt_reason = _spawn_and_wait(
+            effect_dir, job, guard, effect, (out, err), send_report
+        )
         stdout_tail = read_tail(out, OUT_CHARS_MAX + 1)
         outcome = EffectOutcome(
             state="in doubt" if doubt_reason else effects.classify_exit_status(status),
@@ -316,26 +348,27 @@ def _execute_attempt(
             kept=len(stdout_tail) > OUT_CHARS_MAX,
             said=doubt_reason or read_tail(err, MESSAGE_CHARS_MAX),
         )
-    finished, ledger_warning = effect_dir.finish(effect, outcome, request.by)
+    finished, ledger_warning = effect_dir.finish(effect, outcome, job.request.by)
     return EffectCommandResult(effect=finished, ran_now=True, ledger_warning=ledger_warning)
 
 
 def _spawn_and_wait(
     effect_dir: EffectDirectory,
-    argv: Sequence[str],
-    environ: Mapping[str, str],
-    request: OnceRequest,
+    job: CommandJob,
+    guard: InputGuard,
     effect: Effect,
-    out: IO[bytes],
-    err: IO[bytes],
+    output_files: tuple[IO[bytes], IO[bytes]],
+    send_report: Callable[[_RunnerReport], None],
 ) -> tuple[int, str]:
     """Run the command and return its exit status and the reason its outcome is in doubt, if any."""
+    request, argv = job.request, job.argv
+    out, err = output_files
     effect_env = {"WAGGLE_KEY": request.key, "WAGGLE_ATTEMPT": str(effect.attempt)}
     try:
         process = subprocess.Popen(
             argv,
-            env={**environ, **effect_env},
-            stdin=subprocess.DEVNULL,
+            env={**job.environ, **effect_env},
+            stdin=guard.fd,
             stdout=out,
             stderr=err,
             process_group=0,
@@ -345,11 +378,15 @@ def _spawn_and_wait(
         err.write(f"cannot start {argv[0]}: {error.strerror}\n".encode())
         err.flush()
         return effects.EXIT_NOTHING_HAPPENED, ""
+    send_report(_RunnerReport(pid=process.pid))
     with keep_awake():
-        if watch_exit(process).wait(request.limit_s or None):
-            return process.returncode, ""
-    terminate_process(process, is_group_leader=True)
-    return process.returncode, f"it timed out after {request.limit_s:g} s"
+        has_exited = watch_exit(process).wait(request.limit_s or None)
+    if not has_exited:
+        terminate_process(process, is_group_leader=True)
+        return process.returncode, f"it timed out after {request.limit_s:g} s"
+    if process.returncode == 0 and guard.was_cut_off():
+        return 0, "its caller was stopped before its input ended, so the input may be incomplete"
+    return process.returncode, ""
 
 
 def read_tail(file: IO[bytes], size: int) -> str:

@@ -10,7 +10,7 @@ from waggle import errors
 from waggle.commands.context import Context
 from waggle.commands.operation import arg, operation, opt
 from waggle.errors import WaggleError
-from waggle.ledger.effects import Effect
+from waggle.ledger.effects import Effect, format_resolve_commands
 from waggle.ledger.locks import LEASE_S, LEASE_S_MAX, Lock
 from waggle.ledger.once import OnceRequest, compute_command_digest, read_cached_done_effect
 from waggle.state.effects import State
@@ -47,13 +47,20 @@ def _format_result_note(result: Once) -> Iterator[str]:
         yield result.note
 
 
+def _get_once_status(result: Once) -> int:
+    if result.state == "done":
+        return 0
+    # A command may exit with 0 although it was stopped at its timeout or lost its input.
+    return result.exit or errors.ERROR_KINDS["undecided"].status
+
+
 @operation(
     "once",
     example="waggle once deploy-1.4 -- ./deploy.sh 1.4",
     show=_format_result_note,
     consistency="strong",
     output_style="as it is",
-    status=lambda result: result.exit or 0,
+    status=_get_once_status,
     race_refusal=(
         "a race must not have external side effects; put the command in your candidate, for the "
         "user who applies it"
@@ -85,8 +92,8 @@ def once(
 
     Repeating the call prints the recorded output. The command gets WAGGLE_KEY and WAGGLE_ATTEMPT in
     its environment. Exit status 0 means that the action happened, 75 means that nothing happened,
-    and any other status leaves it in doubt. The command keeps running if you exit, and cannot read
-    from your terminal.
+    and any other status leaves it in doubt. The command gets your standard input, and keeps running
+    if you exit.
     """
     if context.in_race:
         raise WaggleError(
@@ -122,7 +129,13 @@ def once(
         space=context.space_name,
         probe=probe,
     )
-    outcome = command.run_command_once(job, context.on_output)
+    outcome = command.run_command_once(job, context.on_output, stdin_fd=context.stdin_fd)
+    if outcome.effect.state == "in doubt" and outcome.effect.exit == 0:
+        context.emit(
+            "warning",
+            f"{effect} is in doubt, because {outcome.effect.said}. Check whether it happened, "
+            f"then run {format_resolve_commands(effect)}.",
+        )
     return _build_once_result(
         effect, outcome.effect, ran=outcome.ran_now, note=outcome.ledger_warning
     )
