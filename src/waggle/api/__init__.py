@@ -3,6 +3,7 @@
 space             `waggle.open`, `waggle.race` and the `Space` class
 methods           every command as a method
 references        accepts result objects wherever an id is expected
+guarded_block     locks and sagas as decorators
 race_handle       a race that runs in the background
 function_agents   Python functions as agents
 decide            takes one step of a chain from its first sample to its choice

@@ -17,6 +17,7 @@ from waggle.api.daemon_thread import DaemonThread
 from waggle.api.error_text import rewrite_errors_in_python_syntax
 from waggle.api.fork_guard import ForkGuard
 from waggle.api.function_agents import AgentLike, build_agent_commands
+from waggle.api.guarded_block import guarded_block
 from waggle.api.methods import MethodGroup, build_request
 from waggle.api.race_handle import RunningRace
 from waggle.api.step_result import DecidedStep
@@ -295,7 +296,7 @@ class Space(Entries, MethodGroup):
         with self.stored() as local_space:
             return call_once(local_space, key, function, *args, **given)
 
-    @contextmanager
+    @guarded_block
     def saga(self, name: str) -> Iterator[Saga]:
         """Yield a sequence of effects in which completed steps are undone if a later one fails."""
         from waggle.ledger.saga import Saga
@@ -309,7 +310,7 @@ class Space(Entries, MethodGroup):
                 if os.getpid() != owner_pid:
                     stack.pop_all()  # a forked child must not finish or undo its parent's saga
 
-    @contextmanager
+    @guarded_block
     def lock(self, name: str, *, lease: float = 1800.0, wait: float = 0.0) -> Iterator[int]:
         """Hold a lock that is exclusive across all devices, and yield its fencing token."""
         from waggle.ledger import factory

@@ -10,11 +10,13 @@ and update by compare-and-swap. It is stored on the existing git remote or on et
     effects.py          the state machine of an effect (pure)
     once.py             runs an effect on this device, at most once
     command.py          runs a command as an effect, in a process that outlives its caller
+    command_input.py    passes the caller's standard input to that command
     resolution.py       records a person's finding on whether an effect happened
     locks.py            leased locks with fencing tokens
     locked_command.py   runs a command for as long as a lock is held
     task_locks.py       locks on tasks, which no process holds
     saga.py             steps that are compensated if a later one fails
+    deferred_calls.py   runs async functions and generators to their end
     linearizability.py  checks an observed history of ledger operations (pure)
     host_probe.py       tests whether a git host can store a ledger
     requests.py         effects that one device requests and another executes

@@ -21,6 +21,7 @@ import msgspec
 from waggle.errors import WaggleError
 from waggle.ledger import effects, factory
 from waggle.ledger.base import WriteConflictError
+from waggle.ledger.deferred_calls import finish_call, refuse_async_function_on_loop
 from waggle.ledger.effects import PREFIX, Effect
 from waggle.ledger.once import (
     EffectDirectory,
@@ -61,7 +62,11 @@ def call_once(
     key to the external system. If another process on this device holds the key, this waits for its
     result. If another device does, this waits up to `wait_s`. Raises the same errors as `waggle
     once`.
+
+    An awaitable is awaited on a new event loop, and a generator is run to its end and gives a list.
+    On a running event loop, an async function is refused before the key is used.
     """
+    refuse_async_function_on_loop(key, function)
     request = OnceRequest(
         key=key,
         command_digest=_PYTHON_CALL_DIGEST,
@@ -80,7 +85,7 @@ def call_once(
         effect_dir.mark_launched(effect)
         now_ms = space.runtime.now_ms
         try:
-            out = msgspec.json.encode(function(*args, **named)).decode()
+            out = msgspec.json.encode(finish_call(function(*args, **named))).decode()
         except BaseException as error:
             had_no_effect = isinstance(error, NothingHappenedError)
             message = f"{type(error).__name__}: {error}"[:MESSAGE_CHARS_MAX]
@@ -129,8 +134,11 @@ class Saga:
         """Whether a step has no outcome, so that it is unknown whether to continue or roll back."""
 
     def __enter__(self) -> Self:
-        recorded_effect = effects.decode_optional_effect(self._ledger.get(PREFIX + self._name))
-        if recorded_effect is not None and recorded_effect.out == _UNDONE:
+        key = PREFIX + self._name
+        # A cached outcome is final, but its absence is not: another device may have rolled back.
+        value = self._ledger.get(key) or self._ledger.fetch_value(key)
+        recorded_effect = effects.decode_optional_effect(value)
+        if recorded_effect is not None and self._read_outcome(recorded_effect) == _UNDONE:
             self._is_rolling_back = True
             self._ledger.fetch_values(PREFIX + self._name)  # fetch the steps that other devices ran
         return self
@@ -158,7 +166,7 @@ class Saga:
 
         def run_step() -> R:
             try:
-                return do()
+                return cast("R", finish_call(do()))
             except Exception as error:
                 self._is_step_unresolved = False
                 if not isinstance(error, NothingHappenedError):
@@ -169,6 +177,9 @@ class Saga:
                 raise
 
         self._is_step_unresolved = True
+        refuse_async_function_on_loop(key, do)
+        if undo is not None:  # a rollback would be too late to find that it cannot run
+            refuse_async_function_on_loop(key, undo)
         result = call_once(self._space, key, run_step, idempotent_s=idempotent_s)
         self._is_step_unresolved = False
         self._steps.append((key, undo, result, idempotent_s))
@@ -216,7 +227,18 @@ class Saga:
                 self._ledger.put(key, effects.encode_effect(record), None)
             except WriteConflictError as conflict:
                 recorded_effect = effects.decode_optional_effect(conflict.current)
-        return outcome if recorded_effect is None else recorded_effect.out
+        return outcome if recorded_effect is None else self._read_outcome(recorded_effect)
+
+    def _read_outcome(self, record: Effect) -> str:
+        """Return the saga's outcome in `record`. Raise `invalid` if it holds anything else."""
+        if record.state != "done" or record.out not in {_DONE, _UNDONE}:
+            raise WaggleError(
+                "invalid",
+                f"the ledger's record of {self._name} is not the outcome of a saga; no further "
+                "step was run or undone",
+                "Use a name that is not the key of another effect.",
+            )
+        return record.out
 
     def _make_rolled_back_error(self) -> WaggleError:
         return WaggleError(

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import subprocess
 import sys
 import threading
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -183,6 +184,57 @@ def test_concurrent_local_call_waits_and_returns_the_same_result(top: Path) -> N
     second.join()
     assert results == [[1, 2], [1, 2]], "the first caller gets what later ones will get"
     assert len(calls) == 1
+
+
+async def return_later() -> list[int]:
+    await asyncio.sleep(0)
+    return [1]
+
+
+async def yield_later() -> AsyncIterator[int]:
+    await asyncio.sleep(0)
+    yield 1
+
+
+def yield_now() -> Iterator[int]:
+    yield 1
+
+
+def test_deferred_body_runs_before_the_effect_is_done(space: Space) -> None:
+    functions: list[Callable[[], Any]] = [return_later, yield_later, yield_now]
+    for function in functions:
+        assert space.once(function.__name__, function) == [1]
+    with space.saga("trip") as trip:
+        step: Callable[[], Any] = return_later
+        assert trip.step("hotel", step) == [1]
+
+
+def test_async_function_on_a_running_loop_is_refused_or_awaited(space: Space) -> None:
+    function: Callable[..., Any] = return_later
+
+    async def call_on_loop() -> None:
+        with pytest.raises(WaggleError, match="was not called"):
+            space.once("charge", function)
+        with pytest.raises(WaggleError, match="was not called"), space.saga("trip") as trip:
+            trip.step("hotel", list, undo=function)
+        assert space.effects(all=True).effects == []
+        assert await asyncio.to_thread(space.once, "charge", function) == [1]
+        assert space.once("hidden", lambda *args: function(*args)) == [1]  # noqa: PLW0108
+
+    asyncio.run(call_on_loop())
+
+
+def test_lock_decorates_only_a_function_that_runs_when_called(space: Space) -> None:
+    assert space.lock("staging")(lambda: 42)() == 42
+    for function in (return_later, yield_later, yield_now):
+        with pytest.raises(WaggleError, match="would run after the lock"):
+            space.lock("staging")(function)
+
+
+def test_saga_does_not_take_another_effect_for_its_outcome(space: Space) -> None:
+    space.once("trip", lambda: 42)
+    with pytest.raises(WaggleError, match="not the outcome of a saga"), space.saga("trip"):
+        pytest.fail("the saga was entered")
 
 
 def test_result_that_looks_like_a_secret_stays_local(space: Space) -> None:

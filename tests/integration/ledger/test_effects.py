@@ -21,6 +21,7 @@ from waggle.errors import WaggleError
 from waggle.ledger import factory
 from waggle.ledger.effects import Effect
 from waggle.ledger.once import EffectDirectory, OnceRequest, compute_command_digest
+from waggle.ledger.saga import NothingHappenedError, Saga
 from waggle.log.entry import Agent
 from waggle.state.effects import EffectOutcome
 
@@ -138,6 +139,16 @@ def test_effect_done_in_the_logs_stays_done_in_a_recreated_ledger(
     effect = external_system.run_effect(newcomer)
     assert (effect.state, effect.out, effect.runner) == ("done", DONE.out, first.space.replica)
     assert external_system.happened == [KEY]
+
+
+def test_saga_that_another_device_rolled_back_runs_no_step(devices: Devices) -> None:
+    first, second = devices.add(), devices.add()
+    with pytest.raises(NothingHappenedError), Saga(first.space, "trip"):
+        raise NothingHappenedError
+    booked = list[str]()
+    with pytest.raises(WaggleError, match="failed earlier"), Saga(second.space, "trip") as trip:
+        trip.step("hotel", lambda: booked.append("hotel"))
+    assert booked == []
 
 
 # --- Moving a ledger -----------------------------------------------------------------------------
