@@ -82,7 +82,12 @@ def diff_against_snapshot(snapshot: QueueSnapshot, document: ParsedDocument) -> 
         comparison.classify_line(entry)
     comparison.match_unnumbered_lines()
     new_lines = {new_line.number for new_line in comparison.adds}
-    notes = {entry.number: entry for entry in _find_notes(document) if entry.number in new_lines}
+    placeholders = [entry for entry in document.entries if entry.is_placeholder]
+    notes = {
+        entry.number: entry
+        for entry in (*_find_notes(document), *placeholders)
+        if entry.number in new_lines
+    }
     comparison.adds = [new_line for new_line in comparison.adds if new_line.number not in notes]
     return structs.replace(comparison.collect_edits(), notes=tuple(notes.values()))
 
@@ -135,7 +140,8 @@ class _Comparison:
         if entry.is_unmarked:
             self.refused.append(UnimportedPart(number, source_text, NO_BULLET_REASON))
             return
-        if entry.section_state == "open" and (seq := self._find_rendered_seq(entry.content)):
+        is_open = entry.section_state == "open" and entry.section != "blocked"
+        if is_open and (seq := self._find_rendered_seq(entry.content)):
             self.matched.add(seq)
             self.task_by_line[number] = self.rows[seq].task
             return
@@ -148,6 +154,8 @@ class _Comparison:
         is_reopened = line.seq in self.rows and has_checkbox(source_text)
         if line.state == "open" and not is_reopened:
             line = structs.replace(line, state=entry.section_state)
+        if line.state == "open" and entry.section == "blocked" and not line.depends:
+            line = structs.replace(line, state="dropped")  # Nothing would make it wait.
         if line.seq in self.rows:
             self._record_edit(number, source_text, self.rows[line.seq], line)
         else:

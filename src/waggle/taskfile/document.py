@@ -15,6 +15,8 @@ from itertools import groupby
 from msgspec import Struct, structs
 
 from waggle.state.task_entries import State
+from waggle.taskfile.formats.model import UnimportedPart
+from waggle.taskfile.formats.vocabulary import is_placeholder
 from waggle.taskfile.header import BOM, MARK
 from waggle.taskfile.headings import Heading, SectionKind, get_section_kind, update_headings
 from waggle.taskfile.limits import MARKDOWN_LINES_MAX, check_limit
@@ -33,6 +35,7 @@ from waggle.taskfile.titles import TitleSplitter
 
 SECTIONS = ("Ready", "Taken", "Waiting", "Done")
 REFUSED_SECTION = "Not understood"
+PLACEHOLDER_REASON = "it is a placeholder"
 END_MARKER = f"{MARK} end; what stands below is yours -->"
 REMOVED_MARKER = f"{MARK} removed -->"
 """Marks a removed task in a line that the user wrote, which waggle must not delete."""
@@ -66,6 +69,11 @@ class TaskEntry(Struct, frozen=True, kw_only=True):
         return not (self.is_unmarked or has_checkbox(self.item.text) or self.has_tags)
 
     @property
+    def is_placeholder(self) -> bool:
+        """Whether it only says that its list is empty."""
+        return not self.is_unmarked and is_placeholder(strip_checkbox(self.content))
+
+    @property
     def is_under_notes(self) -> bool:
         """Whether its heading marks it as a note."""
         is_context = self.section == "context" and self.is_plain
@@ -73,7 +81,9 @@ class TaskEntry(Struct, frozen=True, kw_only=True):
 
     @property
     def section_state(self) -> State:
-        """The state that its headings imply."""
+        """The state that its headings imply. Under Blocked, that depends on its dependencies."""
+        if self.section == "deferred":
+            return "dropped"
         return self.section if self.section in ("done", "dropped") else "open"
 
     @property
@@ -177,6 +187,20 @@ def parse_document(
         has_title=titled,
         prose_line_count=prose_lines,
     )
+
+
+def list_unread_blocks(blocks: Iterable[Block]) -> list[UnimportedPart]:
+    """Describe the tables, code, quotations and HTML among `blocks`, which nothing has read."""
+    unread = []
+    for block in blocks:
+        if block.kind == "table":
+            reason = "it is a table that was not read as tasks"
+        elif block.kind == "other" and block.text and not block.text.startswith(MARK):
+            reason = "it is code, a quotation or HTML"
+        else:
+            continue
+        unread.append(UnimportedPart(block.start + 1, " ".join(block.text.split())[:200], reason))
+    return unread
 
 
 def _parse_list_entries(block: Block, *, in_managed_region: bool) -> Iterator[TaskEntry]:
@@ -287,7 +311,7 @@ def rewrite_document(
         if reason := reasons.get((entry.number, item.text)):
             item_text = "\n".join(item.lines)
             refused.append((f"{item_text}\n{item_notes}" if item_notes else item_text, reason))
-        elif item_notes and (task := tasks[entry.number]) in known_tasks:
+        elif item_notes and (task := tasks.get(entry.number, "")) in known_tasks:
             notes[task] = item_notes
         elif item_notes:
             refused.append(

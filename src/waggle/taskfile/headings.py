@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Literal
 
 from msgspec import Struct
 
+from waggle.taskfile.formats.model import Status
 from waggle.taskfile.markdown import Block
 
-SectionKind = Literal["open", "done", "dropped", "notes", "context"]
+SectionKind = Literal["open", "done", "dropped", "deferred", "blocked", "notes", "context"]
 """Under `notes`, every item is a note. Under `context`, only plain bullets are."""
+STATUS_BY_SECTION: Mapping[SectionKind, Status] = {
+    "done": "done", "dropped": "cancelled", "deferred": "deferred", "blocked": "blocked",
+}  # fmt: skip
+"""The status that an open item gets from its heading."""
 _LABEL_LEVEL = 7
 """The level of a line such as `Done:` or `**Done**`, which people use as a heading."""
 _LABEL_WORDS_MAX = 4
@@ -19,20 +24,31 @@ _HEADING_CHARS_MAX = 200
 _KINDS: dict[SectionKind, re.Pattern[str]] = {
     "done": re.compile(
         r"(?:(?:recently|already) )?(?:done|completed?|finished|closed|shipped|resolved|archived?)"
-        r"(?: (?:tasks|items|work|today|(?:this|last) \w+))?"
+        r"(?: (?:tasks|items|work|today|yesterday|history|(?:this|last) \w+))?"
         r"|(?:done|completed|finished|shipped) (?:v|(?:in|on|since|so far)\b.*)"
     ),
     "dropped": re.compile(
-        r"(?:cancell?ed|dropped|rejected|abandoned|deferred|postponed)(?: tasks| items)?"
-        r"|won ?t ?(?:do|fix|implement)|not (?:doing|planned)|on hold|icebox"
+        r"(?:cancell?ed|dropped|rejected|abandoned)(?: tasks| items)?"
+        r"|won ?t ?(?:do|fix|implement)|not (?:doing|planned)"
+    ),
+    "deferred": re.compile(
+        r"(?:deferred|postponed|paused|parked|on hold|icebox)(?: tasks| items)?"
+    ),
+    "blocked": re.compile(
+        r"(?:currently )?(?:blocked|blockers|waiting|stalled|stuck)(?: tasks| items)?"
+        r"|needs? (?:\w+ )?(?:input|decision|approval)s?"
     ),
     "context": re.compile(
         r"(?:table of )?contents|context|background|overview|constraints|assumptions|rules"
         r"|conventions|guidelines|links|(?:important|general|additional|\w+ation|technical) notes"
     ),
     "notes": re.compile(r"notes?|legend|references|non goals|out of scope|definition of done"),
-    "open": re.compile(r"to ?do|open|next|doing|in progress|remaining|pending|backlog|tasks"),
+    "open": re.compile(r"to ?do|open|next|doing|in progress|remaining|pending|backlog|tasks|ready"),
 }
+_REASON_START = re.compile(
+    r"[/,:&(|\u2013\u2014]| - |(?<=\w) (?:and|or|on|by|for|until) ", re.IGNORECASE
+)
+"""Ends the status in a heading such as `Blocked on legal` or `Waiting / external`."""
 
 
 class Heading(Struct, frozen=True):
@@ -55,8 +71,13 @@ def update_headings(headings: tuple[Heading, ...], block: Block) -> tuple[Headin
     text = text.strip("#*_: ")[:_HEADING_CHARS_MAX]
     name, _, remark = text.partition("(")  # as in `Done (v1.2)` and `Phase 1 (done)`
     kind = _find_kind(text) or _find_kind(name)
-    if kind in {None, "open"} and _find_kind(remark) in {"done", "dropped"}:
+    if kind in {None, "open"} and _find_kind(remark) in STATUS_BY_SECTION:
         kind = _find_kind(remark)
+    # A short paragraph such as `Blocked by T3` is about the task above it.
+    if kind is None and (block.kind == "heading" or block.text.strip("*_").endswith(":")):
+        leading = _find_kind(_REASON_START.split(text)[0])
+        if leading in {"blocked", "deferred"}:
+            kind = leading
     if level == 1 and kind in {"notes", "context"}:  # It is the title of the whole file.
         kind = None
     return (*(outer for outer in headings if outer.level < level), Heading(level, text, kind))

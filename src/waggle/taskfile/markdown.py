@@ -45,7 +45,7 @@ _FRONT_MATTER_DELIMITERS = {"---": {"---", "..."}, "+++": {"+++"}}
 """The delimiters that open front matter, each with those that close it."""
 
 
-Kind = Literal["heading", "list", "text", "other"]
+Kind = Literal["heading", "list", "text", "table", "rule", "other"]
 
 
 class Item(Struct, frozen=True, kw_only=True):
@@ -78,6 +78,8 @@ class Block(Struct, frozen=True, kw_only=True):
     stop: int
     text: str
     items: tuple[Item, ...] = ()
+    rows: tuple[tuple[str, ...], ...] = ()
+    """The cells of a table, starting with its header."""
 
 
 @cache
@@ -122,7 +124,7 @@ def parse_blocks(lines: Sequence[str]) -> list[Block]:
     blocks = [Block(kind="other", start=0, stop=body_start, text="")] if body_start else []
     kinds: dict[str, Kind] = {
         "heading_open": "heading", "bullet_list_open": "list", "ordered_list_open": "list",
-        "paragraph_open": "text",
+        "paragraph_open": "text", "table_open": "table", "hr": "rule",
     }  # fmt: skip
     for index, token in enumerate(tokens):
         check_limit(token.level // 2 - 1, NESTING_MAX, "levels of nesting")
@@ -134,8 +136,23 @@ def parse_blocks(lines: Sequence[str]) -> list[Block]:
         kind = kinds.get(token.type, "other")
         text = "\n".join(line.strip() for line in lines[start:stop])
         items = tuple(_parse_list_items(tokens, index, lines)) if kind == "list" else ()
-        blocks.append(Block(kind=kind, start=start, stop=stop, text=text, items=items))
+        rows = tuple(_parse_table_rows(tokens, index)) if kind == "table" else ()
+        blocks.append(Block(kind=kind, start=start, stop=stop, text=text, items=items, rows=rows))
     return blocks
+
+
+def _parse_table_rows(tokens: Sequence[Token], table_index: int) -> Iterator[tuple[str, ...]]:
+    """Yield the cells of each row of the table that starts at `table_index`."""
+    cells: list[str] = []
+    for index in range(table_index + 1, len(tokens)):
+        token = tokens[index]
+        if token.level == 0:
+            return
+        if token.type == "inline":
+            cells.append(token.content)
+        elif token.type == "tr_close":
+            yield tuple(cells)
+            cells = []
 
 
 def _check_list_limits(lines: Sequence[str]) -> None:

@@ -148,7 +148,7 @@ def render_queue_and_save_snapshot(
     snapshot = structs.replace(snapshot, state=header.compute_digest("state", repr(admitted)))
     has_notes = any(
         entry.is_plain
-        and not (entry.is_under_notes or entry.number in task_by_line)
+        and not (entry.is_under_notes or entry.is_placeholder or entry.number in task_by_line)
         and (entry.number, entry.item.text) not in refused
         for entry in entries
     )

@@ -8,6 +8,7 @@ checklist      finds the checkboxes of a Markdown plan
 json_values    decodes JSON within the limits, and reads loosely typed fields
 
 markdown_list  any Markdown list, with waggle's optional tags
+markdown_table the tables in such a list
 spec_kit       spec-kit's tasks.md
 heading_plan   a plan whose tasks are headings with fields
 numbered_plan  Kiro's and OpenSpec's tasks.md

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from waggle.taskfile.formats.model import SourceTask, Status, UnimportedPart, join_sections
 from waggle.taskfile.headings import (
+    STATUS_BY_SECTION,
     Heading,
     format_heading_path,
     get_section_kind,
@@ -80,9 +81,8 @@ def build_task(
 ) -> SourceTask:
     """Return the task of a checkbox, with its section at the end of its details."""
     status = marks.get(entry.mark or "", "unknown")
-    section_kind = get_section_kind(entry.headings)
-    if status == "open" and section_kind in {"done", "dropped"}:
-        status = "done" if section_kind == "done" else "cancelled"
+    if status == "open":
+        status = STATUS_BY_SECTION.get(get_section_kind(entry.headings), status)
     if title.startswith("~~") and status == "open":
         status = "cancelled"
     section = format_heading_path(entry.headings)

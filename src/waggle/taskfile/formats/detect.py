@@ -7,7 +7,7 @@ import re
 from collections.abc import Collection, Sequence
 
 from waggle.errors import WaggleError
-from waggle.taskfile.document import ParsedDocument, parse_document
+from waggle.taskfile.document import ParsedDocument, list_unread_blocks, parse_document
 from waggle.taskfile.formats import (
     backlog,
     beads,
@@ -25,7 +25,8 @@ from waggle.taskfile.formats import (
 from waggle.taskfile.formats.json_values import Record
 from waggle.taskfile.formats.model import ParsedTaskList, build_format_error
 from waggle.taskfile.limits import JSON_VALUES_MAX, TASKS_MAX, check_limit
-from waggle.utils.text import format_truncated_list, sanitize_line
+from waggle.taskfile.markdown import Block
+from waggle.utils.text import format_count, format_truncated_list, sanitize_line
 
 _JSON_SUFFIXES = frozenset({".json", ".jsonl", ".ndjson"})
 _TABLE_SUFFIXES = frozenset({".csv", ".tsv"})
@@ -94,9 +95,31 @@ def _read_markdown(
         return backlog.read_backlog({name: text})
     document = parse_document(text, titles=all_titles)
     sections = heading_plan.list_sections(document.lines, document.blocks)
-    result = _read_plan(name, document, sections) or _read_list(text, document, known_titles)
+    result = _read_plan(name, document, sections)
+    prose_line_count = document.prose_line_count
+    if result is None:
+        result = _read_list(text, document, known_titles)
+    else:
+        unread = _list_blocks_outside_tasks(document, result, sections)
+        result.skipped += list_unread_blocks(unread)
+        prose_line_count = sum(item.stop - item.start for item in unread if item.kind == "text")
+    if prose_line_count:
+        lines = format_count(prose_line_count, "line")
+        result.notes.append(f"ignored {lines} of text without bullets")
     heading_plan.mark_sections(result.tasks, sections)
     return result
+
+
+def _list_blocks_outside_tasks(
+    document: ParsedDocument, plan: ParsedTaskList, sections: Sequence[heading_plan.PlanSection]
+) -> list[Block]:
+    """Return the blocks of `document` that are not below a heading that is a task of `plan`."""
+    task_lines = {task.line for task in plan.tasks}
+    covered: set[int] = set()
+    for section in sections:
+        if section.start + 1 in task_lines:
+            covered.update(range(section.start, section.stop))
+    return [block for block in document.blocks if block.start not in covered]
 
 
 def _read_plan(
@@ -115,12 +138,15 @@ def _read_plan(
 def _read_list(
     text: str, document: ParsedDocument, known_titles: Collection[str]
 ) -> ParsedTaskList:
-    if all(entry.is_unmarked for entry in document.entries):
+    result = markdown_list.read_markdown_list(document, known_titles)
+    has_rows = len(result.tasks) > len(document.entries)
+    if not has_rows and all(entry.is_unmarked for entry in document.entries):
         raise build_format_error(
             f"no line starts like a task; {_describe_first_line(text)}",
-            "Start each task with `- `, or generate a file to edit with `waggle render DIR`.",
+            "Start each task with `- `, give a table the columns Task and Status, or generate a "
+            "file to edit with `waggle render DIR`.",
         )
-    return markdown_list.read_markdown_list(document, known_titles)
+    return result
 
 
 def _read_json(text: str, tag: str | None) -> ParsedTaskList:

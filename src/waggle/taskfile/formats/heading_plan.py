@@ -19,7 +19,7 @@ from waggle.taskfile.formats.vocabulary import (
     parse_field_name,
     parse_stated_status,
 )
-from waggle.taskfile.headings import Heading, get_section_kind, update_headings
+from waggle.taskfile.headings import STATUS_BY_SECTION, Heading, get_section_kind, update_headings
 from waggle.taskfile.line import DONE_MARK
 from waggle.taskfile.markdown import Block
 
@@ -157,8 +157,8 @@ def _read_task(section: PlanSection) -> SourceTask:
     title = section.title.replace("**", "")
     match = _NUMBERED_TITLE.match(title)
     status, status_text = section.status
-    if status == "open" and (kind := get_section_kind(section.headings)) in {"done", "dropped"}:
-        status = "done" if kind == "done" else "cancelled"
+    if status == "open":
+        status = STATUS_BY_SECTION.get(get_section_kind(section.headings), status)
     return SourceTask(
         line=section.start + 1,
         id=match["id"] if match else "",

@@ -5,8 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Sequence
 
-from waggle.taskfile.document import ParsedDocument, TaskEntry
+from waggle.taskfile.document import (
+    PLACEHOLDER_REASON,
+    ParsedDocument,
+    TaskEntry,
+    list_unread_blocks,
+)
 from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
+from waggle.taskfile.formats.markdown_table import read_table
 from waggle.taskfile.formats.model import (
     STATUS_BY_STATE,
     ParsedTaskList,
@@ -14,7 +20,14 @@ from waggle.taskfile.formats.model import (
     UnimportedPart,
     build_format_error,
 )
-from waggle.taskfile.formats.vocabulary import FIELD_NAMES, parse_field_name, parse_stated_status
+from waggle.taskfile.formats.vocabulary import (
+    FIELD_NAMES,
+    is_placeholder,
+    normalize_word,
+    parse_field_name,
+    parse_stated_status,
+)
+from waggle.taskfile.headings import STATUS_BY_SECTION, Heading, update_headings
 from waggle.taskfile.line import (
     LOOKS_DONE_REASON,
     NO_BULLET_REASON,
@@ -25,7 +38,6 @@ from waggle.taskfile.line import (
     select_lasting_number,
 )
 from waggle.taskfile.term_tags import describe_misplaced_term
-from waggle.utils.text import format_count
 
 
 def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) -> ParsedTaskList:
@@ -46,16 +58,24 @@ def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) 
     }
     if all(entry.item.depth for entry in checkboxes):
         plain_task_lists.update(entry.block_start for entry in checkboxes)
+    board_start = _find_board_start(document)
     ancestors: list[tuple[int, SourceTask]] = []
     for entry, task in entries:
         is_note = entry.is_plain and has_checkboxes and entry.block_start not in plain_task_lists
         if entry.is_unmarked:
             task.problem = NO_BULLET_REASON
+        elif entry.is_placeholder:
+            result.skipped.append(UnimportedPart(entry.number, entry.item.text, PLACEHOLDER_REASON))
+            continue
         elif entry.is_under_notes and task.title not in known_titles:
             reason = "its heading marks it as a note"
             result.skipped.append(UnimportedPart(entry.number, entry.item.text, reason))
             continue
-        elif is_note and entry.section == "open":
+        elif entry.is_plain and entry.number <= board_start and task.title not in known_titles:
+            reason = "it is above the board's first section"
+            result.skipped.append(UnimportedPart(entry.number, entry.item.text, reason))
+            continue
+        elif is_note and entry.section in {"open", "blocked"}:
             result.skipped.append(UnimportedPart(entry.number, entry.item.text, NO_CHECKBOX_REASON))
             continue
         while ancestors and ancestors[-1][0] < entry.number:
@@ -66,10 +86,42 @@ def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) 
         if task.wants_answer and (note := describe_misplaced_term(task.line, task.title)):
             result.notes.append(note)
     _refuse_fields(result.tasks, {entry.number for entry in document.entries if entry.is_plain})
-    if document.prose_line_count:
-        lines = format_count(document.prose_line_count, "line")
-        result.notes.append(f"ignored {lines} of text without bullets")
+    _add_tables(result, document)
     return result
+
+
+def _find_board_start(document: ParsedDocument) -> int:
+    """Return where the sections of a board with a Ready heading start, or 0 for another file.
+
+    The bullets above them explain how to use the board.
+    """
+    headings = [block for block in document.blocks if block.kind == "heading"]
+    ready = [block for block in headings if normalize_word(block.text.partition("(")[0]) == "ready"]
+    if not ready:
+        return 0
+    marker = ready[0].text.split()[0]
+    return next(block.start for block in headings if block.text.startswith(marker))
+
+
+def _add_tables(result: ParsedTaskList, document: ParsedDocument) -> None:
+    """Add the tasks in the tables of `document`, and report the blocks that have none."""
+    listed_titles = {task.title for task in result.tasks}
+    headings: tuple[Heading, ...] = ()
+    for block in document.blocks:
+        headings = update_headings(headings, block)
+        rows = read_table(block, headings) if block.kind == "table" else None
+        if rows is None:
+            result.skipped += list_unread_blocks([block])
+            continue
+        for task in rows:
+            text = document.lines[task.line - 1].strip()
+            if not task.title or is_placeholder(task.title):
+                result.skipped.append(UnimportedPart(task.line, text, PLACEHOLDER_REASON))
+            elif task.title in listed_titles and not task.id:
+                result.skipped.append(UnimportedPart(task.line, text, "it repeats a list item"))
+            else:
+                result.tasks.append(task)
+    result.tasks.sort(key=lambda task: task.line)
 
 
 def _is_checklist(
@@ -78,7 +130,8 @@ def _is_checklist(
     """Return whether a file has an open checkbox, or a list that consists of ticked ones."""
     boxes = [(entry, task) for entry, task in entries if has_checkbox(entry.item.text)]
     plain_lists = {entry.block_start for entry, _ in entries if entry.is_plain}
-    return any(task.status == "open" and not task.problem for _, task in boxes) or any(
+    has_open_box = any(task.status in {"open", "blocked"} and not task.problem for _, task in boxes)
+    return has_open_box or any(
         entry.section == "open"
         and entry.block_start not in plain_lists
         and has_checkbox(document.lines[entry.item.start])  # A check mark is not a checkbox.
@@ -110,13 +163,17 @@ def _read_entry(document: ParsedDocument, entry: TaskEntry) -> SourceTask:
     details = document.get_item_notes(entry.item)
     if state == "open" and entry.is_plain and parse_stated_status(details)[0] == "done":
         state = "done"
+    status = STATUS_BY_STATE[state]
+    # What is blocked or on hold is still needed, so unlike a cancelled item it holds up others.
+    if line.state == "open" and not is_struck_out and state != "done":
+        status = STATUS_BY_SECTION.get(entry.section, status)
     return SourceTask(
         line=entry.number,
         id=line.seq,
         number=select_lasting_number(line.seq),
         title=line.title,
         details=details,
-        status=STATUS_BY_STATE[state],
+        status=status,
         priority=line.priority,
         labels=line.labels,
         depends=line.depends,

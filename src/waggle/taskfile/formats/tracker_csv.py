@@ -69,6 +69,11 @@ class Header(Struct, frozen=True, kw_only=True):
             if name == wanted
         ]
 
+    def list_unread_columns(self) -> list[int]:
+        """Return the columns that no field is read from."""
+        read = {index for field in _COLUMN_NAMES for index in self.find_columns(field)}
+        return [index for index in range(len(self.names)) if index not in read]
+
 
 def find_header(text: str, separators: str = _SEPARATORS) -> Header | None:
     """Return the first row that has a title column and a status or issue key column."""
@@ -89,7 +94,11 @@ def find_header(text: str, separators: str = _SEPARATORS) -> Header | None:
 def read_tracker_csv(text: str, header: Header) -> ParsedTaskList:
     """Return the issues in the rows below `header`."""
     check_limit(text.count(header.separator) + text.count("\n"), CSV_CELLS_MAX, "cells")
-    rows = list(islice(_iter_rows(text, header), TASKS_MAX + 1))
+    return read_rows(header, list(islice(_iter_rows(text, header), TASKS_MAX + 1)))
+
+
+def read_rows(header: Header, rows: Sequence[tuple[int, list[str]]]) -> ParsedTaskList:
+    """Return the issues in `rows`, each of which has its line number and its cells."""
     check_limit(len(rows), TASKS_MAX, "rows")
     columns = {field: header.find_columns(field) for field in _COLUMN_NAMES}
     tasks, values = [], []

@@ -40,6 +40,10 @@ EXPECTS_FAILURE = re.compile(
     re.IGNORECASE | re.MULTILINE,
 )
 """Says that a test fails for now, unlike `a wrong password must fail with 401`."""
+_PLACEHOLDER = re.compile(
+    r"|na|tbd|(?:currently)?(?:none|nothing|empty|no(?:active|open|blocked)?(?:tasks|items|blockers))"
+    r"(?:here)?(?:yet|currently|rightnow|fornow|atthemoment)?"
+)
 _FIELD = re.compile(r"[^\w`]{0,6}([^\W\d][\w ]{1,24}?)(?:[*_]*:|\*\* +[=\u2013\u2014-])(?!//)")
 _CHANGE_TYPES = frozenset({"fix", "feat", "chore", "docs", "bug", "todo", "refactor", "perf"})
 """Words that start a task in the way that a name starts a field."""
@@ -67,6 +71,13 @@ def normalize_word(text: str) -> str:
 def parse_status(text: str) -> Status:
     """Return the status that `text` names. A task without one is open."""
     return _STATUSES.get(normalize_word(text), "unknown") if text.strip() else "open"
+
+
+def is_placeholder(title: str) -> bool:
+    """Return whether `title` only fills an empty list, as `(none)` and `Nothing yet` do."""
+    text = title.strip("*_ .")
+    is_aside = text.startswith("(") and text.find(")") == len(text) - 1
+    return is_aside or bool(title and _PLACEHOLDER.fullmatch(normalize_word(text)))
 
 
 def parse_field_name(text: str) -> str:
