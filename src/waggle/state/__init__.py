@@ -5,6 +5,7 @@ tasks.py             tasks and their state
 fields.py            the fields of tasks, and removals
 edit_rules.py        which writes an edit supersedes
 cycles.py            dependency cycles among tasks
+dependency_gaps.py   the dependencies that an import could not give to a task
 task_entries.py      the entry kinds that make up tasks
 task_lists.py        lists and counts of tasks
 overview.py          recent candidates and counts, for `status` and `prime`

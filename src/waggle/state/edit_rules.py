@@ -10,6 +10,7 @@ from waggle.state import tasks
 from waggle.state.fields import is_bookkeeping, read_write_ids
 from waggle.state.task_entries import SUPERSEDED_MAX, Field
 from waggle.utils.ids import normalize_id_prefix, require_unique_match
+from waggle.utils.text import shorten_id
 
 _SEEN_HINT = "Use the `seen` value from `waggle task show TASK --json`."
 
@@ -47,6 +48,12 @@ def select_superseded_writes(
         or is_bookkeeping(name, head)
     }
     return tuple(superseded)[:SUPERSEDED_MAX]
+
+
+def format_depends_command(task: str, depends: Iterable[str]) -> str:
+    """Return the command that gives `task` exactly the dependencies `depends`."""
+    options = " ".join(f"--depends {shorten_id(other)}" for other in depends)
+    return f"waggle task edit {shorten_id(task)} --supersedes all {options or '--no-depends'}"
 
 
 def require_task_text(title: str, prompt: str) -> None:

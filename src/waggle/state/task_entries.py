@@ -45,6 +45,7 @@ Priority = Annotated[int, Meta(ge=0, le=9)]
 State = Literal["open", "done", "dropped"]
 """A dropped task will not be done but stays on record. A task added by mistake is removed."""
 Name = Annotated[str, Meta(max_length=NAME_CHARS_MAX)]
+Names = Annotated[tuple[Name, ...], Meta(max_length=DEPENDS_MAX)]
 StepHash = Annotated[str, Meta(pattern=r"^[0-9a-f]{0,64}\Z")]
 Field = Literal[
     "title", "prompt", "note", "priority", "labels", "depends", "state", "review", "assignee"
@@ -62,7 +63,8 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     KIND: ClassVar[str] = "task.add"
     TEXTS: ClassVar[tuple[str, ...]] = (
-        "title", "prompt", "tests", "setup", "labels", "schema", "check", "step_key",
+        "title", "prompt", "tests", "setup", "labels", "schema", "check", "step_key", "file_id",
+        "unknown_depends",
     )  # fmt: skip
     REFS: ClassVar[tuple[str, ...]] = ("depends", "parent")
     title: Line
@@ -114,6 +116,12 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Whether `assignee` was set outside a sandbox. Only then can it name an effect."""
     line_key: Annotated[str, Meta(pattern=r"^[0-9a-f]{0,64}\Z")] = ""
     """Identifies the line that it was imported from, equally on every device."""
+    title_key: Annotated[str, Meta(pattern=r"^[0-9a-f]{0,64}\Z")] = ""
+    """Identifies an assigned line by its title, equally on devices that have not synced."""
+    file_id: Name = ""
+    """The name by which the lines of any file refer to it, unless an agent wrote its own file."""
+    unknown_depends: Names = ()
+    """The `file_id` of each task that its line depends on, but that its file did not contain."""
     wants_answer: bool = False
     """Whether its result is a text, and not a change."""
     attempts: Count = 1
@@ -147,7 +155,9 @@ class TaskEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A write to some fields of a task, which supersedes the writes that its author saw."""
 
     KIND: ClassVar[str] = "task.edit"
-    TEXTS: ClassVar[tuple[str, ...]] = ("title", "prompt", "note", "labels")
+    TEXTS: ClassVar[tuple[str, ...]] = (
+        "title", "prompt", "note", "labels", "unknown_depends", "lost_depends",
+    )  # fmt: skip
     REFS: ClassVar[tuple[str, ...]] = ("task", "over", "depends", "result")
     task: Id
     over: SupersededIds = ()
@@ -171,6 +181,10 @@ class TaskEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
     """As in `TaskAdd`."""
     sandboxed: bool = False
     """Whether an agent that waggle had started made the edit, so that no effect relies on it."""
+    unknown_depends: Names = ()
+    """With `depends`, as in `TaskAdd`."""
+    lost_depends: Names = ()
+    """With `depends`, describes what another device's import depended on, and this one does not."""
 
 
 class TaskBound(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -84,6 +84,12 @@ def list_ready_tasks(
     return ready
 
 
+def list_open_assigned_tasks(db: sqlite3.Connection) -> list[Task]:
+    """Return the open tasks that have an assignee, by priority and age."""
+    query = f"SELECT {COLUMNS} FROM task INDEXED BY task_assigned WHERE {ASSIGNED} {_ORDER}"
+    return [row_to_task(db, row) for row in db.execute(query)]
+
+
 def list_unstarted_assigned_tasks(db: sqlite3.Connection, now_ms: int) -> list[Task]:
     """Return the open tasks with an assignee on which nobody is working, by priority and age."""
     condition = f"{ASSIGNED} AND {claims.UNCLAIMED_SQL}"
@@ -160,6 +166,13 @@ def list_assigned_tasks(db: sqlite3.Connection, assignees: Iterable[str]) -> lis
     return [row_to_task(db, row) for row in db.execute(query, (encode_json_array(assignees),))]
 
 
+def list_tasks_with_file_id(db: sqlite3.Connection, file_id: str) -> list[Task]:
+    """Return the tasks in any state that were imported under the name `file_id`, oldest first."""
+    condition = "visible = 1 AND json_extract(body, '$.file_id') = ?"
+    query = f"SELECT {COLUMNS} FROM task WHERE {condition} ORDER BY at, id"
+    return [row_to_task(db, row) for row in db.execute(query, (file_id,))]
+
+
 def list_recently_added_by(db: sqlite3.Connection, writer: str, searched: int) -> list[Task]:
     """Return those of the newest `searched` tasks that `writer` added, newest first."""
     newest = "SELECT * FROM task INDEXED BY task_at WHERE visible = 1 ORDER BY at DESC LIMIT ?"
@@ -230,6 +243,17 @@ def list_blocked_task_ids(db: sqlite3.Connection, limit: int) -> list[str]:
     """Return up to `limit` open tasks that are waiting for others, by priority and age."""
     query = f"SELECT id FROM task INDEXED BY task_blocked WHERE {BLOCKED} {_ORDER} LIMIT ?"
     return [task for (task,) in db.execute(query, (limit,))]
+
+
+def list_tasks_blocked_by_later_ones(db: sqlite3.Connection) -> list[str]:
+    """Return the open tasks that wait for an open task that was not added before them, by age."""
+    rows = db.execute(
+        f"""SELECT id FROM task t INDEXED BY task_blocked WHERE {BLOCKED} AND EXISTS (
+          SELECT 1 FROM task_dep d CROSS JOIN task o ON o.id = d.needs
+          WHERE d.task = t.id AND o.at >= t.at AND o.visible AND o.state = 'open')
+        ORDER BY at, id"""
+    )
+    return [task for (task,) in rows]
 
 
 def list_stuck_tasks(db: sqlite3.Connection, limit: int) -> list[Task]:

@@ -14,7 +14,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.log.entry import Body, Entry
-from waggle.state import fields, task_entries
+from waggle.state import dependency_gaps, fields, task_entries
 from waggle.state.duplicate_titles import hash_title_stems
 from waggle.state.fields import (
     Fields,
@@ -129,7 +129,7 @@ CREATE TABLE task_issue(task TEXT PRIMARY KEY, replica TEXT NOT NULL) WITHOUT RO
 CREATE INDEX task_issue_replica ON task_issue(replica);
 CREATE TABLE task_kept(task TEXT, new TEXT, old TEXT, replica TEXT,
   PRIMARY KEY(task, new, old, replica)) WITHOUT ROWID;
-{task_entries.BOUNDS_SCHEMA}{fields.SCHEMA}"""
+{task_entries.BOUNDS_SCHEMA}{dependency_gaps.SCHEMA}{fields.SCHEMA}"""
 SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW task AS SELECT * FROM main.task
   WHERE at <= began() OR by NOT IN (SELECT value FROM json_each(rivals()));
@@ -145,6 +145,7 @@ DIGESTS: Mapping[str, str] = {
     "task_issue": "SELECT * FROM task_issue ORDER BY task",
     "task_kept": "SELECT * FROM task_kept ORDER BY task, new, old, replica",
     "task_bound": task_entries.BOUNDS_DIGEST,
+    "task_gap": dependency_gaps.DIGEST,
     **fields.DIGESTS,
 }
 
@@ -153,7 +154,7 @@ class TaskFold:
     """The fold of the set of tasks. See view/view.py for the contract of a fold."""
 
     name = "tasks"
-    version = 14
+    version = 15
     kinds: tuple[type[Body], ...] = (*KINDS, ForgeTask)
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = DIGESTS
@@ -167,6 +168,7 @@ class TaskFold:
         removals = [(entry, body) for entry, body in pairs if isinstance(body, TaskRemove)]
         bounds = [(entry, body) for entry, body in pairs if isinstance(body, TaskBound)]
         task_entries.fold_task_bound_entries(db, bounds)
+        dependency_gaps.fold_gaps(db, [*adds, *edits])
         db.executemany(
             "INSERT OR IGNORE INTO task_issue VALUES(?,?)",
             [(entry.id, entry.replica) for entry, body in adds if isinstance(body, ForgeTask)],
@@ -301,6 +303,12 @@ def read_task_fields(db: sqlite3.Connection, task: str, *names: Field) -> Fields
     """Return the fields of an existing task, or only those in `names`, each with its heads."""
     by, at, body = db.execute("SELECT by, at, body FROM task WHERE id=?", (task,)).fetchone()
     return fields.read_all_fields(db, task, by, at, task_add_decoder.decode(body), names or FIELDS)
+
+
+def read_dependency_gaps(db: sqlite3.Connection, task: str) -> dependency_gaps.DependencyGaps:
+    """Return what the current dependencies of an existing task are known to lack."""
+    heads = read_task_fields(db, task, "depends")["depends"].heads
+    return dependency_gaps.read_gaps(db, (head.id for head in heads))
 
 
 def read_latest_edits(

@@ -39,6 +39,7 @@ class TaskValues(Struct, frozen=True, kw_only=True):
     priority: int
     labels: tuple[str, ...]
     depends: tuple[str, ...]
+    unknown_depends: tuple[str, ...]
     assignee: str
     state: State = "open"
 
@@ -55,6 +56,8 @@ class ImportedTask(Struct, kw_only=True):
     is_retired: bool = False
     """Whether its item has left the file."""
     has_candidates: bool = False
+    depends_device: str = ""
+    """The device whose import last set its dependencies, if that is known."""
 
 
 class ImportHistory(Struct, frozen=True, kw_only=True):
@@ -64,6 +67,8 @@ class ImportHistory(Struct, frozen=True, kw_only=True):
     """The tasks of each source, oldest first."""
     additions: Counter[tuple[str, str]] = field(default_factory=Counter)
     """How many tasks were added for each source and item."""
+    title_keys: set[str] = field(default_factory=set)
+    """The `title_key` of every task that was imported."""
 
 
 def read_body_values(body: TaskAdd) -> TaskValues:
@@ -74,6 +79,7 @@ def read_body_values(body: TaskAdd) -> TaskValues:
         priority=body.priority,
         labels=tuple(sorted(body.labels)),
         depends=tuple(sorted(body.depends)),
+        unknown_depends=body.unknown_depends,
         assignee=body.assignee,
     )
 
@@ -92,23 +98,24 @@ def read_import_history(space: LocalSpace) -> ImportHistory:
     """Read the entries that imports wrote on any device."""
     accepted = space.get_accepted_entries()
     keyed = [
-        (link, match)
+        (link, match, device)
         for device in space.updater.get_log_ends()
         for link in accepted.iter_links(device)
         if link.envelope.key and (match := _KEY.match(link.envelope.key))
     ]
-    keyed.sort(key=lambda pair: (pair[0].envelope.at, pair[0].id))
+    keyed.sort(key=lambda found: (found[0].envelope.at, found[0].id))
     history = ImportHistory()
     latest: dict[str, ImportedTask] = {}
     bindings: dict[str, dict[str, tuple[str, bool]]] = {}
     copies: dict[str, list[Task]] = {}
-    for link, match in keyed:
+    for link, match, device in keyed:
         source, action, item, state = match.groups()
-        record = _apply_entry(space, latest, link, state)
+        record = _apply_entry(space, latest, link, state, device)
         if record is None or action in {"state", "tell"}:
             continue
         bindings.setdefault(source, {})[record.task.id] = item, action == "retire"
         if action == "add":
+            history.title_keys.add(record.task.body.title_key)
             history.additions[source, item] += match.string not in copies
             copies.setdefault(match.string, []).append(record.task)
     # Devices that import a file before they sync each add its tasks. The first copy stands for all.
@@ -127,7 +134,7 @@ def _is_removed(task: Task) -> bool:
 
 
 def _apply_entry(
-    space: LocalSpace, latest: dict[str, ImportedTask], link: Link, state: str | None
+    space: LocalSpace, latest: dict[str, ImportedTask], link: Link, state: str | None, device: str
 ) -> ImportedTask | None:
     """Update and return the record of the task that an entry is about, if there is one."""
     try:
@@ -146,6 +153,7 @@ def _apply_entry(
                 values=values,
                 last_entry=link.id,
                 has_candidates=candidates.exist_for_task(space.view.db, task_id),
+                depends_device=device if body else "",
             )
     record = latest.get(task_id)
     if record is not None and edit is not None:
@@ -154,6 +162,10 @@ def _apply_entry(
             for name in TaskValues.__struct_fields__
             if (value := getattr(edit, name)) is not UNSET
         }
+        if edit.depends is UNSET:
+            del changes["unknown_depends"]  # It is only written together with `depends`.
+        else:
+            record.depends_device = device
         changes |= {"state": state} if state else {}
         record.values, record.last_entry = structs.replace(record.values, **changes), link.id
     return record

@@ -8,7 +8,8 @@ in the next version of a list, so a key also covers the work that the line depen
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
+from itertools import count
 
 from waggle.taskfile.list_plan import ListPlan
 from waggle.taskfile.matching import digest_item, digest_text
@@ -19,6 +20,12 @@ LINE_KEY_CHARS = 16
 def build_line_key(*parts: object) -> str:
     """Return the key of the line that `parts` identify."""
     return digest_text("\0".join(map(str, parts)))[:LINE_KEY_CHARS]
+
+
+def build_title_key(origin: str, title: str, taken: Container[str]) -> str:
+    """Return the first key for a line with `title` in the file `origin` that is not `taken`."""
+    keys = (build_line_key(origin, title, number) for number in count(1))
+    return next(key for key in keys if key not in taken)
 
 
 def compute_line_keys(plan: ListPlan, additions: Mapping[str, int]) -> dict[int, str]:

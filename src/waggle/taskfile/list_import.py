@@ -12,15 +12,17 @@ from waggle.errors import WaggleError
 from waggle.log.line import validate_name
 from waggle.space import Draft
 from waggle.state import claims, fields, tasks
+from waggle.state.dependency_gaps import fit_names
 from waggle.state.task_entries import SUPERSEDED_MAX, TaskEdit, TaskRemove
 from waggle.taskfile.formats.model import UnimportedPart
 from waggle.taskfile.history import ImportedTask, ImportHistory, TaskValues
-from waggle.taskfile.line_keys import compute_line_keys
+from waggle.taskfile.line_keys import build_title_key, compute_line_keys
 from waggle.taskfile.list_plan import ImportStep, ListPlan, describe_item
 from waggle.taskfile.matching import digest_item
 from waggle.taskfile.ordering import is_finished
 from waggle.taskfile.term_tags import apply_tagged_terms
 from waggle.taskfile.writer import BATCH_SIZE, EntryWriter, ImportOutcome, catch_line_errors
+from waggle.utils.text import format_truncated_list, shorten_id
 
 
 class ListImporter:
@@ -34,9 +36,11 @@ class ListImporter:
         self.outcome = plan.outcome
         self.source = source
         self.task_ids = dict(plan.task_ids)
+        self._file_ids = {step.index: step.file_id for step in plan.steps}
         self._additions = Counter(history.additions)
         added = {item: count for (name, item), count in history.additions.items() if name == source}
         self._line_keys = compute_line_keys(plan, added)
+        self._title_keys = set(history.title_keys)
         self._bound = {
             record.task.id for record in history.sources.get(source, ()) if not record.is_retired
         }
@@ -78,6 +82,12 @@ class ListImporter:
             name: value for name, value in structs.asdict(values).items() if name != "state"
         }
         settings["line_key"] = self._line_keys[step.index]
+        settings["file_id"] = step.file_id
+        if values.assignee:
+            settings["title_key"] = build_title_key(
+                self.plan.origin, values.title, self._title_keys
+            )
+            self._title_keys.add(settings["title_key"])
         self._additions[self.source, item] += 1
         template = self.writer.build_template(step.item.tests, step.item.wants_answer)
         draft = Draft(
@@ -156,6 +166,9 @@ class ListImporter:
                 )
                 if changes.get("state") == record.task.state:
                     del changes["state"]  # Writing it again would lose its link to a candidate.
+                if "depends" in changes:
+                    changes["unknown_depends"] = values.unknown_depends
+                    changes["lost_depends"] = self._list_lost_dependencies(step, record, values)
                 edits.append((step, self._build_edit(step, record, changes, key)))
                 changed.append((step, record, changes))
         accepted = self._append_edits(edits)
@@ -167,6 +180,34 @@ class ListImporter:
                 )
                 if "assignee" in changes:
                     self._reassign_task(step, record)
+                if changes.get("lost_depends") and step.item.agent:
+                    names = format_truncated_list(changes["lost_depends"], 3)
+                    self.outcome.notes.append(
+                        f"line {step.item.line}: another device's import made it depend on "
+                        f"{names}, so if {step.item.agent} is an effect, it is held"
+                    )
+
+    def _list_lost_dependencies(
+        self, step: ImportStep, record: ImportedTask, values: TaskValues
+    ) -> tuple[str, ...]:
+        """Describe what another device's import made a task wait for, and `values` lack.
+
+        Nothing shows which of the two devices has the newer file.
+        """
+        if record.depends_device in {"", self.writer.space.replica}:
+            return ()
+        db = self.writer.space.refresh_view()
+        # Titles also match a task that both devices have imported.
+        titles = {task.body.title for task in tasks.list_tasks_by_id(db, values.depends)}
+        lost = [
+            f"task {shorten_id(task.id)}"
+            for task in tasks.list_tasks_by_id(db, record.values.depends)
+            if task.body.title not in titles
+        ]
+        names = {self._file_ids.get(index) for index in step.depends}
+        names.update(values.unknown_depends)
+        lost += [name for name in record.values.unknown_depends if name not in names]
+        return fit_names(lost)
 
     def _build_edit(
         self, step: ImportStep, record: ImportedTask, changes: dict[str, Any], key: str

@@ -8,6 +8,7 @@ from typing import Any
 from msgspec import Struct, field
 
 from waggle.agents.runs import prompts
+from waggle.state.dependency_gaps import fit_names
 from waggle.state.task_entries import (
     DEFAULT_PRIORITY,
     DEPENDS_MAX,
@@ -22,15 +23,27 @@ from waggle.taskfile.formats.model import (
     SourceTask,
     Status,
     UnimportedPart,
+    build_file_id,
     join_sections,
 )
 from waggle.taskfile.formats.vocabulary import normalize_word
 from waggle.taskfile.history import ImportedTask, TaskValues
 from waggle.taskfile.line import FIXED_TAGS_REASON
 from waggle.taskfile.matching import digest_text, has_same_fixed_tags, match_items, shorten_title
-from waggle.taskfile.ordering import Ordering, index_references, is_finished, order_tasks
+from waggle.taskfile.ordering import (
+    Ordering,
+    index_references,
+    is_finished,
+    list_own_and_parents_dependencies,
+    order_tasks,
+)
 from waggle.taskfile.term_tags import HIDDEN_CHECK, HIDDEN_CHECK_REASON
-from waggle.taskfile.writer import NOTES_SEPARATOR, ImportOutcome, PlannedChange
+from waggle.taskfile.writer import (
+    NOTES_SEPARATOR,
+    ImportOutcome,
+    PlannedChange,
+    describe_unknown_dependency,
+)
 from waggle.utils.grouping import group_by
 from waggle.utils.text import format_count, format_truncated_list, shorten_id
 
@@ -50,8 +63,12 @@ class ImportStep(Struct, frozen=True, kw_only=True):
     depends: dict[int, str]
     """The references of the items that it waits for, by index."""
     earlier_depends: tuple[str, ...]
-    """The tasks that it waits for that are not in this file but came from the same tracker."""
+    """The tasks that it waits for that only an earlier import of this source contained."""
     unknown_depends: tuple[str, ...]
+    """The references on its own line that match nothing, unless it is finished."""
+    file_id: str
+    awaited_ids: tuple[str, ...]
+    """The `file_id` of every task that it or a parent depends on, and that matches nothing."""
 
     def build_values(self, task_ids: Mapping[int, str]) -> TaskValues:
         """Return the task's fields, given the task of each item that it depends on."""
@@ -64,6 +81,7 @@ class ImportStep(Struct, frozen=True, kw_only=True):
             priority=DEFAULT_PRIORITY if item.priority is None else item.priority,
             labels=tuple(sorted({label[:LABEL_CHARS_MAX] for label in labels})[:LABELS_MAX]),
             depends=tuple(sorted(depends.union(self.earlier_depends))),
+            unknown_depends=self.awaited_ids,
             assignee=item.agent,
             state=_STATES.get(item.status, "open"),
         )
@@ -87,12 +105,19 @@ class ListPlan(Struct, frozen=True, kw_only=True):
 
     def find_changes(self, record: ImportedTask, values: TaskValues) -> dict[str, Any]:
         """Return the fields that changed in the file since the last import."""
-        return {
+        changes = {
             name: getattr(values, name)
             for name in TaskValues.__struct_fields__
             if getattr(values, name) != getattr(record.values, name)
             and name not in self.absent_fields
         }
+        # Earlier versions did not record unknown dependencies. Recording them must not undo an
+        # edit in waggle, except where the task may be an effect.
+        body = record.task.body
+        may_replace = bool(body.assignee) or body.depends == record.values.depends
+        if changes.pop("unknown_depends", None) is not None and may_replace:
+            changes["depends"] = values.depends
+        return changes
 
 
 def plan_import(
@@ -113,6 +138,7 @@ def plan_import(
         format=task_list.format, skipped=[*task_list.skipped], notes=[*task_list.notes]
     )
     _apply_statuses(task_list.tasks, statuses)
+    _defer_blocked_items(task_list)
     if dropped := _drop_orphaned_subtasks(task_list.tasks):
         names = format_truncated_list(dropped, 10)
         outcome.notes.append(f"part of a task that is cancelled or on hold, so dropped: {names}")
@@ -134,7 +160,7 @@ def plan_import(
         outcome.skipped.append(describe_item(items[index], reason))
     work_units.bypass_containers(items, containers)
     ordering = order_tasks(items, excluded | containers)
-    earlier = {r.item: r.task.id for r in records if task_list.is_export and r.task.visible}
+    earlier = [record for record in records if record.task.visible]
     plan = ListPlan(
         origin=origin,
         outcome=outcome,
@@ -154,7 +180,8 @@ def plan_import(
             names = format_truncated_list(step.unknown_depends, 10)
             reason = f"it depends on {names}, which the file does not identify"
             if task_list.format == "markdown":  # Lines that are done often get deleted.
-                outcome.notes.append(f"line {step.item.line}: {reason}, so it does not wait for it")
+                consequence = describe_unknown_dependency(step.item.agent)
+                outcome.notes.append(f"line {step.item.line}: {reason}, {consequence}")
             else:
                 outcome.unresolved.append(describe_item(step.item, reason))
     return plan
@@ -199,6 +226,20 @@ def _apply_statuses(items: Sequence[SourceTask], statuses: Mapping[str, State]) 
             item.status = STATUS_BY_STATE[state]
 
 
+def _defer_blocked_items(task_list: ParsedTaskList) -> None:
+    """Defer each blocked item that no dependency would keep from being ready."""
+    items = task_list.tasks
+    indexes = index_references(items)
+    for item in items:
+        if item.status != "blocked":
+            continue
+        names = list_own_and_parents_dependencies(items, indexes, item)
+        if task_list.format == "markdown":  # A board says that it is blocked now, by something.
+            names = [n for n in names if n in indexes and not is_finished(items[indexes[n]])]
+        if not names:
+            item.status = "deferred"
+
+
 def _drop_orphaned_subtasks(items: Sequence[SourceTask]) -> list[str]:
     """Pass a cancelled or deferred status on to unfinished sub-tasks; return their references."""
     children = group_by(items, lambda item: item.parent)
@@ -218,8 +259,6 @@ def _check_items(items: Sequence[SourceTask]) -> None:
     """Set the `problem` of each item that cannot be imported."""
     indexes = index_references(items)
     for index, item in enumerate(items):
-        if item.status == "blocked" and not item.depends:  # Nothing would make it wait.
-            item.status = "deferred"
         if item.problem:
             continue
         if not item.title:
@@ -237,12 +276,13 @@ def _build_steps(
     task_list: ParsedTaskList,
     ordering: Ordering,
     matches: Mapping[int, ImportedTask],
-    earlier: Mapping[str, str],
+    earlier: Sequence[ImportedTask],
     origin: str,
 ) -> Iterator[ImportStep]:
     """Yield a step for each item that can be imported, and set the `problem` of the others."""
     items, indexes = task_list.tasks, index_references(task_list.tasks)
     parents = {item.parent for item in items if not item.optional}
+    earlier_by_item = group_by(earlier, lambda record: record.item)
     for index in ordering.cyclic:
         names = [name for name in items[index].depends if indexes.get(name) in ordering.cyclic]
         through = format_truncated_list(names, 3) or "its sub-tasks"
@@ -259,7 +299,14 @@ def _build_steps(
             item.problem = f"it depends on {blockers[0]}, which was not imported"
         if item.problem:
             continue
-        outside = {name: earlier.get(digest_text(name)) for name in ordering.unknown.get(index, ())}
+        outside = {
+            name: _find_earlier_task(
+                task_list, matches.get(index), earlier_by_item.get(digest_text(name), ())
+            )
+            for name in list_own_and_parents_dependencies(items, indexes, item)
+            if name not in indexes
+        }
+        awaited = [name for name, task in outside.items() if not task]
         parent = items[indexes[item.parent]] if item.parent in indexes else None
         yield ImportStep(
             index=index,
@@ -271,9 +318,24 @@ def _build_steps(
             depends=depends,
             earlier_depends=tuple(filter(None, outside.values())),
             unknown_depends=tuple(
-                name for name, task in outside.items() if not (task or is_finished(item))
+                name for name in awaited if name in item.depends and not is_finished(item)
             ),
+            file_id=build_file_id(task_list.format, item.id),
+            awaited_ids=fit_names(build_file_id(task_list.format, name) for name in awaited),
         )
+
+
+def _find_earlier_task(
+    task_list: ParsedTaskList, dependent: ImportedTask | None, named: Sequence[ImportedTask]
+) -> str:
+    """Return which of the `named` tasks a dependency that is not in the file means, or ""."""
+    for record in reversed(named):
+        # Only a tracker's ids are permanent. In a list, it must be the task that the line already
+        # depended on, and whose own line was deleted because it is done.
+        was_needed = dependent is not None and record.task.id in dependent.values.depends
+        if task_list.is_export or (was_needed and record.task.state == "done"):
+            return record.task.id
+    return ""
 
 
 def _build_prompt(
@@ -329,7 +391,9 @@ def _list_status_notes(steps: Sequence[ImportStep]) -> Iterator[str]:
     new_items = [step.item for step in steps if step.record is None]
     descriptions = {
         "in progress, so imported as open": [i for i in new_items if i.status == "started"],
-        "on hold, so imported as dropped": [i for i in new_items if i.status == "deferred"],
+        "blocked or on hold, so imported as dropped": [
+            i for i in new_items if i.status == "deferred"
+        ],
         "removed in waggle, so not added again": [
             step.item for step in steps if step.record and not step.record.task.visible
         ],

@@ -5,7 +5,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Collection, Mapping, Sequence
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from waggle.state.task_entries import DEPENDS_MAX
 from waggle.taskfile.formats.model import SourceTask
@@ -20,8 +20,6 @@ class Ordering(Struct, frozen=True, kw_only=True):
     depends: dict[int, set[int]]
     cyclic: set[int]
     """The tasks that are in a cycle or wait for one. They are not in `order`."""
-    unknown: dict[int, list[str]] = field(default_factory=dict)
-    """Each task's references that match nothing in the file."""
 
 
 def is_finished(task: SourceTask) -> bool:
@@ -42,11 +40,8 @@ def order_tasks(tasks: Sequence[SourceTask], excluded: Collection[int]) -> Order
     indexes = index_references(tasks)
     stated = {index: set[int]() for index in range(len(tasks)) if index not in excluded}
     implied = {index: set[int]() for index in stated}
-    unknown: dict[int, list[str]] = {}
     for index, named in stated.items():
         task = tasks[index]
-        if missing := [name for name in dict.fromkeys(task.depends) if name not in indexes]:
-            unknown[index] = missing
         named.update(indexes[name] for name in task.depends if name in indexes)
         inherited = _list_inherited_dependencies(tasks, indexes, task)
         implied[index] = {indexes[n] for n in (*task.after, *inherited) if n in indexes} - {index}
@@ -77,7 +72,20 @@ def order_tasks(tasks: Sequence[SourceTask], excluded: Collection[int]) -> Order
         if len(others) > DEPENDS_MAX:
             unfinished = {other for other in others if not is_finished(tasks[other])}
             depends[index] = set() if is_finished(tasks[index]) else unfinished
-    return Ordering(order=order, depends=depends, cyclic=cyclic, unknown=unknown)
+    return Ordering(order=order, depends=depends, cyclic=cyclic)
+
+
+def list_own_and_parents_dependencies(
+    tasks: Sequence[SourceTask], indexes: Mapping[str, int], task: SourceTask
+) -> list[str]:
+    """Return every reference that `task` or one of its ancestors depends on, even unknown ones."""
+    names = list(task.depends)
+    for _ in range(NESTING_MAX):
+        if task.parent not in indexes:
+            break
+        task = tasks[indexes[task.parent]]
+        names += task.depends[: DEPENDS_MAX + 1]
+    return names
 
 
 def _list_inherited_dependencies(

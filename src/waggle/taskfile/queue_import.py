@@ -18,14 +18,15 @@ from waggle.log.line import validate_name
 from waggle.ranking import candidates
 from waggle.space import Draft
 from waggle.state import tasks
+from waggle.state.dependency_gaps import fit_names
 from waggle.state.task_entries import DEFAULT_PRIORITY, SUPERSEDED_MAX, TaskEdit, TaskRemove
 from waggle.taskfile.diff import EditedLine, NewLine, QueueEdits
-from waggle.taskfile.document import TaskEntry
+from waggle.taskfile.document import PLACEHOLDER_REASON, TaskEntry, list_unread_blocks
 from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
-from waggle.taskfile.formats.model import UnimportedPart
+from waggle.taskfile.formats.model import UnimportedPart, build_file_id
 from waggle.taskfile.import_keys import read_import_keys
 from waggle.taskfile.line import QueueLine, select_lasting_number
-from waggle.taskfile.line_keys import build_line_key
+from waggle.taskfile.line_keys import build_line_key, build_title_key
 from waggle.taskfile.matching import digest_text
 from waggle.taskfile.queue_file import QueueFile
 from waggle.taskfile.term_tags import (
@@ -42,6 +43,7 @@ from waggle.taskfile.writer import (
     ImportOutcome,
     PlannedChange,
     catch_line_errors,
+    describe_unknown_dependency,
 )
 from waggle.utils.text import format_count, shorten_id
 
@@ -71,13 +73,14 @@ def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
     notes += filter(
         None, (describe_misplaced_term(new.number, new.line.title) for new in questions)
     )
+    skipped = list_unread_blocks(existing.layout.blocks)
+    for note in changes.notes:
+        reason = PLACEHOLDER_REASON if note.is_placeholder else NO_CHECKBOX_REASON
+        skipped.append(UnimportedPart(note.number, note.item.text, reason))
     return ImportOutcome(
         format="queue",
         refused=list(changes.refused),
-        skipped=[
-            UnimportedPart(note.number, note.item.text, NO_CHECKBOX_REASON)
-            for note in changes.notes
-        ],
+        skipped=skipped,
         notes=notes,
         task_by_line=dict(changes.task_by_line),
     )
@@ -121,6 +124,7 @@ class QueueImporter:
         self.tasks = dict(existing.snapshot.numbers)
         """The task for each number."""
         self._occurrences: Counter[str] = Counter()
+        self._title_keys: set[str] = set()
         self._imported_elsewhere = self._find_imported_elsewhere() if changes.adds else {}
         self._pending: list[tuple[NewLine, Draft, str]] = []
         """New lines whose tasks have not been appended yet."""
@@ -208,6 +212,10 @@ class QueueImporter:
             self._flush_pending()
         self._occurrences[source_text] += 1
         key_suffix = f"{digest_text(source_text)} {self._occurrences[source_text]}"
+        title_key = ""
+        if line.agent:
+            title_key = build_title_key(self.existing.key, line.title, self._title_keys)
+            self._title_keys.add(title_key)
         if key_suffix in self._imported_elsewhere:
             task = self._imported_elsewhere[key_suffix]
             self.tasks[line.seq] = self.outcome.task_by_line[new_line.number] = task
@@ -216,10 +224,13 @@ class QueueImporter:
             apply_tagged_terms(self.writer.build_template(line.tests, line.wants_answer), line),
             title=line.title,
             file_seq=select_lasting_number(line.seq),
+            file_id=build_file_id("markdown", line.seq),
             depends=self._resolve_dependencies(line),
+            unknown_depends=fit_names(new_line.unknown_dependencies),
             priority=DEFAULT_PRIORITY if line.priority is None else line.priority,
             labels=line.labels,
             line_key=build_line_key(self.existing.key, key_suffix),
+            title_key=title_key,
             assignee=line.agent and validate_name("agent name", line.agent),
         )
         draft = Draft(body=body, key=self._build_idempotency_key(f"add {key_suffix}"))
@@ -252,8 +263,9 @@ class QueueImporter:
             numbers = ", ".join(new_line.unknown_dependencies)
             fields["note"] = f"imported with [depends:{numbers}], which matched no line in the file"
             self.outcome.notes.append(
-                f"line {new_line.number}: no line has the number {numbers}, so {shorten_id(task)} "
-                "does not depend on it; this is recorded in its note"
+                f"line {new_line.number}: no line has the number {numbers}, "
+                f"{describe_unknown_dependency(line.agent)}; this is recorded in the note of "
+                f"{shorten_id(task)}"
             )
         if fields:
             self._append_entry(TaskEdit(task=task, over=(task,), **fields), f"state {key_suffix}")

@@ -120,6 +120,9 @@ class EntryWriter:
 
     def _mark_order(self, draft: Draft) -> Draft:
         body = draft.body
+        if isinstance(body, TaskAdd) and not self._orders_effects:
+            # An agent's plan must not supply the task that an effect waits for.
+            return replace(draft, body=replace(body, file_id=""))
         if self._orders_effects and isinstance(body, TaskAdd | TaskEdit) and body.assignee:
             return replace(draft, body=replace(body, orders_effect=True))
         return draft
@@ -144,6 +147,13 @@ class EntryWriter:
         for number, (name, claims) in enumerate(sorted(claims_by_agent.items())):
             body = TaskRelease(claims=tuple(claims[:SUPERSEDED_MAX]))
             self.append(body, f"{key_start} {number} {key_end}", Agent(name=name))
+
+
+def describe_unknown_dependency(assignee: str) -> str:
+    """Return the end of a sentence that says what an unknown dependency means for its task."""
+    if assignee:
+        return f"so an agent does not wait for it, but if {assignee} is an effect, it is held"
+    return "so it does not wait for it"
 
 
 @contextmanager

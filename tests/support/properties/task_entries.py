@@ -44,6 +44,7 @@ def add(world: GeneratorState) -> TaskAdd:
         priority=rng.choice((5, 5, 0, 9)),
         labels=tuple(rng.choices(LABELS, k=rng.randrange(3))),
         depends=choose_ids(world, world.tasks, 2),
+        unknown_depends=rng.choice(((), (), ("114",))),
         review=rng.random() < 0.2,
         assignee=rng.choice(("", "", "codex")),
     )
@@ -61,6 +62,8 @@ def edit(world: GeneratorState) -> TaskEdit:
         priority=rng.randrange(3) if "priority" in fields else UNSET,
         labels=tuple(rng.choices(LABELS, k=2)) if "labels" in fields else UNSET,
         depends=choose_ids(world, world.tasks) if "depends" in fields else UNSET,
+        unknown_depends=rng.choice(((), (), ("114", "T7"))),
+        lost_depends=rng.choice(((), (), ("114",))),
         state=rng.choice(("open", "done", "done", "dropped")) if "state" in fields else UNSET,
         note=rng.choice(("", "half of it")) if "note" in fields else UNSET,
         review=rng.random() < 0.5 if "review" in fields else UNSET,

@@ -19,13 +19,14 @@ from waggle.state import cycles, tasks
 
 if TYPE_CHECKING:
     from tests.conftest import World
+    from waggle.git.locate import Repository
 
 
 class Device:
     """A clone that imports files."""
 
-    def __init__(self, world: World, name: str) -> None:
-        self.space = world.open_space(name)
+    def __init__(self, world: World, location: Repository | str) -> None:
+        self.space = world.open_space(location)
         self.root = Path(self.space.repository.work_tree or "")
         self.context = Context(cwd=str(self.root), environ={}, runtime=self.space.runtime)
         self.context.use_already_open_space(self.space)

@@ -8,6 +8,7 @@ from msgspec import Struct, field
 
 from waggle.errors import WaggleError
 from waggle.state.task_entries import State
+from waggle.utils.clock import NAME_CHARS_MAX
 from waggle.utils.model import Model
 
 Status = Literal["open", "started", "blocked", "deferred", "done", "cancelled", "unknown"]
@@ -91,6 +92,14 @@ class ParsedTaskList(Struct, kw_only=True):
     """
     absent_fields: frozenset[str] = frozenset()
     """The task fields that an export left out, and that an import must therefore not change."""
+
+
+def build_file_id(file_format: Format, name: str) -> str:
+    """Return the name by which other files refer to the item `name`, or "" if it has none."""
+    # Every tool counts from 1, so its third task is not the `[seq:3]` of a list.
+    if file_format != "markdown" and name[:1].isdigit():
+        name = f"{name} ({file_format})"
+    return name[:NAME_CHARS_MAX]
 
 
 def build_format_error(reason: str, next_step: str = "") -> WaggleError:

@@ -1,9 +1,10 @@
 """Tasks that are assigned to an effect, which runs once after their dependencies have landed.
 
-service        one device's rounds over the tasks of the effects that it offers
-launcher       starts `waggle once` in a clean checkout, one task of an effect at a time
-facts          reads what the rule needs from the log and the target
-deployments    which effects have run with a change, for `waggle reject`
-presence       whether a commit still contains a change
-rule           whether an effect may start now, and if not, why (pure)
+service           one device's rounds over the tasks of the effects that it offers
+launcher          starts `waggle once` in a clean checkout, one task of an effect at a time
+facts             reads what the rule needs from the log and the target
+dependency_holds  holds an effect whose imports left it unclear what it depends on
+deployments       which effects have run with a change, for `waggle reject`
+presence          whether a commit still contains a change
+rule              whether an effect may start now, and if not, why (pure)
 """

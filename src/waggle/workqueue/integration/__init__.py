@@ -3,6 +3,7 @@
 model            the queue's state as plain values
 loader           reads that state from the view
 answer_tasks     what answers mean for its tasks and attempts
+line_copies      compares the tasks that several devices imported from one line
 duplicate_tasks  removes tasks that several devices imported from the same line
 effect_holds     keeps agents off the tasks that are effects
 branch           the merge queue: which candidates are on the branch

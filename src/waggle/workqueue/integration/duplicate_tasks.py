@@ -5,10 +5,12 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Callable, Iterable, Sequence
 
+from waggle.ledger.requests import list_offered_names
 from waggle.log.entry import Agent
 from waggle.ranking import candidates
 from waggle.space import Draft, LocalSpace
 from waggle.state import tasks
+from waggle.state.effects import list_reports
 from waggle.state.fields import list_current_writes
 from waggle.state.task_entries import SUPERSEDED_MAX, TaskRemove
 from waggle.state.task_lists import list_dependents, list_tasks_with_open_title
@@ -17,14 +19,18 @@ from waggle.taskfile.import_keys import read_import_keys
 from waggle.utils.grouping import group_by
 from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.integration.line_copies import has_same_prerequisites
 
 
-def find_duplicate_tasks(space: LocalSpace) -> dict[str, str]:
+def find_duplicate_tasks(space: LocalSpace, *, for_removal: bool = False) -> dict[str, str]:
     """Map each open task whose line another device imported earlier to the device that added it.
 
     A task is not a duplicate if its content differs, it has a candidate, or other tasks depend on
     it. Untrusted devices are ignored. The earliest task is never a duplicate, so every line keeps
     one.
+
+    Nor is an effect a duplicate if it waits for other work. This device may not know that an
+    assignee is an effect, so `for_removal` treats every assignee as one.
     """
     db = space.refresh_view()
     trusted = get_trusted_replicas(db, space.replica)
@@ -39,6 +45,9 @@ def find_duplicate_tasks(space: LocalSpace) -> dict[str, str]:
     contents = {item.id: _serialize_task_content(db, item) for item in similar}
     similar = _filter_shared_across_devices(similar, lambda item: contents[item.id])
     import_keys = read_import_keys(space, set(map(_get_author_device, similar)))
+    effects = {item.body.assignee for item in similar if item.body.assignee}
+    if effects and not for_removal:
+        effects &= {*list_offered_names(space), *(item.body.offer for item in list_reports(db))}
     originals: dict[tuple[str, str], Task] = {}
     duplicates: dict[str, str] = {}
     for item in sorted(similar, key=lambda item: (item.at, item.id)):
@@ -46,15 +55,22 @@ def find_duplicate_tasks(space: LocalSpace) -> dict[str, str]:
             (import_keys.get(item.id, item.id), contents[item.id]), item
         )
         is_untouched = item.state == "open" and not candidates.exist_for_task(db, item.id)
-        if _get_author_device(original) != _get_author_device(item) and is_untouched:
+        if _get_author_device(original) == _get_author_device(item) or not is_untouched:
+            continue
+        if item.body.assignee not in effects or has_same_prerequisites(db, original, item):
             duplicates[item.id] = _get_author_device(item)
+    dependents = {item: _list_wanted_dependents(db, item) for item in duplicates}
     depended_on = {""}
     while depended_on:
-        depended_on = {
-            item for item in duplicates if not duplicates.keys() >= {*list_dependents(db, item)}
-        }
+        depended_on = {item for item in duplicates if not duplicates.keys() >= dependents[item]}
         duplicates = {item: duplicates[item] for item in duplicates if item not in depended_on}
     return duplicates
+
+
+def _list_wanted_dependents(db: sqlite3.Connection, task: str) -> set[str]:
+    """Return the tasks that depend on `task`, except those that were removed."""
+    dependents = tasks.list_tasks_by_id(db, list_dependents(db, task))
+    return {other.id for other in dependents if other.visible}
 
 
 def _get_author_device(task: Task) -> str:
@@ -85,7 +101,8 @@ def _serialize_task_content(db: sqlite3.Connection, task: Task) -> str:
 
 def remove_duplicate_tasks(space: LocalSpace, by: Agent) -> list[str]:
     """Remove the duplicates that this device added, and return their ids."""
-    own = [task for task, device in find_duplicate_tasks(space).items() if device == space.replica]
+    duplicates = find_duplicate_tasks(space, for_removal=True)
+    own = [task for task, device in duplicates.items() if device == space.replica]
     drafts = []
     for task in own:
         seen = tuple(
