@@ -24,6 +24,7 @@ DOUBT = Effect(state="in doubt", what="", run="", runner="", by="", first_ms=0)
 UNMET = [state for state in get_args(DependencyState) if state != "met"]
 OBSTACLES = [
     {"order_problem": "an agent assigned it"},
+    {"dependency_problem": "it depends on 114"},
     {"is_target_stale": True},
     {"has_pending_revert": True},
     {"block": StartBlock("work is paused", is_pause=True)},

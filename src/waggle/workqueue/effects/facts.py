@@ -22,6 +22,7 @@ from waggle.state.tasks import Task, find_task, read_task_fields
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import shorten_id
 from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.effects.dependency_holds import explain_unclear_dependencies
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 from waggle.workqueue.effects.rule import (
     FOREIGN_WRITER,
@@ -125,6 +126,7 @@ class FactReader:
             record=records.get(key),
             can_resolve_doubt=offer.can_resolve_doubt,
             dependencies=dependencies,
+            dependency_problem=explain_unclear_dependencies(self._space, task),
             is_target_stale=snapshot.target.is_stale,
             has_pending_revert=self._has_pending_revert(),
             block=find_start_block(self._space),

@@ -85,6 +85,8 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     can_resolve_doubt: bool = False
     """Whether `once` has a probe, or may repeat the command."""
     dependencies: tuple[Dependency, ...] = ()
+    dependency_problem: str = ""
+    """Why `dependencies` may be incomplete, and how to settle that."""
     is_target_stale: bool = False
     has_pending_revert: bool = False
     block: StartBlock | None = None
@@ -147,6 +149,8 @@ def _describe_end(record: Effect) -> str:
 
 
 def _check_dependencies(facts: EffectFacts) -> EffectDecision | None:
+    if facts.dependency_problem:
+        return EffectDecision("on hold", facts.dependency_problem)
     rewire = f"`waggle task edit {shorten_id(facts.task)} --depends TASK` changes what it needs"
     for dependency_state, (state, template) in _DEPENDENCY_RULES.items():
         for dependency in facts.dependencies:
