@@ -33,10 +33,11 @@ from waggle.state.effects import (
     EffectRequest,
     list_reports,
 )
-from waggle.state.task_lists import list_assigned_tasks
+from waggle.state.task_lists import list_assigned_tasks, list_open_assigned_tasks
 from waggle.state.tasks import Task, read_task_fields
 from waggle.utils.ids import get_writer_name
 from waggle.view.accepted_vector import join_accepted_head_ids
+from waggle.workqueue.effects.dependency_holds import build_dependency_link
 from waggle.workqueue.effects.facts import FactReader, build_request_values, explain_invalid_order
 from waggle.workqueue.effects.launcher import Launcher
 from waggle.workqueue.effects.rule import EffectDecision, EffectFacts, decide_effect
@@ -127,6 +128,7 @@ class EffectService:
         self._is_round_due = self._expects_progress = False
         self._seen_log = join_accepted_head_ids(self._space.refresh_view())
         offers = requests.load_task_offers(self._space)
+        self._link_arrived_dependencies(offers)
         pending = self._list_pending_tasks(offers)
         self._withdraw_from_other_tasks(pending)
         for task in pending:
@@ -275,6 +277,16 @@ class EffectService:
     def _append(self, name: str, *bodies: Body) -> None:
         by = Agent(name=effect_tasks.build_agent_name(name))
         self._space.append_all([Draft(body=body) for body in bodies], by)
+
+    def _link_arrived_dependencies(self, offers: Collection[str]) -> None:
+        """Make each effect depend on the tasks that were unknown at its import, and exist now."""
+        for task in list_open_assigned_tasks(self._space.refresh_view()):
+            if task.body.assignee not in offers:
+                continue
+            link = build_dependency_link(self._space, task)
+            # This device's write must not make an agent's dependencies look like a person's.
+            if link and not explain_invalid_order(self._space, task):
+                self._append(task.body.assignee, link)
 
     def _list_own_claims(self, name: str, task: str) -> list[claims.Claim]:
         writer = f"{self._space.replica}/{effect_tasks.build_agent_name(name)}"
