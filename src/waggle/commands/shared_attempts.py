@@ -1,4 +1,4 @@
-"""Exchanges logs for a task that several devices attempt, while no worker here does so."""
+"""Exchanges logs for tasks that involve several devices, while no worker here does so."""
 
 from __future__ import annotations
 
@@ -18,6 +18,10 @@ TIMEOUT_S = 10.0
 def _involves_other_devices(context: Context, task: Task) -> bool:
     if context.in_race or task.body.attempts <= 1 or task.state != "open":
         return False
+    return _trusts_other_devices(context)
+
+
+def _trusts_other_devices(context: Context) -> bool:
     return len(get_trusted_replicas(context.space.refresh_view(), context.space.replica)) > 1
 
 
@@ -51,11 +55,17 @@ def fetch_attempts(context: Context, task: Task) -> list[str]:
     """Fetch the logs if another device may have decided `task`; return notes on failures."""
     if not _involves_other_devices(context, task):
         return []
+    return [f"other devices' attempts may be missing: {reason}" for reason in fetch_logs(context)]
+
+
+def fetch_logs(context: Context) -> list[str]:
+    """Fetch the logs if this device trusts others, and return what went wrong."""
+    if not _trusts_other_devices(context):
+        return []
     try:
         report = _prepare_sync(context).receive(context.space.list_log_remotes())
-        reasons = [remote.trouble.kind for remote in report.remotes if remote.trouble]
     except WaggleError as error:
         if error.code == "interrupted":
             raise
-        return [f"other devices' attempts may be missing: {error.message}"]
-    return [f"other devices' attempts may be missing: a fetch failed ({item})" for item in reasons]
+        return [error.message]
+    return [f"a fetch failed ({item.trouble.kind})" for item in report.remotes if item.trouble]
