@@ -13,6 +13,7 @@ import msgspec
 from waggle.commands.context import Context, Durable
 from waggle.commands.device.store_setup import ensure_store
 from waggle.commands.operation import arg, operation, opt
+from waggle.commands.shared_attempts import fetch_logs
 from waggle.commands.taskfile.list_terms import resolve_list_terms
 from waggle.commands.taskfile.render import QUEUE_FILE
 from waggle.commands.tasks.add import OntoOpt, TaskAddRequest, build_task_body
@@ -137,7 +138,8 @@ def import_queue(  # noqa: PLR0913 - the command's options
     Jira or Linear.
 
     Importing a file again applies its edits and adds no duplicates. A file that waggle did not
-    generate is left unchanged unless you pass --rewrite.
+    generate is left unchanged unless you pass --rewrite. If you trust other devices, their logs are
+    fetched first.
     """
     options = ImportOptions(
         dry_run=dry_run,
@@ -150,12 +152,23 @@ def import_queue(  # noqa: PLR0913 - the command's options
         from waggle.workqueue.integration.target_choice import resolve_target  # slow to load
 
         onto = resolve_target(context.repository, onto, context.environ).name
+    # Another device may have imported this file, whose tasks must not be added again.
+    fetch_failures = fetch_logs(context) if _has_store(context) else []
     imported = import_queue_file(context, path, test, options, onto)
+    for failure in fetch_failures:
+        imported.notes.append(
+            f"could not fetch first, so other devices' imports may be missing: {failure}; "
+            "run `waggle sync`"
+        )
     if onto and not dry_run:
         imported.notes.append(
             f"the added tasks are for {onto}; `waggle task edit TASK --onto` moves earlier ones"
         )
     return imported
+
+
+def _has_store(context: Context) -> bool:
+    return os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE))
 
 
 def _parse_status_option(text: str) -> tuple[str, State]:
@@ -203,7 +216,7 @@ def import_queue_file(
 
     destination = ImportDestination(
         work_tree=context.cwd_repository.work_tree,
-        has_store=os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE)),
+        has_store=_has_store(context),
         open_space=lambda: context.space,
         open_writer=open_writer,
         resolve_terms=cache(partial(resolve_list_terms, context)),
