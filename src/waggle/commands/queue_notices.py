@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import sqlite3
 from collections.abc import Iterator, Mapping, Sequence
 
 from waggle.agents.runs.chosen_answers import AnswerReader
 from waggle.commands.answer_status import update_cached_tasks
 from waggle.space import LocalSpace
 from waggle.state.branch import list_replicas_with_older_rules
+from waggle.state.cycles import find_cycles
+from waggle.state.edit_rules import format_depends_command
+from waggle.state.effect_tasks import list_current_reports
 from waggle.state.retirement import get_retired_replicas
-from waggle.state.tasks import list_tasks_by_id
+from waggle.state.task_lists import list_open_assigned_tasks
+from waggle.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.utils.clock import make_timestamp
 from waggle.utils.model import Model
 from waggle.utils.text import (
@@ -37,27 +42,71 @@ class QueueNotice(Model, frozen=True, kw_only=True):
     """The reason, and the commands that resolve it."""
     done: bool = False
     """Whether it has an answer, so that `why` reports a conflict and not a hold."""
+    cycle: tuple[str, ...] = ()
+    """The tasks that wait for each other, starting with this one, if that is the reason."""
 
 
 def build_notices(space: LocalSpace, reasons: Mapping[str, str]) -> tuple[QueueNotice, ...]:
-    """Return a notice for each task in `reasons` that is still wanted."""
+    """Return a notice for each dependency cycle, and each task in `reasons` that is wanted."""
+    db = space.refresh_view()
     reader = AnswerReader(space)
-    return tuple(
+    cycles = tuple(_build_cycle_notice(db, cycle) for cycle in find_cycles(db))
+    return cycles + tuple(
         QueueNotice(
             task=task.id,
             title=task.body.title,
             why=reasons[task.id],
             done=reader.read_decision(task).chosen is not None,
         )
-        for task in list_tasks_by_id(space.refresh_view(), reasons)
+        for task in list_tasks_by_id(db, reasons)
         if task.visible and task.state != "dropped"
     )
+
+
+def _build_cycle_notice(db: sqlite3.Connection, cycle: Sequence[str]) -> QueueNotice:
+    """Return a notice that proposes to undo the latest dependency in `cycle`."""
+    written_at = [read_task_fields(db, task, "depends")["depends"].latest_head.at for task in cycle]
+    start = written_at.index(max(written_at))
+    ordered = (*cycle[start:], *cycle[:start])
+    chain = [*ordered, ordered[0]]
+    (task,) = list_tasks_by_id(db, chain[:1])
+    remaining = [other for other in task.body.depends if other != chain[1]]
+    why = (
+        f"dependency cycle: {' → '.join(map(shorten_id, chain))}, so none of these tasks can "
+        f"start. `{format_depends_command(task.id, remaining)}` lets it start without "
+        f"{shorten_id(chain[1])}"
+    )
+    return QueueNotice(task=task.id, title=task.body.title, why=why, cycle=ordered)
 
 
 def load_cached_notices(space: LocalSpace) -> tuple[QueueNotice, ...]:
     """Return the notices of every target's last snapshot, and the current ones of answers."""
     tasks = update_cached_tasks(space, status_cache.load_tasks(space.store_dir))
-    return build_notices(space, {task: item.notice for task, item in tasks.items() if item.notice})
+    reasons = {task: item.notice for task, item in tasks.items() if item.notice}
+    return build_notices(space, _explain_unreported_effects(space) | reasons)
+
+
+def _explain_unreported_effects(space: LocalSpace) -> dict[str, str]:
+    """Return why this device will hold the effects that no worker has reported on yet, by task."""
+    db = space.refresh_view()
+    assigned = list_open_assigned_tasks(db)
+    if not any(task.body.line_key for task in assigned):
+        return {}
+    # These are slow to load, and `status` rarely needs them.
+    from waggle.ledger.requests import list_offered_names
+    from waggle.workqueue.effects import dependency_holds
+
+    offered = list_offered_names(space)
+    reported = {report.body.task for report in list_current_reports(db, space.replica)}
+    reasons = {}
+    for task in assigned:
+        if task.body.assignee not in offered or task.id in reported:
+            continue
+        if dependency_holds.build_dependency_link(space, task):
+            continue  # a task has arrived, which the next worker will record
+        if reason := dependency_holds.explain_unclear_dependencies(space, task):
+            reasons[task.id] = reason
+    return reasons
 
 
 def format_notices(notices: Sequence[QueueNotice]) -> Iterator[str]:

@@ -10,10 +10,14 @@ from functools import partial
 from graphlib import CycleError, TopologicalSorter
 from typing import TypeVar
 
-from waggle.state.task_lists import list_blocked_task_ids, list_blockers
+from waggle.state.task_lists import (
+    list_blocked_task_ids,
+    list_blockers,
+    list_tasks_blocked_by_later_ones,
+)
 
 VISITS_MAX = 1000
-"""The number of blocked tasks that one cycle search visits."""
+"""The number of blocked tasks that the search for the cycle of one task visits."""
 T = TypeVar("T")
 
 
@@ -55,8 +59,7 @@ def find_tasks_behind_cycles(db: sqlite3.Connection) -> set[str]:
 def find_cycles(db: sqlite3.Connection) -> list[tuple[str, ...]]:
     """Return dependency cycles, each starting at its lowest task id.
 
-    Only the first `VISITS_MAX` blocked tasks are searched. Of several cycles that share tasks, at
-    least one is returned, but not necessarily all.
+    Of several cycles that share tasks, at least one is returned, but not necessarily all.
     """
     return sorted(set(_iter_cycles(db)))
 
@@ -64,14 +67,15 @@ def find_cycles(db: sqlite3.Connection) -> list[tuple[str, ...]]:
 def _iter_cycles(db: sqlite3.Connection) -> Iterator[tuple[str, ...]]:
     """Search depth first and yield the cycles that back edges close."""
     finished: set[str] = set()
-    for root in list_blocked_task_ids(db, VISITS_MAX):
+    # Every cycle has such a task, and most queues have none.
+    for root in list_tasks_blocked_by_later_ones(db):
         if root in finished:
             continue
         path, path_index = [root], {root: 0}
         iterators = [iter(list_blockers(db, root))]
         while path:
             blocker = next(iterators[-1], None)
-            if blocker is None or len(finished) + len(path) > VISITS_MAX:
+            if blocker is None:
                 del path_index[path[-1]]
                 finished.add(path.pop())
                 iterators.pop()

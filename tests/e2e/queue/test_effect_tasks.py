@@ -232,6 +232,31 @@ def test_both_copies_of_an_imported_chain_deploy_once(team):
     assert list_deployed_files(team) == [["build.txt"]]
 
 
+def test_unclear_dependencies_hold_it_until_a_person_or_an_import_settles_them(team):
+    other = team.add_device()
+    offer(team)
+    import_queue(team, QUEUE.replace("depends:1", "depends:7"))
+    assert "it depends on 7" in team.waggle("status").out
+    team.json("sync")
+    team.set_online(other, is_online=False)
+    (other / "QUEUE.md").write_text(QUEUE)
+    assert "could not fetch" in team.json("import", "QUEUE.md", cwd=other)["notes"][0]
+    team.set_online(other, is_online=True)
+    team.sync_all()
+    effects = serve(team)
+    assert [row["state"] for row in effects] == ["on hold"] * 2
+    reason = next(row["why"] for row in effects if "it needs the unknown 7" in row["why"])
+    team.json(*reason.split("`")[1].split()[1:])
+    assert "it depends on 7" in serve(team)[0]["why"]
+
+    (other / "MORE.md").write_text("[seq:7] migrate\n")
+    team.json("import", "MORE.md", cwd=other)
+    team.json("sync", cwd=other)
+    assert serve(team)[0]["state"] == "waiting"
+    assert team.work("--land")["effects"] == []
+    assert ["migrate.txt" in files for files in list_deployed_files(team)] == [True]
+
+
 def test_a_line_runs_again_only_for_new_work(team):
     offer(team)
     reworded = QUEUE.replace("publish the site", "go live")
