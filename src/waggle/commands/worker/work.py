@@ -128,7 +128,7 @@ def _get_exit_status(result: QueueRunResult) -> int:
         return EXIT_PARTIAL  # first, because it tells a job script to keep the clone
     if result.branch.counts.get("failed") or result.not_landed or result.not_started:
         return EXIT_FAILED
-    if result.not_reviewed:
+    if result.not_reviewed or any(notice.cycle for notice in result.branch.notices):
         return EXIT_FAILED
     if any(effect.state in {"failed", "in doubt"} for effect in result.effects):
         return EXIT_FAILED
