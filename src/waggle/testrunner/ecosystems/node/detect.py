@@ -12,7 +12,7 @@ from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and
 from waggle.testrunner.ecosystems.packages.formats import NODE_DEPENDENCY_KINDS
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
 from waggle.testrunner.ecosystems.readers.package_scripts import read_scripts
-from waggle.utils.parsing import get_nested, get_table
+from waggle.utils.parsing import get_nested, get_table, parse_yaml
 
 _MANAGER_BY_LOCK_FILE = {
     "pnpm-lock.yaml": "pnpm",
@@ -51,16 +51,30 @@ def list_workspace_members(project: Project) -> list[str]:
     """Return the directories of the packages in the workspace that `project` is the root of."""
     declared = project.read_toml_or_json("package.json").get("workspaces")
     declared = get_nested(declared, "packages") or declared
-    listed = re.search(r"(?ms)^packages:(.*?)(?:^\w|\Z)", project.read_text("pnpm-workspace.yaml"))
-    globs = list(map(str, declared)) if isinstance(declared, list) else []
-    globs += re.findall(r"(?<![^\s'\"\[,])[!\w*.@][^\s'\",\]]*", listed[1]) if listed else []
+    globs = [*_list_strings(declared), *_read_pnpm_globs(project)]
+    included = [os.path.normpath(glob) for glob in globs if not glob.startswith("!")]
+    excluded = [os.path.normpath(glob[1:]) for glob in globs if glob.startswith("!")]
     manifests = (name for name in project.files if name.endswith("/package.json")) if globs else ()
     return [
         directory
         for directory in map(os.path.dirname, manifests)
-        if any(fnmatchcase(directory, os.path.normpath(glob)) for glob in globs)
-        and not any(fnmatchcase(f"!{directory}", glob) for glob in globs if glob.startswith("!"))
+        if any(fnmatchcase(directory, glob) for glob in included)
+        and not any(fnmatchcase(directory, glob) for glob in excluded)
     ]
+
+
+def _read_pnpm_globs(project: Project) -> list[str]:
+    try:
+        settings = parse_yaml(project.read_text("pnpm-workspace.yaml"))
+    except ValueError:  # pnpm will report it, and each package is then tested or named by itself
+        return []
+    return _list_strings(settings.get("packages"))
+
+
+def _list_strings(value: object) -> list[str]:
+    if not isinstance(value, list):
+        return []
+    return [item for item in value if isinstance(item, str)]
 
 
 def _find_workspace_root(project: Project) -> Project:
