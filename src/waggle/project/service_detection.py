@@ -60,6 +60,9 @@ def propose_services(checkout: Checkout) -> tuple[ProposedServices | None, set[s
             f"waggle has no preset for {listed}. If the tests need one, write a separate compose "
             "file for it, because yours may hold your data: see docs/how-to/test-an-application.md"
         )
+    if finder.unread:
+        listed = format_truncated_list(finder.unread, LISTED_MAX, 160)
+        notes.append(f"these may define other servers or settings, but were not read: {listed}")
     lines = tuple(dict.fromkeys(sanitize_line(note, 1000) for note in notes))
     return ProposedServices(toml=toml, notes=lines), keys
 

@@ -199,6 +199,74 @@ child: {trigger: {include: child.yml}}
     assert names == ["include SAST.yml", "include missing.yml", "copy", "orphan", "child"]
 
 
+def test_members_of_a_parallel_group_are_steps(tmp_path: Path) -> None:
+    workflow = make_workflow(
+        {"parallel": [{"run": "mypy ."}, {"name": "Scan", "uses": "a/scan@v1"}]},
+        {"id": "watch", "run": "flake8", "background": True},
+        {"wait-all": None},
+        {"cancel": "watch"},
+        {"name": "Odd", "if": "failure()", "parallel": [{"run": "pytest"}]},
+        {"parallel": [{"name": "Nested", "parallel": [{"run": "pytest"}]}]},
+    )
+    assert propose(tmp_path, {WORKFLOW: workflow}).settings.tests == ("mypy .",)
+    unrun = list_unrun(propose(tmp_path, {WORKFLOW: workflow}, "mypy ."))
+    assert unrun == [f"ci.yml/ci/{name}" for name in ("Scan", "watch", "Odd", "Nested")]
+
+
+def assert_left_out(proposal: Proposal, reason: str) -> None:
+    """Check that the only step is named with `reason`, or is proposed if that is empty."""
+    (check,) = proposal.checks
+    assert check.state == "not run"
+    assert reason in check.reason
+    assert proposal.settings.tests == (() if reason else ("mypy .",))
+
+
+@pytest.mark.parametrize(
+    ("settings", "reason"),
+    [
+        ("allow_failure: false", ""),
+        ("when: on_success, tags: [docker]", ""),
+        ("rules: [{if: $A, when: never}, {when: always, allow_failure: false}]", ""),
+        ("allow_failure: true, rules: [{if: $A, allow_failure: false}]", ""),
+        ("allow_failure: {exit_codes: 3}", "ignore its failure"),
+        ("rules: [{if: $A, allow_failure: true}]", "ignore its failure"),
+        ("when: manual, allow_failure: false", "a person"),
+        ("rules: [{if: $A, when: manual}, {if: $B}]", "a person"),
+        ("rules: [[{<<: {when: manual}, if: $A}]]", "a person"),
+        ("extends: .manual", "a person"),
+        ("rules: [!reference [.manual, rules]]", "cannot read its `rules`"),
+        ("rules: [{when: never}]", "may not require"),
+        ("tags: [saas-windows-medium-amd64]", "Windows"),
+    ],
+)
+def test_gitlab_job_is_proposed_only_if_required(
+    settings: str, reason: str, tmp_path: Path
+) -> None:
+    pipeline = f".manual: {{rules: [{{when: manual}}]}}\ntypes: {{script: mypy ., {settings}}}"
+    assert_left_out(propose(tmp_path, {".gitlab-ci.yml": pipeline}), reason)
+
+
+@pytest.mark.parametrize(
+    ("runner", "matrix", "reason"),
+    [
+        ("${{ matrix.os }}", {"os": ["windows-latest", "ubuntu-latest"]}, ""),
+        ("${{ matrix.os }}", {"os": ["windows-latest"], "include": [{"os": "big"}]}, ""),
+        ("${{ inputs.a && 'windows-latest' || 'ubuntu-latest' }}", {}, ""),
+        ("Windows-latest", {}, "Windows"),
+        (["self-hosted", "Windows", "X64"], {}, "Windows"),
+        ({"group": "large", "labels": ["4vcpu-windows-2025"]}, {}, "Windows"),
+        ("${{ matrix.os }}", {"os": ["windows-2022", "macos-15"]}, "Windows"),
+        ("${{ matrix.a.os }}", {"include": [{"a": {"os": "windows-2022"}}]}, "Windows"),
+        ("windows-${{ matrix.year }}", {"year": ["2022"]}, "Windows"),
+    ],
+)
+def test_job_for_other_systems_is_only_named(
+    runner: object, matrix: object, reason: str, tmp_path: Path
+) -> None:
+    job = {"runs-on": runner, "strategy": {"matrix": matrix}, "continue-on-error": False}
+    assert_left_out(propose(tmp_path, {WORKFLOW: make_workflow("mypy .", **job)}), reason)
+
+
 def test_without_ci_the_usual_package_scripts_count(tmp_path: Path) -> None:
     assert list_unrun(propose(tmp_path, {}, "npm test")) == ["npm run lint", "npm run typecheck"]
 

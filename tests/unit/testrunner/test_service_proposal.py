@@ -84,6 +84,66 @@ STORE=store
     assert "starts empty" in notes
 
 
+def test_include_extends_and_env_file_are_followed(tmp_path: Path) -> None:
+    files = {
+        "compose.yaml": "include: [{path: [ops/a/stack.yml, ops/a/local.yml]}, compose.yaml]",
+        "compose.override.yaml": "services: {cache: {ports: ['6380:6379']}}",
+        "ops/a/.env": "DB_PORT=5440",
+        "ops/a/stack.yml": """
+services:
+  db: {extends: {file: ../b/base.yml, service: sql}, ports: ['1:5432']}
+  cache: {image: redis, env_file: [{path: absent.env, required: false}]}
+""",
+        "ops/a/local.yml": "services: {db: {ports: ['${DB_PORT}:5432']}}",
+        "ops/b/base.yml": """
+services:
+  sql: {extends: root, env_file: db.env}
+  root: {image: postgres, environment: {POSTGRES_DB: store}}
+""",
+        "ops/b/db.env": f"""
+LIVE_URL=postgres://you:{HIDDEN}@db.example.org/live
+POSTGRES_USER=shop
+POSTGRES_DB=overridden
+POSTGRES_PASSWORD={HIDDEN}
+""",
+    }
+    settings, notes = propose(tmp_path, files)
+    assert settings.services == {
+        "postgres": Service(kind="postgres", port=5440, user="shop", databases=("store",)),
+        "redis": Service(kind="redis", port=6380),
+    }
+    assert "not read" not in notes
+
+
+@pytest.mark.parametrize(
+    ("compose", "expected"),
+    [
+        ("include: [gone.yml]", "`include` gone.yml in compose.yaml (there is no such file)"),
+        ("include: [../outside.yml]", "outside the project"),
+        ("include: [link.yml]", "outside the project"),
+        (f"include: ['https://me:{HIDDEN}@example.org/a.git']", "https://example.org/a.git"),
+        ("include: ['${STACK}']", "cannot tell its path"),
+        ("include: [{}]", "names no file"),
+        ("services: {a: {extends: {file: gone.yml, service: a}}}", "`extends` gone.yml"),
+        ("services: {a: {extends: b}}", "did not find that service"),
+        ("services: {a: {extends: a}}", "at most 10"),
+        ("services: {a: {env_file: .env.local}}", "`env_file` .env.local"),
+        (f"services: [{HIDDEN}", "compose.yaml (it is not valid YAML)"),
+        (json.dumps({"services": {f"s{n}": {} for n in range(101)}}), "at most 100 services"),
+    ],
+    ids=range(12),
+)
+def test_unread_part_of_a_compose_file_is_named(
+    compose: str, expected: str, tmp_path: Path
+) -> None:
+    (tmp_path / "outside.yml").write_text(DATABASE["compose.yaml"])
+    (tmp_path / "project").mkdir()
+    (tmp_path / "project/link.yml").symlink_to("../outside.yml")
+    settings, notes = propose(tmp_path / "project", {"compose.yaml": compose})
+    assert not settings.services
+    assert expected in notes
+
+
 def test_proposed_tests_keep_their_paths(tmp_path: Path) -> None:
     entry = '{ run = "jest", paths = ["web/**"] }'
     files = {".waggle.toml": f"tests = [{entry}]", ".gitlab-ci.yml": "types: {script: mypy .}"}

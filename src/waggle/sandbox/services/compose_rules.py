@@ -44,7 +44,10 @@ _SHARED = "it is shared with containers outside the run"
 _MACHINE = "it gives the container access to this machine or its other containers"
 _UNLISTED = "it reads a file that is not listed in `files`"
 _RULES = (
-    _Rule("(include|services/*/extends)(/.*)?", "it takes settings from elsewhere"),
+    _Rule(
+        "(include|services/*/extends)(/.*)?",
+        "waggle does not check what it brings in; copy those settings into this file",
+    ),
     _Rule("volumes/.*", _NAMED_VOLUME),
     _Rule("services/*/volumes", _MOUNT, "(/[^:$]*)?"),
     _Rule("services/*/volumes/source", _MOUNT, ""),
@@ -62,7 +65,8 @@ _RULES = (
     ),
     _Rule("services/*/(volumes_from|external_links|devices|provider)(/.*)?", _MACHINE),
     _Rule("services/*/(privileged|use_api_socket)", _MACHINE, "false"),
-    _Rule("services/*/env_file(/path)?|(configs|secrets)/*/file", _UNLISTED, _LISTED_FILE),
+    _Rule("services/*/(env_file(/path)?|label_file)", _UNLISTED, _LISTED_FILE),
+    _Rule("(configs|secrets)/*/file", _UNLISTED, _LISTED_FILE),
 )
 
 

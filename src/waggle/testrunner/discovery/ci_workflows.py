@@ -14,6 +14,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from waggle.testrunner.discovery import ci_conditions
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.utils.parsing import get_nested, get_table, parse_yaml
 
@@ -47,7 +48,7 @@ _UNRELATED_EVENT = re.compile(
 _GITLAB_SETTING = re.compile(
     r"\..*|default|include|stages|variables|workflow|image|services|cache|(?:before|after)_script"
 )
-_UNCONDITIONAL = re.compile(r"(?:[${} |]|always\(\)|! ?cancelled\(\)|success\(\))*")
+_BARRIER_KEYS = ("wait", "wait-all", "cancel")
 _UNKNOWN_VALUE = "${{ unknown }}"
 
 
@@ -62,8 +63,10 @@ class CiStep(Struct, frozen=True, kw_only=True):
     variables: dict[str, str] = {}
     unread: str = ""
     """Why waggle cannot tell what the step does, or ""."""
-    is_conditional: bool = False
-    """Whether CI may leave it out or ignore its failure, or runs it on another system."""
+    condition: str = ""
+    """Why CI may not require it of every change on this system, or ""."""
+    is_barrier: bool = False
+    """Whether it only waits for steps in the background, or cancels them."""
 
 
 class CiJob(Struct, frozen=True, kw_only=True):
@@ -204,33 +207,49 @@ def _list_workflow_steps(workflow: dict[str, Any], job: dict[str, Any]) -> Itera
     inherited = _merge_variables(
         get_nested(job, "container", "env"), workflow.get("env"), job.get("env")
     )
-    for table in as_list(job.get("steps")):
-        step = defaults | get_table(table)
+    tables = _flatten_groups(job.get("steps"))
+    cancelled = {get_text(name) for table in tables for name in as_list(table.get("cancel"))}
+    job_condition = ci_conditions.explain_workflow_job(job)
+    for table in tables:
+        step = defaults | table
         script = get_text(step, "run")
         shell = get_text(step, "shell")
         unread = ""
         if script and shell not in _SHELLS:
             unread = f"its shell is {shell}"
+        elif "parallel" in step:
+            unread = "waggle does not read this form of `parallel`"
+        barrier = next((key for key in _BARRIER_KEYS if key in step), "")
+        condition = job_condition or ci_conditions.explain_workflow_step(step)
+        if get_text(step, "id") in cancelled - {""}:
+            condition = condition or "CI cancels it"
         yield CiStep(
-            name=get_text(step, "name") or get_text(step, "id"),
+            name=get_text(step, "name") or get_text(step, "id") or barrier,
             script=script,
             action=get_text(step, "uses").partition("@")[0],
             shell=_SHELLS.get(shell, DEFAULT_SHELL),
             directory=get_text(step, "working-directory"),
             variables=_merge_variables(inherited, step.get("env")),
             unread=unread,
-            is_conditional=_is_conditional(job) or _is_conditional(step),
+            condition=condition,
+            is_barrier=bool(barrier) and step.keys().isdisjoint(("run", "uses", "parallel")),
         )
         if re.search(r"(?:GITHUB|GITEA|FORGEJO)_ENV", script):  # it affects the later steps
             inherited["GITHUB_ENV"] = _UNKNOWN_VALUE
 
 
-def _is_conditional(table: dict[str, Any]) -> bool:
-    return bool(
-        table.keys() & {"continue-on-error", "allow_failure", "environment", "when", "only"}
-        or re.match("windows|macos", get_text(table, "runs-on"))
-        or not _UNCONDITIONAL.fullmatch(get_text(table, "if"))
-    )
+def _flatten_groups(steps: object) -> list[dict[str, Any]]:
+    """Return `steps` with the members of each `parallel` group in its place."""
+    tables: list[dict[str, Any]] = []
+    for step in map(get_table, as_list(steps)):
+        members = step.get("parallel")
+        # Any other setting of a group might apply to its members, so such a group stays unread.
+        if members and isinstance(members, list) and step.keys() <= {"parallel", "name", "id"}:
+            tables.extend(map(get_table, as_list(members)))
+        else:
+            tables.append(step)
+        _require_at_most(len(tables), ITEMS_MAX)
+    return tables
 
 
 def _list_gitlab_jobs(project: Project, main: dict[str, Any]) -> Iterator[CiJob]:
@@ -293,7 +312,8 @@ def _read_gitlab_job(document: dict[str, Any], name: str) -> CiJob:
     lines = [get_text(line) or _UNKNOWN_VALUE for item in items for line in as_list(item)]
     _require_at_most(sum(map(len, lines)), EXPANDED_CHARS_MAX)
     variables = _merge_variables(document.get("variables"), job.get("variables"))
-    for rule in as_list(job.get("rules")) + as_list(get_nested(document, "workflow", "rules")):
+    rules = _list_rules(job.get("rules"))
+    for rule in rules + _list_rules(get_nested(document, "workflow", "rules")):
         variables |= dict.fromkeys(get_table(rule, "variables"), _UNKNOWN_VALUE)
     services = {}
     for service in as_list(job["services"]):
@@ -304,9 +324,16 @@ def _read_gitlab_job(document: dict[str, Any], name: str) -> CiJob:
         script="\n".join(lines),
         shell=_SHELLS["bash"],
         variables=variables,
-        is_conditional=_is_conditional(job),
+        condition=ci_conditions.explain_gitlab_job(job, rules),
     )
     return CiJob(file=_GITLAB_FILE, name=name, steps=(step,), services=services)
+
+
+def _list_rules(value: object) -> list[dict[str, Any]]:
+    """Return GitLab's `rules`, in which an alias may nest a list. An unread one is empty."""
+    rules = [rule for item in as_list(value) for rule in as_list(item)]
+    _require_at_most(len(rules), ITEMS_MAX)
+    return [resolve_inheritance({}, rule) for rule in rules]
 
 
 def resolve_inheritance(

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
-from typing import Any
 
 from msgspec import Struct
 
@@ -16,22 +14,14 @@ from waggle.testrunner.discovery.ci_workflows import (
     ITEMS_MAX,
     CiJob,
     as_list,
-    find_files,
     get_text,
     resolve_inheritance,
 )
+from waggle.testrunner.discovery.compose_files import ComposeFiles, ServiceDefinition
 from waggle.testrunner.ecosystems import servers
-from waggle.testrunner.ecosystems.project_files import AUXILIARY_DIR, Project, is_skipped_path
-from waggle.utils.parsing import get_table, parse_yaml
 
 CONTAINERS_MAX = 30
-"""Maximum number of containers in the compose files, and in one job."""
-_COMPOSE_GLOBS = [
-    f"{directory}{name}"
-    for directory in ("", "*/", ".devcontainer/", ".docker/")
-    for name in ("compose*.y*ml", "docker-compose*.y*ml")
-]
-_NOT_FOR_DEVELOPMENT = re.compile(r"\b(?:prod|production|deploy|staging|waggle)\b")
+"""Maximum number of containers in one job."""
 
 
 class Container(Struct, frozen=True, kw_only=True):
@@ -57,47 +47,43 @@ class Container(Struct, frozen=True, kw_only=True):
         )
 
 
-def read_compose_containers(project: Project, variables: Mapping[str, str]) -> Iterator[Container]:
-    """Yield the services of the compose files for development, expanded with `variables`."""
-    files = [
-        file
-        for file in find_files(project, _COMPOSE_GLOBS)
-        if not (_NOT_FOR_DEVELOPMENT.search(file) or AUXILIARY_DIR.search(file))
-        and (file.startswith(".") or not is_skipped_path(file))
-    ]
-    files.sort(
-        key=lambda file: ("example" in file, file.count("/"), "override" not in file, len(file))
-    )
-    definitions: dict[str, list[tuple[str, dict[str, Any]]]] = {}
-    for file in files[:CONTAINERS_MAX]:
-        with suppress(ValueError):  # Compose will report it
-            services = get_table(parse_yaml(project.read_text(file)), "services")
-            for name, table in islice(services.items(), CONTAINERS_MAX):
-                definitions.setdefault(name, []).append((file, resolve_inheritance({}, table)))
-    for name, found in islice(definitions.items(), CONTAINERS_MAX):
-        file = next((file for file, table in found if "image" in table), found[0][0])
-        tables = [
-            table for other, table in found if os.path.dirname(other) == os.path.dirname(file)
-        ]
-        yield _parse_container(file, name, tables, variables)
+def list_compose_containers(files: ComposeFiles) -> Iterator[Container]:
+    """Yield each service of `files`, as the first stack that names its image defines it."""
+    for name, by_stack in files.services.items():
+        stacks = list(filter(None, by_stack.values()))
+        with_image = [stack for stack in stacks if any("image" in item.table for item in stack)]
+        if stacks:
+            yield _parse_container(name, (with_image or stacks)[0])
 
 
 def list_job_containers(job: CiJob) -> list[Container]:
     """Return the services that CI starts for `job`."""
-    tables = islice(job.services.items(), CONTAINERS_MAX)
-    return [_parse_container(job.file, name, [table], {}) for name, table in tables]
+    return [
+        _parse_container(name, [ServiceDefinition(file=job.file, table=table, variables={})])
+        for name, table in islice(job.services.items(), CONTAINERS_MAX)
+    ]
 
 
-def _parse_container(
-    file: str, name: str, tables: Sequence[dict[str, Any]], variables: Mapping[str, str]
-) -> Container:
-    """Return the container that `tables` define together. An earlier one overrides a later one."""
+def _parse_container(name: str, definitions: Sequence[ServiceDefinition]) -> Container:
+    """Return the container of `definitions`, of which an earlier one overrides a later one."""
+    main = next((item for item in definitions if "image" in item.table), definitions[0])
 
     def expand(value: object) -> str:
         text = value[: servers.VALUE_CHARS_MAX] if isinstance(value, str) else ""
-        return servers.expand_variables(text, variables)
+        return servers.expand_variables(text, main.variables)
 
-    merged = {key: value for table in reversed(tables) for key, value in table.items()}
+    tables = [item.table for item in reversed(definitions)]
+    merged = {key: value for table in tables for key, value in table.items()}
+    # A file of variables is often shared with the application, and then names other servers too.
+    variables = {
+        key: value
+        for item in reversed(definitions)
+        for key, value in item.file_variables.items()
+        if servers.IMAGE_VARIABLE.fullmatch(key)
+    }
+    for table in tables:
+        for key, value in islice(_list_variables(table.get("environment")), ITEMS_MAX):
+            variables[key] = expand(value)
     image = expand(merged.get("image"))
     kind, extension, usual_port = servers.identify_image(image)
     ports = merged.get("ports")
@@ -107,17 +93,13 @@ def _parse_container(
     )
     published = re.search(rf"(?<![0-9])([0-9]{{1,5}}):{usual_port or '[0-9]'}", " ".join(mappings))
     return Container(
-        file=file,
+        file=main.file,
         name=name,
         image=name if "://" in image else image,  # a variable may hold a URL with a password
         kind=kind,
         extension=extension,
         port=int(published[1]) if published and 0 < int(published[1]) < 1 << 16 else usual_port,
-        variables={
-            key: expand(value)
-            for table in reversed(tables)
-            for key, value in islice(_list_variables(table.get("environment")), ITEMS_MAX)
-        },
+        variables=variables,
         is_built="build" in merged,
     )
 

@@ -124,8 +124,8 @@ def _find_obstacle(project: Project, step: CiStep, settings: CheckSettings) -> s
         or not re.sub(r"[\n\t]", "", command + step.script).isprintable()
     ):
         return "it is not a short, printable command"
-    if step.is_conditional:
-        return "CI may not require it of every change, or on this system"
+    if step.condition:
+        return step.condition
     if reason := _find_unknown_command(project, step):
         return reason
     if not step_matching.is_run(step, set(step_matching.list_executions(command, settings.env))):

@@ -12,12 +12,12 @@ from itertools import islice
 from typing import TypeAlias
 
 from waggle.sandbox.service_spec import USUAL_PORTS
-from waggle.secretscan.local_values import parse_env_file
 from waggle.testrunner.discovery import ci_workflows
+from waggle.testrunner.discovery.compose_files import ComposeFiles, parse_variables
 from waggle.testrunner.discovery.containers import (
     Container,
+    list_compose_containers,
     list_job_containers,
-    read_compose_containers,
 )
 from waggle.testrunner.ecosystems import servers
 from waggle.testrunner.ecosystems.project_files import Project
@@ -36,12 +36,11 @@ class ServiceFinder:
 
     def __init__(self, project: Project) -> None:
         text = project.read_text(".env") or project.read_text(".env.example")
-        raw = dict(parse_env_file(text[: servers.TEXT_CHARS_MAX]))
-        dotenv = {
-            name: servers.expand_variables(value[: servers.VALUE_CHARS_MAX], raw)
-            for name, value in raw.items()
-        }
-        self.containers = list(read_compose_containers(project, dotenv))
+        dotenv = parse_variables(text)
+        compose_files = ComposeFiles(project, dotenv)
+        self.containers = list(list_compose_containers(compose_files))
+        self.unread = list(dict.fromkeys(compose_files.unread))
+        """The parts of the compose files that were left out, each with the reason."""
         self._variables = list(dotenv.items())
         for job in ci_workflows.read_jobs(project):
             self.containers += list_job_containers(job)

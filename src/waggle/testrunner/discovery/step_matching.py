@@ -69,9 +69,9 @@ def summarize_step(step: CiStep) -> str:
 
 
 def is_no_check(step: CiStep) -> bool:
-    """Return whether all of `step` is known to only check out, cache, install or upload."""
+    """Return whether all of `step` is known to only check out, cache, install, upload or wait."""
     if not step.script:
-        return bool(_NO_CHECK_ACTION.fullmatch(step.action))
+        return step.is_barrier or bool(_NO_CHECK_ACTION.fullmatch(step.action))
     script = parse_script(step.script)
     return not step.unread and script.is_sequence and all(map(_is_preparation, script.commands))
 

@@ -36,6 +36,8 @@ _IMAGES = (
     (r"redis|valkey", "redis", ""),
 )
 """The name of an image, the preset that replaces it, and the extension that the image adds."""
+IMAGE_VARIABLE = re.compile(r"POSTGRES(?:QL)?_(?:USER|USERNAME|DB|DATABASE|INITDB_ARGS)")
+"""Matches the variables, other than passwords, with which those images set up their server."""
 _ROLES = {
     "host": "host", "hostname": "host", "server": "host", "port": "port", "user": "user",
     "username": "user", "name": "database", "db": "database", "database": "database",
