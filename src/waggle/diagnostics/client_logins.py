@@ -14,6 +14,7 @@ from waggle.clients.base import Client
 from waggle.diagnostics.findings import Diagnoses, Diagnosis, make_note, make_ok, make_warning
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
+from waggle.sandbox.access_advice import Grant, advise_access
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.runner import TestEnvironment
@@ -96,6 +97,10 @@ def compare_login_statuses(
     return make_warning(
         _CODE,
         f"{name} is logged in outside the sandbox, but inside it `{command}` {result}",
-        "The sandbox has no keyring, and only the variables and files that the client's settings "
-        "name. Pass others with --env NAME or --readable PATH, or store the login in a file.",
+        advise_access(
+            "The sandbox has no keyring, and only the variables and files that the client's "
+            "settings name. Store the login in a file, or pass others with",
+            Grant("variable"),
+            Grant("read"),
+        ),
     )

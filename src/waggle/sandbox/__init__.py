@@ -19,6 +19,7 @@ project_variables  adds those of the project's `[env]` table, inside the sandbox
 redaction      removes credentials from the text of settings
 scrubbing      overwrites the credentials that a setup command left behind
 withheld       what a sandbox withholds, and which of it may explain a failure
+access_advice  writes all advice that widens a sandbox, and never offers a way out of it
 landlock       a launcher that applies Landlock restrictions
 network/       the network allow-list and its proxy
 service_spec   the `[services]` and `[try]` tables, and the error that a service raises

@@ -12,6 +12,7 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.sandbox import bubblewrap_support, canary, container, seatbelt
+from waggle.sandbox.access_advice import Grant, advise_access
 from waggle.sandbox.base import (
     BackendName,
     Capabilities,
@@ -24,7 +25,9 @@ from waggle.sandbox.policy import SandboxPolicy
 
 SandboxChoice = Literal["auto", "bubblewrap", "seatbelt", "container", "none"]
 """What the user can ask for."""
-_MISSING_TOOL_HINT = "If it needs files that the sandbox hides, grant them with --readable PATH."
+_MISSING_TOOL_HINT = advise_access(
+    "If it needs files that the sandbox hides, grant them with", Grant("read")
+)
 _BROKEN_SANDBOX_HINT = "This is a bug in waggle or in the sandbox; report it with `waggle bug`."
 
 

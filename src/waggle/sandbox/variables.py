@@ -8,6 +8,8 @@ from collections.abc import Callable, Mapping
 from waggle.catalog.tools import TOOLS
 from waggle.sandbox import redaction
 
+ENGINE_VARIABLES = ("DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST", "CONTAINER_CONNECTION")
+"""The variables that select a container engine."""
 _SECRET_NAME = re.compile(
     r"TOKEN|SECRET|PASSW|PASSPHRASE|_KEY|CREDENTIAL|COOKIE|_AUTH$|_AUTH_IDENT$", re.IGNORECASE
 )

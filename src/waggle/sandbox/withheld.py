@@ -5,13 +5,13 @@ from __future__ import annotations
 import functools
 import os
 import re
-import shlex
 from collections.abc import Iterator, Sequence
 
 from msgspec import Struct, structs
 
 from waggle.git.subprocess_git import Git
 from waggle.sandbox import host_tools, variables
+from waggle.sandbox.access_advice import Grant, advise_access, format_path
 from waggle.sandbox.base import Sandbox
 from waggle.utils.text import format_truncated_list
 
@@ -43,8 +43,7 @@ class Withheld(Struct, frozen=True):
     """Something that the user's shell has and a sandbox does not."""
 
     label: str
-    option: str
-    """The option that passes it."""
+    access: Grant
     is_cause: bool = False
     """Whether the command complained about it, rather than merely mentioned it."""
 
@@ -83,7 +82,10 @@ def find_suspects(sandbox: Sandbox, command: str, output: str) -> list[Withheld]
     ]
     if sandbox.settings.policy.registry_credentials or "registry" in output.lower():
         suspects += _find_login_suspects(sandbox, withheld_variables, output)
-    return list({item.option: item for item in reversed(suspects)}.values())[::-1]
+    first_mentions: dict[Grant, Withheld] = {}
+    for item in suspects:
+        first_mentions.setdefault(item.access, item)
+    return list(first_mentions.values())
 
 
 def find_suspects_in_project(sandbox: Sandbox, command: str = "") -> list[Withheld]:
@@ -103,12 +105,15 @@ def find_suspects_in_project(sandbox: Sandbox, command: str = "") -> list[Withhe
     ]
 
 
-def format_withheld(items: Sequence[Withheld], limit: int = NAMED_MAX) -> tuple[str, str]:
-    """Return a clause that names `items`, and a sentence that says how to pass them."""
+def format_withheld(
+    sandbox: Sandbox, items: Sequence[Withheld], limit: int = NAMED_MAX
+) -> tuple[str, str]:
+    """Return a clause that names `items`, and the advice on passing them."""
     labels = format_truncated_list([item.label for item in items], limit)
-    options = " ".join(item.option for item in items[:limit])
+    needs = [item.access for item in items[:limit]]
     pronoun = "it" if len(items) == 1 else "them"
-    return f"the sandbox withheld {labels}", f"To pass {pronoun}, add: {options}"
+    advice = advise_access(f"To pass {pronoun}, add:", *needs, environ=sandbox.environ)
+    return f"the sandbox withheld {labels}", advice
 
 
 @functools.lru_cache(maxsize=8)
@@ -128,7 +133,7 @@ def _find_withheld_variables(sandbox: Sandbox) -> dict[str, Withheld]:
     return {
         name: Withheld(
             f"the password in {name}" if name in passed else f"the variable {name}",
-            f"--env {shlex.quote(name)}",
+            Grant("variable", name),
         )
         for name, value in sorted(settings.environ.items())
         if passed.get(name) != value
@@ -188,9 +193,6 @@ def _iter_hidden_paths(sandbox: Sandbox, command: str, text: str) -> Iterator[st
 def describe_path(
     sandbox: Sandbox, path: str, prefix: str = "", *, is_cause: bool = False
 ) -> Withheld:
-    """Return `path` with the option that passes it. `prefix` starts its label."""
-    home = f"{sandbox.settings.home}/"
-    shown = (
-        f"~/{shlex.quote(path.removeprefix(home))}" if path.startswith(home) else shlex.quote(path)
-    )
-    return Withheld(f"{prefix}{shown}", f"--readable {shown}", is_cause)
+    """Return `path` as something withheld. `prefix` starts its label."""
+    shown = format_path(path, sandbox.settings.home)
+    return Withheld(f"{prefix}{shown}", Grant("read", path), is_cause)

@@ -69,7 +69,7 @@ def test_client_gets_its_configuration_and_tests_do_not(workspace: Workspace) ->
     assert "uncommitted changes: pkg/" in outcome.out
     assert outcome.get_run()["status"] == "done"
     assert "--env BOT_TOKEN" in outcome.out
-    assert f"--readable {home}/diary" in outcome.out
+    assert "--readable ~/diary" in outcome.out
     assert "vault" not in outcome.out
 
 

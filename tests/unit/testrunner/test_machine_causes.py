@@ -38,6 +38,22 @@ def test_a_sign_names_its_remedy(output: str, expected: str, tmp_path: Path) -> 
 @pytest.mark.parametrize(
     "output",
     [
+        "Cannot connect to the Docker daemon at unix:///var/run/docker.sock. Is it running?",
+        "dial unix /run/user/1000/podman/podman.sock: connect: no such file or directory",
+        "Cannot connect to the Docker daemon at unix:///Users/me/.colima/default/docker.sock.",
+        'connection to server on socket "/tmp/.s.PGSQL.5432" failed: No such file or directory',
+        "Error: connect ECONNREFUSED 127.0.0.1:2375",
+    ],
+)
+def test_a_socket_or_an_engine_is_answered_with_services(output: str, tmp_path: Path) -> None:
+    cause = find_cause(output, tmp_path)
+    assert "[services]" in cause
+    assert "--" not in cause
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
         "AssertionError: 'ok' != 'Connection refused'",
         "E   assert 'ok' == 'Connection refused'\nE     - Connection refused\nE     + ok",
         '    Expected: "connect ECONNREFUSED"',

@@ -19,6 +19,7 @@ from waggle.agents.client_config.homes import resolve_user_path
 from waggle.clients import CLIENTS, get_client
 from waggle.clients.files import ClientConfig
 from waggle.sandbox import host_tools
+from waggle.sandbox.access_advice import Grant, advise_access
 from waggle.utils.files import read_first_bytes
 from waggle.utils.text import format_size
 
@@ -125,10 +126,11 @@ class _Collector:
         """Return the text of `path`, or nothing and record a problem if it is too large."""
         text = _read_text(path, bytes_max)
         if text is None:
+            lead = "If it needs other variables or files, pass them with"
+            advice = advise_access(lead, Grant("variable"), Grant("read"))
             self.config.problems.append(
                 f"{path} is larger than {format_size(bytes_max)}, so waggle did not search it for "
-                f"what {self.client} needs. If it needs other files or variables, pass them with "
-                "--readable PATH and --env NAME."
+                f"what {self.client} needs. {advice}"
             )
         return text or ""
 
@@ -232,7 +234,7 @@ class _Collector:
         if others and not self._is_in_project(path) and path not in config.home_files.values():
             config.problems.append(
                 f"{self.client} gets only its own variables from {path}, not {', '.join(others)}. "
-                "To pass one of those, export it and add --env NAME."
+                + advise_access("To pass one of those, export it and add", Grant("variable"))
             )
 
     def _find_paths(self, text: str, *directories: str) -> list[str]:
@@ -364,10 +366,13 @@ class _Collector:
             text = _read_text(path, SCRIPT_BYTES_MAX) or ""  # a cloud's own files are smaller
             for command in re.findall(r"^credential_process *= *(.+)", text, re.MULTILINE):
                 self._follow_command(path, command, is_trusted=True)
+                lead = (
+                    'If it fails, run `eval "$(aws configure export-credentials --format env)"` '
+                    "first, or pass the files that it reads with"
+                )
                 config.problems.append(
                     f"{self.client} runs the credential_process of {path} in the sandbox, without "
-                    "your keyring. If it fails, pass the files that it reads with --readable, or "
-                    'run `eval "$(aws configure export-credentials --format env)"` first.'
+                    f"your keyring. {advise_access(lead, Grant('read'))}"
                 )
             pattern = r'(?:^web_identity_token_file *=|"credential_source":\s*{\s*"file":)(.+)'
             for value in re.findall(pattern, text, re.MULTILINE):

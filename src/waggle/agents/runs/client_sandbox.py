@@ -27,6 +27,7 @@ from waggle.clients.files import ClientConfig
 from waggle.git.locate import Repository
 from waggle.git.subprocess_git import Git
 from waggle.sandbox import forge_tokens, host_tools, mounts, scrubbing
+from waggle.sandbox.access_advice import Grant, advise_access
 from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.proxy_env import is_proxy_variable
@@ -311,10 +312,9 @@ def _describe_withheld(
     sandbox = test_env.sandbox
     for name, source in sorted(config.withheld_variables.items()):
         if name in test_env.environ and name not in start.env:
-            yield (
-                f"{client} does not get the variable {name}, which {source} refers to. "
-                f"To pass it, add --env {name}."
-            )
+            need = Grant("variable", name)
+            advice = advise_access("To pass it, add", need, environ=test_env.environ)
+            yield f"{client} does not get the variable {name}, which {source} refers to. {advice}"
     for path, reason in installer.failures.items():
         yield f"{path} does not apply to {client} in the sandbox: {reason}. Check its permissions."
     if sandbox.capabilities.has_own_home:
@@ -340,9 +340,10 @@ def _describe_too_broad_paths(test_env: TestEnvironment, paths: Sequence[str]) -
             and host_tools.is_too_broad_to_expose(path, test_env.home)
             and not host_tools.is_within(path, granted)
         ):
+            advice = advise_access("If the agent needs a file there, add", Grant("read"))
             yield sanitize_line(
                 f"an agent cannot see {path}, which its command line names, because it may hold "
-                "personal files. If the agent needs a file there, add --readable FILE.",
+                f"personal files. {advice}",
                 2000,
             )
 
@@ -360,7 +361,6 @@ def _describe_hidden_paths(
     prefixes = tuple(f"{os.path.realpath(path)}/" for path in visible if path)
     for path, source in sorted(config.withheld_paths.items()):
         if not f"{os.path.realpath(path)}/".startswith(prefixes):
-            yield (
-                f"{client} cannot see {path}, which {source} refers to. "
-                f"To pass it, add --readable {shlex.quote(path)}."
-            )
+            need = Grant("read", path)
+            advice = advise_access("To pass it, add", need, environ=test_env.environ)
+            yield f"{client} cannot see {path}, which {source} refers to. {advice}"

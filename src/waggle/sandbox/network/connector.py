@@ -11,6 +11,7 @@ from typing import TypeAlias
 
 import psutil
 
+from waggle.sandbox.access_advice import Grant, advise_access
 from waggle.sandbox.network import hosts
 from waggle.sandbox.network.hosts import AllowList, Destination
 from waggle.sandbox.network.upstream import UpstreamProxy, UpstreamRoutes
@@ -22,10 +23,7 @@ _LOCAL_LOOKUP_TIMEOUT_S = 2.0
 _LISTENER_PROBE_TIMEOUT_S = 0.2
 _NEXT_ADDRESS_DELAY_S = 0.25
 """How long an address may take before the next is tried too, as RFC 8305 recommends."""
-_USER_CAN_ALLOW = (
-    "Continue without it, and say in your final message if the task needs it. The user can allow "
-    "it with"
-)
+_CONTINUE_HINT = "Continue without it, and say in your final message if the task needs it."
 
 Stream: TypeAlias = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Resolver: TypeAlias = Callable[[str], Awaitable[Sequence[str]]]
@@ -161,14 +159,18 @@ class Connector:
         return _make_denial(
             f"{destination} is on the user's machine, which is closed because the project declares "
             "services",
-            f"{_USER_CAN_ALLOW} --port {port}",
-            f"Closed by waggle: the user can pass --port {port}",
+            _advise_agent(Grant("port", str(port))),
+            f"Closed by waggle: {advise_access('the user can pass', Grant('port', str(port)))}",
         )
 
     def _deny(self, destination: Destination, reason: str) -> RefusalError:
         self._on_denied(destination)
-        advice = f"{_USER_CAN_ALLOW} --network {destination.to_entry()}"
+        advice = _advise_agent(Grant("host", destination.to_entry()))
         return _make_denial(reason, advice, "Not on waggle's network allow-list")
+
+
+def _advise_agent(need: Grant) -> str:
+    return f"{_CONTINUE_HINT} {advise_access('The user can allow it with', need)}"
 
 
 def _make_denial(reason: str, advice: str, phrase: str) -> RefusalError:

@@ -13,6 +13,7 @@ from msgspec import structs
 
 from waggle.clients import CLIENTS
 from waggle.errors import WaggleError
+from waggle.sandbox.access_advice import Grant, advise_access
 from waggle.sandbox.base import ProgramStart, Sandbox
 from waggle.sandbox.network import hosts, proxy_env, registries, upstream
 from waggle.sandbox.network.hosts import AllowList, Destination, HostRule
@@ -28,10 +29,11 @@ _PRIVATE_PROXY_PORT = 61080
 """The proxy's port in a private network. It is above the ports that Linux assigns by itself."""
 _TELEMETRY = hosts.parse_rules([host for client in CLIENTS for host in client.telemetry_hosts])
 """Clients report to these on their own. They are denied, but that says nothing about a task."""
-_OPEN_PROXY_NOTICE = (
+_OPEN_PROXY_NOTICE = advise_access(
     "Because the project declares services, agents and the setup command reach other hosts only "
     "through an HTTP proxy, so SSH and SOCKS do not work. To let them reach a server on this "
-    "machine, pass --port N."
+    "machine, pass",
+    Grant("port"),
 )
 
 

@@ -14,9 +14,10 @@ from typing import Literal, TypeAlias
 
 from msgspec import Struct
 
+from waggle.sandbox.access_advice import Grant, advise_access
+
 DEFAULTS_KEYWORD = "defaults"
 """The entry that turns the allow-list on without adding a host."""
-ALLOW_HINT = "allow a host, pass --network HOST or add it to `network` in .waggle.toml"
 WEB_PORTS = (80, 443)
 """The ports that an entry without a port allows."""
 HOST_CHARS_MAX = 253
@@ -178,20 +179,23 @@ def filter_valid_entries(entries: Iterable[str]) -> tuple[str, ...]:
 
 
 def explain_denied_hosts(denied_hosts: Collection[str]) -> tuple[str, str]:
-    """Return a clause that names `denied_hosts`, and the remedy, which can follow "to".
+    """Return a clause that names `denied_hosts`, and the advice on allowing them.
 
     An open proxy denies only ports of localhost, and `--port` opens those under any allow-list too.
     """
     names = ", ".join(denied_hosts)
-    if not all(entry.startswith("localhost:") for entry in denied_hosts):
-        return f"the network allow-list denied {names}", ALLOW_HINT
-    options = " ".join(entry.replace("localhost:", "--port ") for entry in denied_hosts)
-    return f"the sandbox denied access to {names} on this machine", f"allow it, pass {options}"
+    if all(entry.startswith("localhost:") for entry in denied_hosts):
+        ports = [Grant("port", entry.removeprefix("localhost:")) for entry in denied_hosts]
+        cause = f"the sandbox denied access to {names} on this machine"
+        return cause, advise_access("To allow it, pass", *ports)
+    lead = "To allow a host, add it to `network` in .waggle.toml or pass"
+    # The program chose these hosts, so the user should pick one rather than paste them all.
+    return f"the network allow-list denied {names}", advise_access(lead, Grant("host"))
 
 
 def describe_denied_hosts(denied_hosts: Collection[str]) -> str:
-    """Return a sentence that names `denied_hosts` and says how to allow them."""
-    return "; to ".join(explain_denied_hosts(denied_hosts))
+    """Return a message that names `denied_hosts` and says how to allow them."""
+    return ". ".join(explain_denied_hosts(denied_hosts))
 
 
 def find_url_rules(text: str) -> Iterator[HostRule]:

@@ -47,7 +47,6 @@ MESSAGE_CHARS_MAX = 1500
 SWEEPS_CONCURRENT_MAX = 4
 _DIR_PREFIX = "host-service-"
 _LOCK_FILE = "lock"
-_ENGINE_VARIABLES = ("DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST", "CONTAINER_CONNECTION")
 
 
 class _Record(Struct, frozen=True, kw_only=True):
@@ -189,7 +188,11 @@ def start_host_service(sandbox: Sandbox, name: str, service: Service, run_id: st
         stop=(service.stop or "").replace("{id}", run_id),
         timeout_s=service.timeout,
         hostname=socket.gethostname(),
-        engine={key: sandbox.environ[key] for key in _ENGINE_VARIABLES if key in sandbox.environ},
+        engine={
+            key: sandbox.environ[key]
+            for key in variables.ENGINE_VARIABLES
+            if key in sandbox.environ
+        },
     )
     with translate_write_errors(sandbox.runs_dir):
         directory = _create_service_dir(sandbox.runs_dir, get_files(services, service))
@@ -274,7 +277,7 @@ def _build_environment(record: _Record, environ: Mapping[str, str]) -> dict[str,
     kept = {
         name: value
         for name, value in filtered.items()
-        if not name.startswith("COMPOSE_") and name not in _ENGINE_VARIABLES
+        if not name.startswith("COMPOSE_") and name not in variables.ENGINE_VARIABLES
     }
     return {**kept, **record.engine, "COMPOSE_PROJECT_NAME": record.run_id}
 

@@ -19,6 +19,7 @@ from types import MappingProxyType
 
 from msgspec import structs
 
+from waggle.sandbox.access_advice import Grant, advise_access
 from waggle.testrunner.discovery.detect import find_any_test_file, find_test_command
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import (
@@ -352,17 +353,13 @@ def _find_unreachable_service_blocker(run: _ParsedRun) -> Blocker | None:
             name = f" ({_SERVICES[port]})" if port in _SERVICES else ""
             return Blocker(
                 message=f"nothing is listening on port {port}{name}",
-                next_step=format_port_hint(port),
+                next_step=format_port_hint(str(port), run.project.environ),
             )
     socket = _SOCKET.search(run.text)
     if socket and re.search(r"[Nn]o such file|Cannot connect|Can't connect", run.text):
-        option = f"--readable {shlex.quote(os.path.dirname(socket[1]))}"
         return Blocker(
             message=f"nothing is listening on {socket[1]}",
-            next_step=(
-                "Start the service if it is not running, and share its socket with the sandbox: "
-                f"{option}"
-            ),
+            next_step=advise_access("", Grant("socket", socket[1]), environ=run.project.environ),
         )
     return None
 
@@ -374,18 +371,19 @@ def _find_refused_connection_blocker(run: _ParsedRun) -> Blocker | None:
     port = next(iter(_ADDRESS.findall(refused)), "")
     return Blocker(
         message=f"a connection {f'to port {port} ' if port else ''}was refused",
-        next_step=format_port_hint(port or "N"),
+        next_step=format_port_hint(port, run.project.environ),
     )
 
 
-def format_port_hint(port: object = "N") -> str:
-    """Return the hint for a local service that the tests cannot reach."""
-    return (
+def format_port_hint(port: str = "", environ: Mapping[str, str] = MappingProxyType({})) -> str:
+    """Return the hint for a local service that the tests cannot reach, at `port` if it is known."""
+    lead = (
         "Give every run its own server with a [services] table in .waggle.toml; `waggle init` "
         "proposes one from a compose file or CI workflow. Or start the service and share it, which "
-        f"lets agents and tests change its data: set `ports = [{port}]` in .waggle.toml, or pass "
-        f"--port {port}"
+        f"lets agents and tests change its data: set "
+        f"`ports = [{port or 'N'}]` in .waggle.toml, or pass"
     )
+    return advise_access(lead, Grant("port", port), environ=environ)
 
 
 _QUOTED_TEST_CODE = re.compile(
@@ -400,7 +398,7 @@ _PERMISSION = ErrorPattern(
     r"\[Errno (?:1|13|30)\]|\b(?:EACCES|EPERM|EROFS):|\(os error (?:1|13|30)\)"
     r"|/[^\s/]*(?::| \() ?(?i:permission denied|operation not permitted|read-only file system)",
     "the system denied the tests access to something",
-    "Fix its permissions, or allow access with --readable PATH or --writable PATH.",
+    advise_access("Fix its permissions, or allow access with", Grant("read"), Grant("write")),
 )
 _UNSET_VARIABLE = re.compile(
     r"environ\b[\s\S]{1,2000}?\bKeyError: '(\w+)'"
@@ -441,8 +439,11 @@ _ERROR_PATTERNS = (
         r".{0,200}|No (?:preset )?version (?:is set|installed) for .{1,200}"
         r"|\w+env: version .{1,200} is not installed|direnv: error .{1,200} is blocked)",
         "a version manager cannot provide a tool: {0}",
-        "Check that it works in your shell. If its settings are in an unusual place, "
-        "pass that with --readable PATH.",
+        advise_access(
+            "Check that it works in your shell. If its settings are in an unusual place, pass "
+            "that with",
+            Grant("read"),
+        ),
     ),
     ErrorPattern(r"loading shared libraries: ([^\s:]+)", "the system library {0} is missing"),
     ErrorPattern(r"\b(lib[\w.+-]{1,80}): cannot open shared", "the system library {0} is missing"),
@@ -459,6 +460,8 @@ _ERROR_PATTERNS = (
     ErrorPattern(
         r"Read-only file system: '([^']+)'",
         "the tests write to {0}",
-        "Allow that with --writable PATH, or choose tests that do not need it with --test CMD.",
+        advise_access(
+            "Choose tests that do not need it with --test CMD, or allow that with", Grant("write")
+        ),
     ),
 )

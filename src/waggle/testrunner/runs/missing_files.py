@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from itertools import islice
 
 from waggle.sandbox import mounts
+from waggle.sandbox.access_advice import Grant, advise_access
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.host_tools import is_too_broad_to_expose, is_within
 from waggle.sandbox.withheld import describe_path, format_withheld
@@ -43,8 +44,8 @@ def describe_missing_files(sandbox: Sandbox, tree: Worktree, task: Task, prompt:
     for source, directory, text in texts:
         for word, path in _find_user_paths(sandbox, directory, text):
             if remedy := _suggest_remedy(sandbox, tree, files, word, path):
-                message = f"{source} refers to {word}, which the sandbox lacks. If it is needed, "
-                warnings[path] = sanitize_line(message + remedy, 1000)
+                message = f"{source} refers to {word}, which the sandbox lacks. {remedy}"
+                warnings[path] = sanitize_line(message, 1000)
     return list(warnings.values())
 
 
@@ -58,7 +59,7 @@ def describe_hidden_dependencies(sandbox: Sandbox, commit: str) -> str:
     hidden = [describe_path(sandbox, path) for path in sorted(paths) if sandbox.hides_path(path)]
     if not hidden:
         return ""
-    cause, next_step = format_withheld(hidden)
+    cause, next_step = format_withheld(sandbox, hidden)
     return f"The tests may fail because {cause}, which a manifest names. {next_step}"
 
 
@@ -92,17 +93,24 @@ def _suggest_remedy(
     """Return how to give `tree` the user's `path`, written as `word`, or "" if it has it."""
     root = os.path.realpath(sandbox.repository.work_tree or os.devnull)
     is_in_place = sandbox.capabilities.keeps_repository_path
-    grant = f"add {describe_path(sandbox, path).option}"
+    need = Grant("read", path)
     if not is_within(path, [root]):
         if not is_in_place and not word.startswith(("/", "~")):
-            return f"write it as {shlex.quote(path)}, because runs are in copies of the project"
-        return grant if sandbox.hides_path(path) else ""
+            return (
+                f"If it is needed, write it as {shlex.quote(path)}, because runs are in copies of "
+                "the project"
+            )
+        if not sandbox.hides_path(path):
+            return ""
+        return advise_access("If it is needed, add", need, environ=sandbox.environ)
     name = os.path.relpath(path, root)
     granted = map(os.path.realpath, (*sandbox.policy.readable, *sandbox.policy.writable))
     if name in files.entries or _has_path(tree, name) or (is_in_place and is_within(path, granted)):
         return ""
-    commit = "commit it to the branch that agents start from"
-    return f"{commit}, or {grant}" if is_in_place or os.path.isfile(path) else commit
+    commit = "If it is needed, commit it to the branch that agents start from"
+    if is_in_place or os.path.isfile(path):
+        return advise_access(f"{commit}, or add", need, environ=sandbox.environ)
+    return commit
 
 
 def _has_path(tree: Worktree, name: str) -> bool:

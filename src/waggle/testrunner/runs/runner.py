@@ -509,7 +509,7 @@ def _add_withheld_suspects(
         suspects = find_suspects_in_project(sandbox, output.command)
     if not suspects:
         return blocker
-    message, next_step = format_withheld(suspects)
+    message, next_step = format_withheld(sandbox, suspects)
     is_cause = any(item.is_cause for item in suspects)
     if blocker is None:
         is_fatal = is_cause and not has_working_tests

@@ -21,6 +21,7 @@ from msgspec import Struct
 
 from waggle.errors import FailedError
 from waggle.sandbox import mounts, process, withheld
+from waggle.sandbox.access_advice import Grant, advise_access
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.network.gateway import NetworkGateway
 from waggle.sandbox.network.hosts import explain_denied_hosts
@@ -57,7 +58,7 @@ _MACHINE_SIGNS = {
     # A recursive mkdir can report a read-only parent as missing.
     r"\bEROFS\b|read-only ?file ?system|ENOENT: [\w ]+, mkdir '/": Blocker(
         message="it tried to write to a path that is read-only in the sandbox",
-        next_step="To allow that, add --writable PATH with the path that the output names.",
+        next_step=advise_access("To allow the path that the output names, add", Grant("write")),
     ),
     r"\bENOSPC\b|no space left on device": Blocker(
         message="the disk is full", next_step="Free some disk space, then try again."
@@ -102,9 +103,9 @@ class SetupError(FailedError):
         self.blocker = next(signs, None)
         if denied_hosts:
             cause, remedy = explain_denied_hosts(denied_hosts)
-            self.blocker = Blocker(message=cause, next_step=f"To {remedy}.")
+            self.blocker = Blocker(message=cause, next_step=remedy)
         elif self.blocker is None and (suspects := withheld.find_suspects(sandbox, command, text)):
-            cause, remedy = withheld.format_withheld(suspects)
+            cause, remedy = withheld.format_withheld(sandbox, suspects)
             self.blocker = Blocker(message=cause, next_step=remedy)
         if self.blocker is not None:
             outcome = f"{outcome}, and {self.blocker.message}"

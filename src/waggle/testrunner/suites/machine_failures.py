@@ -14,6 +14,7 @@ import tempfile
 from collections.abc import Collection
 
 from waggle.sandbox import ports, withheld
+from waggle.sandbox.access_advice import Grant, advise_access
 from waggle.sandbox.host_tools import is_within
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.project_files import Project
@@ -89,7 +90,7 @@ def _find_sign(env: TestEnvironment, test_run: TestRun, names: Collection[str]) 
     )
     suspects = withheld.find_suspects(env.sandbox, test_run.command, text)
     if causes := [suspect for suspect in suspects if suspect.is_cause]:
-        message, next_step = withheld.format_withheld(causes)
+        message, next_step = withheld.format_withheld(env.sandbox, causes)
         return Blocker(message=message, next_step=next_step)
     project = Project(env.repository.work_tree or "", env.environ)
     return (
@@ -126,8 +127,9 @@ def _find_missing_file(env: TestEnvironment, root: str, text: str) -> Blocker | 
                     next_step="Create it in your checkout, or let --setup CMD create it.",
                 )
         elif is_within(path, [env.home]) or not is_within(path, scratch_dirs):
+            lead = "Provide it, and share it with the sandbox:"
             return Blocker(
                 message=f"the tests need {shown}, which is outside the project and missing",
-                next_step="Provide it, and share it with the sandbox: --readable PATH",
+                next_step=advise_access(lead, Grant("read", path), environ=env.environ),
             )
     return None
