@@ -145,5 +145,5 @@ def _report_skipped_files(test_run: TestRun, run: SuiteRun) -> Diagnoses:
 def _suggest_sandbox_causes(sandbox: Sandbox) -> Diagnoses:
     """Name what `sandbox` withholds although the project's files mention it."""
     if suspects := withheld.find_suspects_in_project(sandbox):
-        message, next_step = withheld.format_withheld(suspects)
+        message, next_step = withheld.format_withheld(sandbox, suspects)
         yield make_note(CODE, f"{message}, which the tests may need", next_step)

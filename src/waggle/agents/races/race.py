@@ -517,12 +517,8 @@ def explain_crash(attempt: AttemptRunner) -> None:
     sandbox = attempt.run_context.test_env.sandbox
     suspects = withheld.find_suspects(sandbox, "", read_last_lines(attempt.log_path))
     is_passed = command_lines.build_api_key_filter(attempt.command)
-    if causes := [
-        item
-        for item in suspects
-        if item.is_cause and not is_passed(item.option.removeprefix("--env "))
-    ]:
-        message = ". ".join(withheld.format_withheld(causes))
+    if causes := [item for item in suspects if item.is_cause and not is_passed(item.access.target)]:
+        message = ". ".join(withheld.format_withheld(sandbox, causes))
         attempt.on_event(
             Event(event="warning", task=run.task, slot=run.slot, agent=run.name, message=message)
         )
