@@ -97,6 +97,8 @@ class Client(Struct, frozen=True, kw_only=True):
     """For a client that reports its cost only when it exits, the rate until one run has."""
 
     files: ClientFiles = ClientFiles()
+    find_login_limit: Callable[[ClientConfig], tuple[str, str] | None] = lambda _config: None
+    """Returns why its provider may refuse the kind of login that it uses, and the next step."""
     setup: Preset | None = None
     """What `waggle init --agent` writes, if the client supports MCP."""
     key_pattern: str = ""

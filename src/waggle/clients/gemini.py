@@ -9,6 +9,7 @@ from waggle.clients import allowed_commands, providers
 from waggle.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles
 from waggle.clients.files import (
     AGENTS_FILES,
+    ClientConfig,
     ClientFiles,
     KeyringLogin,
     Login,
@@ -96,6 +97,28 @@ def build_oauth_login(relative_path: str) -> Login:
     )
 
 
+def _find_login_limit(config: ClientConfig) -> tuple[str, str] | None:
+    """Return Google's limit on logins, unless the client is set to use something else."""
+    # A method in the settings takes precedence over the variables.
+    if config.has_setting("selected(Auth)?Type="):
+        uses_other_method = not config.has_setting("selected(Auth)?Type=oauth-personal")
+    else:
+        has_key = config.has_setting("GEMINI_API_KEY=|GOOGLE_GENAI_USE_VERTEXAI=true")
+        uses_other_method = has_key and not config.has_setting("GOOGLE_GENAI_USE_GCA=true")
+    if uses_other_method:
+        return None
+    # See https://github.com/google-gemini/gemini-cli/discussions/28017.
+    message = (
+        "Google announced that Gemini CLI serves no personal accounts (free, AI Pro or AI Ultra) "
+        "since June 18, 2026; waggle cannot tell which kind of account you have"
+    )
+    next_step = (
+        "With such an account, set GEMINI_API_KEY and choose the API key with /auth in `gemini`. "
+        "Ignore this if your organization has a Gemini Code Assist license."
+    )
+    return message, next_step
+
+
 GEMINI = Client(
     name="gemini",
     program="gemini",
@@ -160,6 +183,7 @@ GEMINI = Client(
         obeyed_globs=("**/.gemini/**", "**/gemini.md"),
         secret_files=(".gemini/settings.json", ".gemini/.env"),
     ),
+    find_login_limit=_find_login_limit,
     acp=AcpAgent(
         command="gemini --acp",
         install="npm install -g @google/gemini-cli",

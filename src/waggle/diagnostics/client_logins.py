@@ -8,6 +8,7 @@ import shutil
 import tempfile
 
 from waggle.agents import command_lines
+from waggle.agents.client_config.discovery import discover_client_config
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.clients import CLIENTS
 from waggle.clients.base import Client
@@ -33,6 +34,10 @@ def check_client_logins(repository: Repository, test_env: TestEnvironment) -> Di
     """Run the login check of each installed client inside the sandbox and outside it."""
     path = test_env.environ.get("PATH", "")
     installed = [client for client in CLIENTS if shutil.which(client.program, path=path)]
+    for client in installed:
+        config = discover_client_config(client.name, (), test_env.home, test_env.environ, None)
+        if limit := client.find_login_limit(config):
+            yield make_note(_CODE, *limit)
     try:
         base = commits.resolve_head_commit(repository) if installed else ""
     except WaggleError:  # without a commit there is nothing to start an agent on
