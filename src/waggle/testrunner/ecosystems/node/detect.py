@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-from fnmatch import fnmatchcase
 
 from msgspec import structs
 
@@ -12,6 +11,7 @@ from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and
 from waggle.testrunner.ecosystems.packages.formats import NODE_DEPENDENCY_KINDS
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
 from waggle.testrunner.ecosystems.readers.package_scripts import read_scripts
+from waggle.utils.globs import filter_matching_paths
 from waggle.utils.parsing import get_nested, get_table, parse_yaml
 
 _MANAGER_BY_LOCK_FILE = {
@@ -52,15 +52,14 @@ def list_workspace_members(project: Project) -> list[str]:
     declared = project.read_toml_or_json("package.json").get("workspaces")
     declared = get_nested(declared, "packages") or declared
     globs = [*_list_strings(declared), *_read_pnpm_globs(project)]
-    included = [os.path.normpath(glob) for glob in globs if not glob.startswith("!")]
-    excluded = [os.path.normpath(glob[1:]) for glob in globs if glob.startswith("!")]
-    manifests = (name for name in project.files if name.endswith("/package.json")) if globs else ()
-    return [
-        directory
-        for directory in map(os.path.dirname, manifests)
-        if any(fnmatchcase(directory, glob) for glob in included)
-        and not any(fnmatchcase(directory, glob) for glob in excluded)
-    ]
+    if not globs:
+        return []
+    included = [f"{os.path.normpath(glob)}/package.json" for glob in globs if glob[0] != "!"]
+    excluded = [f"{os.path.normpath(glob[1:])}/package.json" for glob in globs if glob[0] == "!"]
+    manifests = [name for name in project.files if name.endswith("/package.json")]
+    left_out = set(filter_matching_paths(manifests, excluded))
+    members = filter_matching_paths(manifests, included)
+    return [os.path.dirname(manifest) for manifest in members if manifest not in left_out]
 
 
 def _read_pnpm_globs(project: Project) -> list[str]:
@@ -74,7 +73,7 @@ def _read_pnpm_globs(project: Project) -> list[str]:
 def _list_strings(value: object) -> list[str]:
     if not isinstance(value, list):
         return []
-    return [item for item in value if isinstance(item, str)]
+    return [item for item in value if item and isinstance(item, str)]
 
 
 def _find_workspace_root(project: Project) -> Project:
