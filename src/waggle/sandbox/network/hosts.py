@@ -194,8 +194,9 @@ def explain_denied_hosts(denied_hosts: Collection[str]) -> tuple[str, str]:
 
 
 def describe_denied_hosts(denied_hosts: Collection[str]) -> str:
-    """Return a message that names `denied_hosts` and says how to allow them."""
-    return ". ".join(explain_denied_hosts(denied_hosts))
+    """Return a sentence that names `denied_hosts` and says how to allow them."""
+    cause, advice = explain_denied_hosts(denied_hosts)
+    return f"{cause}; {advice[0].lower()}{advice[1:]}"
 
 
 def find_url_rules(text: str) -> Iterator[HostRule]:
