@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Sequence
 
 from waggle.forge.driver import CHECK_LOG_BYTES_MAX
 from waggle.forge.log_excerpt import LINE_CHARS_MAX, select_lines
 from waggle.forge.untrusted_text import clean_text
-from waggle.secretscan.scanner import FINDINGS_MAX, SecretFinding
+from waggle.secretscan.line_redaction import REDACTED, Scanner, redact_secrets
 from waggle.state.forge_entries import CI_LOG_CHARS_MAX, COMMENT_CHARS_MAX
 from waggle.utils.text import sanitize_line
 
-Scanner = Callable[[str], Collection[SecretFinding]]
-REDACTED = "[removed: it may contain a secret]"
 _CUT_NOTICE = "\n[waggle left out the rest: too long.]"
 _LOG_LINES_MAX = 200_000
 _SCANNED_CHARS_MAX = 64_000
@@ -24,21 +22,6 @@ _TIMESTAMP = re.compile(
     r"\n\d{4}-\d\d-\d\dT[\d:.]+Z \w\w[OE]\+|^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z (?:\d\w[OE] )?",
     re.MULTILINE,
 )
-_PRIVATE_KEY = re.compile(
-    r"-----BEGIN [A-Z ]*PRIVATE KEY.*?(?:-----END [A-Z ]*PRIVATE KEY[A-Z ]*-----|\Z)", re.DOTALL
-)
-_END_OF_CUT_KEY = re.compile(r"\A.*-----END [A-Z ]*PRIVATE KEY[A-Z ]*-----", re.DOTALL)
-
-
-def redact_secrets(text: str, scan: Scanner) -> str:
-    """Replace private keys, and each line in which `scan` finds a secret."""
-    text = _END_OF_CUT_KEY.sub(REDACTED, _PRIVATE_KEY.sub(REDACTED, text))
-    findings = scan(text)
-    if len(findings) >= FINDINGS_MAX:
-        return REDACTED
-    suspect = {finding.line for finding in findings}
-    lines = enumerate(text.split("\n"), 1)
-    return "\n".join(REDACTED if number in suspect else line for number, line in lines)
 
 
 def _cut_safely(text: str, scan: Scanner) -> str:

@@ -6,8 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from waggle.forge.feedback_text import REDACTED, clean_comment, join_log_tails
+from waggle.forge.feedback_text import clean_comment, join_log_tails
 from waggle.forge.log_excerpt import GAP
+from waggle.secretscan.line_redaction import REDACTED
 from waggle.secretscan.scanner import scan_text
 from waggle.state.forge_entries import CI_LOG_CHARS_MAX, COMMENT_CHARS_MAX
 
