@@ -17,4 +17,5 @@ loose_objects   pack loose objects
 transport       fetch and push
 remote_errors   classify fetch and push failures and suggest a fix
 refusals        recognize the rule by which a host refused a push
+host_messages   extract what a host has printed during a push
 """

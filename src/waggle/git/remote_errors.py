@@ -295,7 +295,7 @@ def _classify_rejection(output: str) -> RemoteProblem:
     # git reports objects that fail the host's checks like a disk failure, as an "unpacker error".
     if cause not in {None, "protected"} or (cause and kind != "layout") or "fsck error" in output:
         kind = "denied"
-    explanation = _redact_credentials(" / ".join(list_explanation_lines(output)))
+    explanation = redact_credentials(" / ".join(list_explanation_lines(output)))
     link = sanitize_line(find_help_link(explanation), LINE_CHARS_MAX)
     return RemoteProblem(
         kind=kind,
@@ -345,9 +345,10 @@ def _summarize_stderr(stderr: str) -> str:
     lines = [line.strip() for line in stderr.splitlines() if line.strip()]
     relevant = [line for line in lines if not re.match(_NOISE_PATTERN, line)] or lines
     messages = (line.removeprefix("fatal: ").removesuffix(".") for line in relevant[-4:])
-    text = _redact_credentials(" / ".join(messages))
+    text = redact_credentials(" / ".join(messages))
     return sanitize_line(text[-TEXT_CHARS_MAX:], TEXT_CHARS_MAX)
 
 
-def _redact_credentials(text: str) -> str:
+def redact_credentials(text: str) -> str:
+    """Return `text` without the passwords and tokens in its URLs and headers."""
     return re.sub(_SECRETS_PATTERN, r"\1[..]", re.sub(_CREDENTIALS_PATTERN, "[..]@", text))

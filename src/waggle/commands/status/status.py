@@ -93,6 +93,7 @@ from waggle.utils.text import (
     shorten_prose,
 )
 from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
+from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice, load_host_notices
 from waggle.workqueue.scheduling import leaderboard
 
 LINES = 24
@@ -102,6 +103,7 @@ COLUMNS = 80
 ROWS_MAX = 3
 """How many remotes, and how many ranges of entries, the text output shows."""
 RUNNING_MAX = 10
+HOST_LINES_MAX = 6
 
 
 class RemoteShape(Model, frozen=True, kw_only=True):
@@ -215,6 +217,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """The tasks that were answered most recently, newest first."""
     chains: tuple[ChainSummary, ...] = ()
     """The chains of `decide` that were extended most recently, newest first."""
+    host_notices: tuple[HostNotice, ...] = ()
+    """What the host said when this clone last pushed each target, if it said anything."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -231,6 +235,8 @@ def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
     yield from _format_races([race for race in result.open_races if race.finding.needs_person])
     yield from format_pending_decisions(result.work) if result.work else ()
     yield from format_notices(result.notices)
+    for notice in result.host_notices:
+        yield from format_host_notice(notice, HOST_LINES_MAX)
     yield from format_effect_tasks(result.effects[:ROWS_MAX])
     if len(result.effects) > ROWS_MAX:
         yield f"… {len(result.effects) - ROWS_MAX} more effects: `waggle effects`"
@@ -365,6 +371,7 @@ def status(context: Context) -> StatusShape:
         open_races=_list_races_with_findings(context),
         answers=list_latest_answers(space, RECENT_CANDIDATES, ROWS_MAX),
         chains=list_chains(space),
+        host_notices=load_host_notices(space.store_dir),
     )
 
 

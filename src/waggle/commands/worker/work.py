@@ -48,6 +48,7 @@ from waggle.utils.model import Model
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 from waggle.workqueue.monitoring.monitor import WorkerMonitor, monitor_worker
 from waggle.workqueue.monitoring.notifier import Notifier
@@ -89,6 +90,8 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
     """Which reviews stay owed because the reviewers failed, and what to do about it."""
     high_risk: tuple[RiskyChange, ...] = ()
     """Those of `landed` whose risk a reviewer graded as high."""
+    host_notices: tuple[HostNotice, ...] = ()
+    """What the host said when it accepted the latest landings, with each text only once."""
 
 
 Worked = QueueRunResult  # the released name
@@ -107,6 +110,8 @@ def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
         yield "next: `waggle forge sync` tries again; nothing was lost"
     elif any(task.pull_request and task.pull_request.state == "open" for task in result.forge):
         yield "next: review and merge the pull requests; `waggle work` acts on their CI and reviews"
+    for notice in result.host_notices:
+        yield from format_host_notice(notice)
     if result.not_started:
         yield f"not started: {sanitize_line(result.not_started, 2000)}"
     if result.not_reviewed and result.not_reviewed != result.not_landed:
@@ -211,7 +216,7 @@ def _process_queue(
                 monitor,
                 departure,
             )
-            summary, branch = context.run_async(worker_run)
+            summary, branch, host_notices = context.run_async(worker_run)
         except (KeyboardInterrupt, asyncio.CancelledError) as error:
             raise WaggleError(
                 "interrupted",
@@ -233,6 +238,7 @@ def _process_queue(
         not_started=summary.not_started,
         pushed=summary.is_pushed,
         effects=tuple(row for row in list_effect_tasks(context.space) if row.task in states),
+        host_notices=host_notices,
     )
 
 
@@ -286,7 +292,7 @@ async def _run_worker(
     companion: ForgePoller | None,
     monitor: WorkerMonitor,
     departure: Departure,
-) -> tuple[WorkerSummary, BranchShape]:
+) -> tuple[WorkerSummary, BranchShape, tuple[HostNotice, ...]]:
     remote_errors = departure.remote_errors
     config = worker_factory.build_config(loaded_policy, effective_policy, onto)
     worker_context = WorkerContext(
@@ -318,4 +324,5 @@ async def _run_worker(
     )
     async with worker_factory.logins.keep_synced():
         summary = await departure.run_supervised(worker, shutdown)
-    return summary, build_branch_model(context.space, summary.snapshot)
+    branch = build_branch_model(context.space, summary.snapshot)
+    return summary, branch, tuple(worker.branch_tester.host_notices)

@@ -9,11 +9,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.errors import WaggleError
+from waggle.git.host_messages import extract_host_message
 from waggle.git.locate import Repository
 from waggle.git.remote import normalize_url
 from waggle.git.remote_errors import RemoteProblem
 from waggle.git.subprocess_git import Git, GitFailedError
 from waggle.git.transport import classify_push_failure
+from waggle.utils.process import ProcessResult
 from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.integration import push_errors, remote_branches
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings, save_settings
@@ -221,20 +223,25 @@ def find_checkout_dir(repository: Repository, ref: str) -> str | None:
 
 def move_target(
     repository: Repository, target: Target, tip: str, environ: Mapping[str, str]
-) -> None:
+) -> str:
     """Atomically move the target from the commit that the branch was built on to the tested `tip`.
+
+    Return what the host has printed, which is untrusted.
 
     Raise `busy` if the target has moved since, `not_allowed` if the remote refuses the push, and
     `would_lose` if local changes are in the way. Raise `unreachable` if the outcome is unknown.
     """
     if target.remote is None:
         _move_local_branch(repository, target, tip)
-        return
+        return ""
     ref = f"refs/heads/{target.name}"
     lease = f"--force-with-lease={ref}:{target.commit}"
-    if failure := push_refs(repository, target.remote, {ref: tip}, environ, lease):
+    result = _run_push(repository, target.remote, {ref: tip}, environ, lease)
+    if result.status != 0:
+        failure = classify_push_failure(result)
         raise _make_push_error(repository, target.remote, target, tip, failure)
     open_common_git(repository).run("update-ref", "--no-deref", target.ref, tip)
+    return extract_host_message(result.stderr)
 
 
 def build_update_command(repository: Repository, target: Target, tip: str) -> str:
@@ -258,12 +265,22 @@ def push_refs(
     *options: str,
 ) -> RemoteProblem | None:
     """Push `refs` (name to commit) to a remote, and return the failure or None on success."""
+    result = _run_push(repository, remote, refs, environ, *options)
+    return None if result.status == 0 else classify_push_failure(result)
+
+
+def _run_push(
+    repository: Repository,
+    remote: str,
+    refs: Mapping[str, str],
+    environ: Mapping[str, str],
+    *options: str,
+) -> ProcessResult:
     specs = [f"{commit}:{name}" for name, commit in refs.items()]
     # git refuses to push single refs to a remote that is configured as a mirror.
     settings = () if "=" in remote else ("-c", f"remote.{remote}.mirror=false")
     arguments = (*settings, "push", "--porcelain", "--no-follow-tags", *options, remote, *specs)
-    result = remote_branches.run_transfer(repository, environ, *arguments)
-    return None if result.status == 0 else classify_push_failure(result)
+    return remote_branches.run_transfer(repository, environ, *arguments)
 
 
 def find_separate_push_url(repository: Repository, remote: str) -> str | None:

@@ -27,6 +27,7 @@ from waggle.workqueue.integration.branch import parse_landed_candidates
 from waggle.workqueue.integration.commit_message import append_trailers
 from waggle.workqueue.integration.refs import move_refs_to_rewritten_tip
 from waggle.workqueue.landing.commit_hooks import run_commit_hooks
+from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.settings.git_policy import find_required_signoff_trailer, requires_signature
 from waggle.worktree import run_dirs
@@ -43,6 +44,13 @@ class HookRejectedError(FailedError):
 
     candidate = ""
     rejection = ""
+
+
+class MovedTarget(Struct, frozen=True):
+    """The commit that a target has moved to, and what its host said about that."""
+
+    commit: str
+    host_notice: HostNotice | None
 
 
 class _Commit(Struct, frozen=True, kw_only=True):
@@ -66,8 +74,8 @@ async def land_commits(
     *,
     environments: EnvironmentCache | None = None,
     run_hooks: bool = True,
-) -> str:
-    """Have `mover` land the tested `tip`, after hooks and signing, and return the new commit.
+) -> MovedTarget:
+    """Have `mover` land the tested `tip`, after hooks and signing.
 
     Raise the same errors as applying the policy and moving the target. The target moves atomically.
     """
@@ -83,11 +91,11 @@ async def land_commits(
     repository = test_env.repository
     if run_hooks and mover.target.remote:
         await asyncio.to_thread(announce_skipped_push_hook, repository, environ, mover.warn)
-    await asyncio.to_thread(mover.move_and_record, commit, environ)
+    notice = await asyncio.to_thread(mover.move_and_record, commit, environ)
     await asyncio.to_thread(
         move_refs_to_rewritten_tip, repository, mover.target.selector, tip, commit
     )
-    return commit
+    return MovedTarget(commit, notice)
 
 
 def announce_skipped_push_hook(

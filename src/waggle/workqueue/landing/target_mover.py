@@ -22,6 +22,7 @@ from waggle.state.branch import (
 )
 from waggle.workqueue.integration.remote_branches import fetch_branch
 from waggle.workqueue.integration.target import Target, move_target
+from waggle.workqueue.landing.host_notices import HostNotice, record_host_notice
 from waggle.worktree import lfs
 
 _REFUSAL_CODES = frozenset({"busy", "not_allowed", "would_lose"})
@@ -40,8 +41,11 @@ class TargetMover(Struct, frozen=True, kw_only=True):
     is_unattended: bool = False
     """Whether no person asked for it, so that it must wait while the log cannot be sent."""
 
-    def move_and_record(self, commit: str, environ: Mapping[str, str]) -> None:
-        """Move the target to `commit`, after its Git LFS content. Raise as `move_target` does."""
+    def move_and_record(self, commit: str, environ: Mapping[str, str]) -> HostNotice | None:
+        """Move the target to `commit`, after its Git LFS content, and return the host's notice.
+
+        Raise as `move_target` does.
+        """
         target = self.target
         with self.open_space() as space:
             if target.remote:
@@ -50,12 +54,14 @@ class TargetMover(Struct, frozen=True, kw_only=True):
                 )
             self._record_intent(space, commit, environ)
             try:
-                move_target(space.repository, target, commit, environ)
+                message = move_target(space.repository, target, commit, environ)
             except WaggleError as error:
                 if error.code in _REFUSAL_CODES:
                     self._record_and_send(space, LandingRefused, commit)
                 raise
+            notice = record_host_notice(space, target.remote or "", target.name, commit, message)
             self._record_and_send(space, ResultLanded, commit)
+        return notice
 
     def _record_intent(self, space: LocalSpace, commit: str, environ: Mapping[str, str]) -> None:
         target = self.target

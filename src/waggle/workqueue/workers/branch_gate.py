@@ -25,7 +25,13 @@ from waggle.state.branch import (
 from waggle.testrunner.verdicts.gate import record_verdict
 from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.text import format_count, format_test_names, format_truncated_list, shorten_id
+from waggle.utils.text import (
+    format_count,
+    format_test_names,
+    format_truncated_list,
+    quote_untrusted,
+    shorten_id,
+)
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.bisection import (
     Culprit,
@@ -37,6 +43,7 @@ from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import read_tree_test_results
 from waggle.workqueue.integration.model import GATE_VERSION, QueueState
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
+from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.workqueue.landing.landing import HookRejectedError, land_commits
 from waggle.workqueue.landing.landing_plan import explain_moving_target
 from waggle.workqueue.landing.target_mover import TargetMover
@@ -55,6 +62,9 @@ BATCH_MAX = 6
 UNBATCHED_RUNS = 4
 """Nothing waits once the end time leaves room for fewer test runs than a bisection may need."""
 UNBATCHED_MS_MIN = 120_000
+HOST_NOTICES_MAX = 5
+"""A host that prints another text for each push must not fill the summary."""
+HOST_WARNING_BYTES_MAX = 1000
 
 
 class Urgency(Struct, frozen=True, kw_only=True):
@@ -118,6 +128,8 @@ class BranchTester:
         self.tests = tests
         self.active_job: asyncio.Task[None] | None = None
         self.landed: list[str] = []
+        self.host_notices: list[HostNotice] = []
+        """What the host has said about the latest landings, with each text only once."""
         self._last_refusal = "", ""
         """The last tip that could not land, and the reason."""
         self._retry_landing_ms = 0
@@ -430,7 +442,7 @@ class BranchTester:
             is_unattended=True,
         )
         try:
-            await land_commits(
+            moved = await land_commits(
                 self.tests.test_env,
                 mover,
                 snapshot.tip,
@@ -459,7 +471,17 @@ class BranchTester:
         remote, name = snapshot.target.remote, snapshot.target.name
         where = f"pushed to {remote}/{name}" if remote else f"on {name}"
         self._notify("landed", f"{candidates} {where}")
+        if moved.host_notice:
+            self._report_host_notice(moved.host_notice)
         self._wakeup.set()
+
+    def _report_host_notice(self, notice: HostNotice) -> None:
+        """Keep `notice` for the summary, and warn now, because the worker may run for days."""
+        others = [item for item in self.host_notices if item.lines != notice.lines]
+        if len(others) == len(self.host_notices):
+            text = quote_untrusted(" / ".join(notice.lines), HOST_WARNING_BYTES_MAX)
+            self._notify("warning", f"{notice.remote} accepted the push, and said: {text}")
+        self.host_notices = [*others, notice][-HOST_NOTICES_MAX:]
 
     async def stop(self) -> None:
         if self.active_job is not None:

@@ -1,0 +1,79 @@
+"""What a host has said while it accepted a landing, such as that its rules were bypassed.
+
+waggle does not interpret the text. It stays in the store and out of the permanent log, because a
+host's hooks can print anything.
+"""
+
+from __future__ import annotations
+
+import os
+from functools import partial
+
+import msgspec
+
+from waggle.space import LocalSpace
+from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.model import Model
+from waggle.utils.text import format_count, sanitize_line
+
+LINES_MAX = 20
+LINE_CHARS_MAX = 300
+_NOTICES_FILE = "host-notices.json"
+
+
+class HostNotice(Model, frozen=True, kw_only=True):
+    """What the host printed when it accepted a push of the target branch."""
+
+    remote: str
+    branch: str
+    commit: str
+    lines: tuple[str, ...]
+    """Untrusted text, shortened and without secrets."""
+
+
+def record_host_notice(
+    space: LocalSpace, remote: str, branch: str, commit: str, message: str
+) -> HostNotice | None:
+    """Store and return `message` as the notice of `branch`. An empty one ends the last notice."""
+    stored = load_host_notices(space.store_dir)
+    notices = [item for item in stored if item.branch != branch]
+    notice = None
+    if message:
+        lines = _clean_message(space, message)
+        notice = HostNotice(remote=remote, branch=branch, commit=commit, lines=lines)
+        notices.append(notice)
+    if notices or stored:
+        write_cache_file(os.path.join(space.store_dir, _NOTICES_FILE), msgspec.json.encode(notices))
+    return notice
+
+
+def load_host_notices(store_dir: str) -> tuple[HostNotice, ...]:
+    """Return the notice of this clone's last push of each target, if that push had one."""
+    return read_cache_file(os.path.join(store_dir, _NOTICES_FILE), tuple[HostNotice, ...]) or ()
+
+
+def _clean_message(space: LocalSpace, message: str) -> tuple[str, ...]:
+    # `status` imports this module, and the scanner is slow to load.
+    from waggle.secretscan.line_redaction import redact_secrets
+
+    # Secrets go first, because a cut could leave a part of one that the scanner does not know.
+    redacted = redact_secrets(message, partial(space.scan_for_secrets, place="host's message"))
+    lines = [sanitize_line(line, LINE_CHARS_MAX) for line in redacted.split("\n")]
+    if len(lines) <= LINES_MAX:
+        return tuple(lines)
+    # The host's own notice can come before the output of its hooks, or after it.
+    kept = LINES_MAX // 2
+    gap = f"[{format_count(len(lines) - 2 * kept, 'line')} left out]"
+    return (*lines[:kept], gap, *lines[-kept:])
+
+
+def format_host_notice(notice: HostNotice, lines_max: int | None = None) -> list[str]:
+    """Return lines that quote `notice`, or its first `lines_max`, and point to pull requests."""
+    push = f"{notice.commit[:12]} on {sanitize_line(notice.branch)}"
+    shown = notice.lines[:lines_max]
+    lines = [f"{sanitize_line(notice.remote)} accepted {push}, and said:"]
+    lines += [f"  | {line}" for line in shown]
+    if hidden := len(notice.lines) - len(shown):
+        lines.append(f"  … {format_count(hidden, 'more line')}: `waggle status --json`")
+    lines.append("  to go through a pull request instead, land with `waggle land --as NAME`")
+    return lines
