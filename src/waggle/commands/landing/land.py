@@ -65,7 +65,9 @@ from waggle.workqueue.integration.task_targets import (
 )
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan, saved_settings
+from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
 from waggle.workqueue.landing.landing import (
+    MovedTarget,
     announce_skipped_push_hook,
     land_commits,
     rewrite_with_hooks_and_signing,
@@ -171,6 +173,8 @@ class Landed(Model, frozen=True, kw_only=True):
     """The number of candidates that did not land because they conflict or break the tests."""
     high_risk: tuple[RiskyChange, ...] = ()
     """The candidates that landed although a reviewer graded their risk as high."""
+    host_notice: HostNotice | None = None
+    """What the host said when it accepted the push of the target."""
 
 
 def _format_landed(result: Landed) -> Iterator[str]:
@@ -198,6 +202,14 @@ def _format_landed(result: Landed) -> Iterator[str]:
         yield from format_risky_changes(result.high_risk)
         if result.update_command:
             yield f"Your local branch has not moved. To update it, run `{result.update_command}`."
+    if result.host_notice:
+        yield from format_host_notice(result.host_notice)
+    yield from _format_what_did_not_land(result)
+    if result.text:
+        yield from ("Text for its pull request:", "", *result.text.splitlines())
+
+
+def _format_what_did_not_land(result: Landed) -> Iterator[str]:
     yield from format_untrusted_candidates(result.untrusted)
     yield from format_notices(result.notices)
     yield from format_other_targets(result.other_targets)
@@ -210,8 +222,6 @@ def _format_landed(result: Landed) -> Iterator[str]:
     if result.in_pull_requests:
         waiting = format_count(result.in_pull_requests, "candidate")
         yield f"Waiting for pull requests to be merged: {waiting}. See `waggle status`."
-    if result.text:
-        yield from ("Text for its pull request:", "", *result.text.splitlines())
 
 
 @operation(
@@ -288,16 +298,20 @@ def _land_snapshot(context: Context, snapshot: Snapshot, *, run_hooks: bool) -> 
     target, candidates = snapshot.target, snapshot.branch.candidates
     settings = load_or_create_work_settings(context.checkout, context.space, target.selector)
     report = _build_branch_report(context, snapshot)
-    commit = _land_commits_on_target(
+    moved = _land_commits_on_target(
         context, target, snapshot.tip, candidates, settings, run_hooks=run_hooks
     )
     for candidate in candidates:
         apply_shared_edits(context, candidate)
     changed = (*candidates, *snapshot.branch.reverted)
     refresh_snapshot(context, *(snapshot.queue.candidates[item].task for item in changed))
-    update_command = build_update_command(context.repository, target, commit)
-    high_risk = list_risky_changes(context.space, candidates)
-    return replace(report, commit=commit, update_command=update_command, high_risk=high_risk)
+    return replace(
+        report,
+        commit=moved.commit,
+        update_command=build_update_command(context.repository, target, moved.commit),
+        high_risk=list_risky_changes(context.space, candidates),
+        host_notice=moved.host_notice,
+    )
 
 
 def _count_forge_candidates(snapshot: Snapshot) -> int:
@@ -377,7 +391,7 @@ def _land_commits_on_target(
     work_settings: WorkSettings,
     *,
     run_hooks: bool = True,
-) -> str:
+) -> MovedTarget:
     environments, directory = open_hook_environments(context, work_settings, onto.commit)
     mover = TargetMover(
         target=onto,
@@ -411,11 +425,11 @@ def land_race_candidate(
     if tip != before and before == task.body.base:  # on any other base, all tests have just run
         suite = build_winner_suite(context, task)
         context.run_async(require_winner_to_pass_clean(suite, task, before, tip))
-    commit = _land_commits_on_target(context, target, tip, [candidate_id], work_settings)
+    moved = _land_commits_on_target(context, target, tip, [candidate_id], work_settings)
     apply_shared_edits(context, candidate_id)
     return Landed(
         branch=target.name,
-        commit=commit,
+        commit=moved.commit,
         before=before,
         results=[candidate_id],
         text="",
