@@ -110,6 +110,8 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     """Reserves a task in the ledger, if there is one. Returns False if another device has it."""
     unreserve: Callable[[str], None] = lambda _task: None
     """Releases that reservation."""
+    get_failed_fetch: Callable[[], str] = lambda: ""
+    """Returns why the last `sync` could not read a remote, or "" if it read them all."""
     companion: Companion | None = None
     effects: EffectContext | None = None
     observe: Callable[[Snapshot, int], None] = lambda _snapshot, _running: None
