@@ -73,7 +73,7 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
     """The candidates that it landed on the target."""
     branch: BranchShape
     not_landed: str | None = None
-    """Why the branch did not land, if landing was requested and failed."""
+    """Why the branch did not land, if landing was requested and failed or is held."""
     forge: tuple[LinkedTask, ...] = ()
     """The unfinished tasks that have an issue or a pull request."""
     forge_problems: tuple[ForgeProblem, ...] = ()
@@ -294,13 +294,15 @@ async def _run_worker(
     departure: Departure,
 ) -> tuple[WorkerSummary, BranchShape, tuple[HostNotice, ...]]:
     remote_errors = departure.remote_errors
+    background_sync = build_background_sync(context, remote_errors)
     config = worker_factory.build_config(loaded_policy, effective_policy, onto)
     worker_context = WorkerContext(
         repository=context.repository,
         environ=context.environ,
         open_space=context.open_space,
         sync=monitor.wrap_sync(partial(sync_and_check_invitation, context, remote_errors)),
-        send=build_background_sync(context, remote_errors).send_own_log,
+        send=background_sync.send_own_log,
+        get_failed_fetch=background_sync.get_failed_fetch,
         sign_off=departure.sign_off,
         reload_config=worker_factory.reload_config,
         now_ms=context.runtime.now_ms,

@@ -17,7 +17,7 @@ from waggle.git.locate import Repository
 from waggle.merge.tree_merge import MergeCache
 from waggle.ranking.verdicts import format_verdict
 from waggle.testrunner.runs.settings import Excuses
-from waggle.utils.text import format_test_names
+from waggle.utils.text import format_count, format_test_names
 from waggle.workqueue.integration.branch import Branch, build_branches
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.settings.ci_files import explain_ci_change
@@ -30,6 +30,7 @@ class LandingRules:
     def __init__(self, repository: Repository, queue_state: QueueState, onto: str) -> None:
         self._repository = repository
         self._tasks = queue_state.tasks
+        self._candidates = queue_state.candidates
         self._onto = onto
 
     @cached_property
@@ -63,6 +64,39 @@ class LandingRules:
         if not reason and not candidate.lacks_agent_review:  # that review will grade it
             reason = self._policy.explain_risk_hold(candidate.risk)
         return reason
+
+    def explain_shared_hold(self, in_review: Sequence[QueuedCandidate]) -> str:
+        """Return why the project, and not their own content, holds changes `in_review`, or ""."""
+        if not in_review:
+            return ""
+        if self._policy is None:
+            return (
+                f"the target's {POLICY_FILE} is invalid, so every change waits for approval. "
+                "`waggle next` shows the mistake; correct it on the target"
+            )
+        reasons = [_explain_unexcused_failures(item, self._policy) for item in in_review]
+        if held := [reason for reason in reasons if reason]:
+            return (
+                f"the target's failing tests hold {format_count(len(held), 'change')}. For the "
+                f"first, {held[0]}. Correct the set-up or commit the `known_failures` line that it "
+                "prints, and run the command again"
+            )
+        # One change that no test saw may be unusual. If all are like that, the tests are blind.
+        verdicts = [item.verdict for item in in_review if item.verdict]
+        untested = [verdict for verdict in verdicts if verdict.is_untested]
+        if len(untested) == len(in_review) > 1 and not self._has_accepted_change_since(in_review):
+            return (
+                f"the tests could check none of the last {len(untested)} changes (the first: "
+                f"{untested[0].reason}). `waggle doctor` examines the set-up, and `waggle "
+                "status` lists the changes to approve"
+            )
+        return ""
+
+    def _has_accepted_change_since(self, candidates: Sequence[QueuedCandidate]) -> bool:
+        """Return whether the tests have accepted any code since the first of `candidates`."""
+        first_at = min(item.at for item in candidates)
+        later = [item.verdict for item in self._candidates.values() if item.at > first_at]
+        return any(verdict and verdict.kind in {"verified", "unverified"} for verdict in later)
 
 
 def _explain_unexcused_failures(candidate: QueuedCandidate, policy: WorkPolicy) -> str:

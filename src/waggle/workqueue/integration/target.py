@@ -21,6 +21,8 @@ from waggle.workqueue.integration import push_errors, remote_branches
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings, save_settings
 from waggle.worktree.commits import open_common_git
 
+_MOVED = "has moved since it was tested"
+
 
 class Target(Struct, frozen=True, kw_only=True):
     """The branch that candidates land on, either on a remote or only in this repository."""
@@ -303,15 +305,10 @@ def _make_push_error(
             f"Bring {target.name} to the same commit in both places first. Alternatively, "
             f"{use_pull_request}",
         )
-    if failure.kind in {"rewound", "busy"}:
-        problem = "has moved since it was tested"
-        if failure.kind == "busy":
-            problem = f"could not be updated just now ({failure.text})"
-        return WaggleError(
-            "busy",
-            f"{target.name} {problem}; nothing landed",
-            "Run the command again to rebuild the branch on the new target and retest it.",
-        )
+    if failure.kind == "rewound":
+        return _make_retry_error(target, _MOVED)
+    if failure.kind == "busy":
+        return _make_retry_error(target, f"could not be updated just now ({failure.text})")
     if not push_errors.is_refused(failure):
         return push_errors.make_unconfirmed_push_error(remote, target.name, failure)
     next_step = push_errors.advise_on_refused_push(
@@ -324,8 +321,19 @@ def _make_push_error(
     )
 
 
+def _make_retry_error(target: Target, problem: str) -> WaggleError:
+    return WaggleError(
+        "busy",
+        f"{target.name} {problem}; nothing landed",
+        "Run the command again to rebuild the branch on the new target and retest it.",
+    )
+
+
 def _move_local_branch(repository: Repository, target: Target, tip: str) -> None:
     """Move a local-only branch, and update its working tree if it is checked out."""
+    # After a reset, a fast-forward would succeed, and bring back the commits that were removed.
+    if open_common_git(repository).find_commit(target.ref) != target.commit:
+        raise _make_retry_error(target, _MOVED)
     directory = find_checkout_dir(repository, target.ref)
     if directory is None:
         open_common_git(repository).run("update-ref", target.ref, tip, target.commit)

@@ -22,6 +22,7 @@ from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import BranchPrefix, QueueState
 from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.landing.landing_holds import UNBLOCK_STEP
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.worktree import commits
 
@@ -193,7 +194,7 @@ def _require_unblocked_branch(snapshot: Snapshot) -> None:
         raise WaggleError(
             "failed",
             f"nothing landed: {snapshot.branch.blocked_reason}",
-            "Revert it manually with `git revert`, or approve the candidate again.",
+            UNBLOCK_STEP,
         )
 
 

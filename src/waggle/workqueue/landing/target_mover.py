@@ -23,6 +23,7 @@ from waggle.state.branch import (
 from waggle.workqueue.integration.remote_branches import fetch_branch
 from waggle.workqueue.integration.target import Target, move_target
 from waggle.workqueue.landing.host_notices import HostNotice, record_host_notice
+from waggle.workqueue.landing.landing_holds import require_no_hold, require_still_wanted
 from waggle.worktree import lfs
 
 _REFUSAL_CODES = frozenset({"busy", "not_allowed", "would_lose"})
@@ -39,12 +40,12 @@ class TargetMover(Struct, frozen=True, kw_only=True):
     """Pushes this device's log, and returns whether every remote has it."""
     warn: Callable[[str], None]
     is_unattended: bool = False
-    """Whether no person asked for it, so that it must wait while the log cannot be sent."""
+    """Whether no person asked for it, so that a pause or an unsent log stops it."""
 
     def move_and_record(self, commit: str, environ: Mapping[str, str]) -> HostNotice | None:
         """Move the target to `commit`, after its Git LFS content, and return the host's notice.
 
-        Raise as `move_target` does.
+        Raise as `move_target` does, and if the log no longer allows the landing.
         """
         target = self.target
         with self.open_space() as space:
@@ -52,6 +53,8 @@ class TargetMover(Struct, frozen=True, kw_only=True):
                 lfs.push_content_of_commits(
                     space.repository, target.remote, target.commit, commit, environ
                 )
+            require_no_hold(space, is_unattended=self.is_unattended)
+            require_still_wanted(space, self.candidates)
             self._record_intent(space, commit, environ)
             try:
                 message = move_target(space.repository, target, commit, environ)
@@ -65,7 +68,7 @@ class TargetMover(Struct, frozen=True, kw_only=True):
 
     def _record_intent(self, space: LocalSpace, commit: str, environ: Mapping[str, str]) -> None:
         target = self.target
-        if self.is_unattended and target.remote and target.is_stale:
+        if target.remote and target.is_stale:
             # A push to a remote that does not answer would only leave the landing in doubt.
             outcome = fetch_branch(space.repository, target.remote, target.name, environ)
             if outcome != "fetched":

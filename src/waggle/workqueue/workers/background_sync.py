@@ -37,6 +37,8 @@ LOCAL_POLL_INTERVAL_S = 2.0
 """The refresh interval when there is no remote. Other local processes may still write."""
 _LFS_KEY = "Git LFS"
 """The key in `remote_errors` for uploads. No remote's name contains a space."""
+_FETCH_KEY = "last fetch"
+"""The key in `remote_errors` for why the last sync could not read a remote. A send leaves it."""
 
 
 class BackgroundSync(Struct, frozen=True):
@@ -55,6 +57,7 @@ class BackgroundSync(Struct, frozen=True):
         with self.open_space() as space:
             remotes = space.list_log_remotes()
             if not remotes:
+                self.remote_errors.pop(_FETCH_KEY, None)
                 return LOCAL_POLL_INTERVAL_S  # there is no remote, so this device works alone
             report, _ = self._exchange_logs(space, remotes, TIMEOUT_S)
             if duplicates := remove_duplicate_tasks(space, self.resolve_agent()):
@@ -73,6 +76,10 @@ class BackgroundSync(Struct, frozen=True):
             ),
             default=LOCAL_POLL_INTERVAL_S,
         )
+
+    def get_failed_fetch(self) -> str:
+        """Return why the last sync could not read one of the remotes, or "" if it read them all."""
+        return self.remote_errors.get(_FETCH_KEY, "")
 
     def send_own_log(self, timeout_s: float = TIMEOUT_S) -> bool:
         """Send this device's log without receiving; return whether every remote has all of it."""
@@ -145,6 +152,7 @@ class BackgroundSync(Struct, frozen=True):
             report = git_sync.send(remotes)
         else:
             report = git_sync.sync(remotes)
+            self.remote_errors[_FETCH_KEY] = _explain_failed_fetch(report)
             for message in archive_when_due(space, transport, remotes, report):
                 self.emit("remote", message)
         self._report_changed_errors(report)
@@ -161,3 +169,11 @@ class BackgroundSync(Struct, frozen=True):
                 self.emit("remote", message + advice)
             elif previous_kind and not kind:
                 self.emit("remote", f"{remote.remote} is reachable again")
+
+
+def _explain_failed_fetch(report: Report) -> str:
+    # Each remote counts, because another device may have reached only the one that failed here.
+    for remote in report.remotes:
+        if remote.trouble and not remote.fetched:
+            return f"the log could not be fetched from {remote.remote} ({remote.trouble.kind})"
+    return ""

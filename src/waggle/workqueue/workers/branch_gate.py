@@ -45,6 +45,11 @@ from waggle.workqueue.integration.model import GATE_VERSION, QueueState
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
 from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.workqueue.landing.landing import HookRejectedError, land_commits
+from waggle.workqueue.landing.landing_holds import (
+    explain_project_hold,
+    require_fetched_log,
+    require_no_hold,
+)
 from waggle.workqueue.landing.landing_plan import explain_moving_target
 from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -132,6 +137,10 @@ class BranchTester:
         """What the host has said about the latest landings, with each text only once."""
         self._last_refusal = "", ""
         """The last tip that could not land, and the reason."""
+        self._is_refusal_a_hold = False
+        """Whether that reason ends with its condition, as a pause does, without a delay."""
+        self._last_test_error = "", ""
+        """The tree and the error of the last test run, if that gave no result."""
         self._retry_landing_ms = 0
         self._landing_delay_s = RETRY_DELAY_S
         self._settled_ms = space.runtime.now_ms()
@@ -152,18 +161,34 @@ class BranchTester:
 
     def has_landable_commits(self, snapshot: Snapshot) -> bool:
         """Return whether the branch has commits, and landing its tip has not already failed."""
-        return bool(snapshot.branch.commits) and snapshot.tip != self._last_refusal[0]
+        if not snapshot.branch.commits:
+            return False
+        if snapshot.tip != self._last_refusal[0]:
+            return True
+        return self._is_refusal_a_hold and not self._explain_hold()
+
+    def _explain_hold(self) -> str:
+        """Return why this worker may land nothing now, or "" if it may."""
+        try:
+            require_fetched_log(self._context.get_failed_fetch())
+            require_no_hold(self.space, is_unattended=True)
+        except WaggleError as error:
+            return f"{error.message}. {error.next_step}"
+        return ""
 
     def get_landing_refusal(self, snapshot: Snapshot) -> str | None:
-        """Return why the branch's current tip could not land, or None if that has not failed."""
+        """Return why the branch's current tip could not land, or what holds all changes."""
         tip, reason = self._last_refusal
         landable = snapshot.for_unattended_landing()
         if landable.branch.commits and landable.tip == tip:
             return reason
+        tree, error = self._last_test_error
+        if tree in landable.trees and landable.branch.commits and not landable.is_cleared_to_land:
+            return f"the branch could not be tested: {error}"
         for task, doubt in snapshot.list_doubts().items():
             if timestamp_to_millis(doubt.started_at) <= self._settled_ms:
                 return f"task {shorten_id(task)}: {snapshot.list_notices()[task]}"
-        return None
+        return explain_project_hold(self.space.repository, snapshot) or None
 
     async def follow_target(self, snapshot: Snapshot) -> None:
         """Run the first baseline, and leave later ones to `test_or_land`."""
@@ -265,11 +290,13 @@ class BranchTester:
                 reason = "the tests fail without the changes that wait for `waggle land`"
             self._report_cannot_land(snapshot, reason)
             return False
-        self.active_job = asyncio.create_task(
-            self._land_branch(snapshot, environ)
-            if snapshot.is_cleared_to_land
-            else self._test_tree(snapshot, len(snapshot.tips) - 1)
-        )
+        if not snapshot.is_cleared_to_land:
+            self.active_job = asyncio.create_task(self._test_tree(snapshot, len(snapshot.tips) - 1))
+            return True
+        if hold := self._explain_hold():
+            self._report_cannot_land(snapshot, hold, is_hold=True)
+            return False
+        self.active_job = asyncio.create_task(self._land_branch(snapshot, environ))
         return True
 
     def _is_landing_due(self, snapshot: Snapshot) -> bool:
@@ -346,10 +373,12 @@ class BranchTester:
             with run_in_background(claims.hold(tree)):
                 check = await self.tests.run_on_branch(snapshot.get_prefix(index))
             self.space.append(Draft(body=check), self.by)
+            self._last_test_error = "", ""
             self._wakeup.set()
             self._notify("tested", f"{description}: {self._describe_tree_test_result(check)}")
         except WaggleError as error:
-            self._notify("warning", f"{error.message}. {error.next_step}")
+            self._last_test_error = tree, f"{error.message}. {error.next_step}"
+            self._notify("warning", self._last_test_error[1])
             await asyncio.sleep(RETRY_DELAY_S)
 
     def _describe_tree_test_result(self, check: TreeCheck) -> str:
@@ -424,12 +453,16 @@ class BranchTester:
         self._notify("unfit", message, snapshot.queue.candidates[candidate].task)
         self._wakeup.set()
 
-    def _report_cannot_land(self, snapshot: Snapshot, reason: str) -> None:
+    def _report_cannot_land(
+        self, snapshot: Snapshot, reason: str, *, is_hold: bool = False
+    ) -> None:
         """Report why the current tip cannot land, unless that was already reported."""
         refusal = snapshot.tip, reason
         if refusal != self._last_refusal:
             self._notify("warning", reason)
+            self._wakeup.set()  # a worker that has nothing else to do can exit now
         self._last_refusal = refusal
+        self._is_refusal_a_hold = is_hold
 
     async def _land_branch(self, snapshot: Snapshot, environ: Mapping[str, str]) -> None:
         runner = self.tests.runner

@@ -1,0 +1,100 @@
+"""The conditions that stop every landing, whatever the tests and reviews of its changes say."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.ranking.candidates import get_task_id
+from waggle.space import LocalSpace
+from waggle.state.pauses import find_active_pause
+from waggle.utils.text import sanitize_line, shorten_id
+from waggle.view.pools import is_enrolled
+from waggle.view.trust import get_trusted_replicas, list_replicas_with_future_entries
+from waggle.workqueue.integration.landing_rules import LandingRules
+from waggle.workqueue.integration.loader import load_queue_state
+from waggle.workqueue.scheduling.snapshot import Snapshot
+
+UNBLOCK_STEP = "Revert it manually with `git revert`, or approve the candidate again."
+
+
+def require_fetched_log(failed_fetch: str) -> None:
+    """Raise `unreachable` if there is a `failed_fetch`, which says why the last sync had one."""
+    if failed_fetch:
+        raise WaggleError(
+            "unreachable",
+            f"nothing landed, because a rejection may be missing here: {failed_fetch}",
+            "`waggle sync` shows more. Once that works, land again.",
+        )
+
+
+def require_no_hold(space: LocalSpace, *, is_unattended: bool) -> None:
+    """Raise if entries are held back, or if work is paused and the landing `is_unattended`."""
+    if devices := _list_devices_with_held_entries(space):
+        name = devices[0][:12]
+        raise WaggleError(
+            "environment",
+            f"nothing landed: device {name} has entries that are dated in the future, so they are "
+            "held back, and one may be a rejection or a pause",
+            "`waggle doctor` compares the clocks; correct the one that is wrong. Land again once "
+            "this device's clock has reached the time of those entries.",
+        )
+    pause = find_active_pause(space.refresh_view())
+    if pause and is_unattended:
+        reason = sanitize_line(pause.reason) or "no reason given"
+        raise WaggleError(
+            "not_allowed",
+            f"nothing landed, because work is paused: {reason}",
+            "`waggle resume` ends the pause, and `waggle land` lands during it.",
+        )
+
+
+def _list_devices_with_held_entries(space: LocalSpace) -> list[str]:
+    db = space.refresh_view()
+    trusted = get_trusted_replicas(db, space.replica)
+    # An invited worker can neither reject nor pause, and its clock must not stop the others.
+    return [
+        replica
+        for replica in list_replicas_with_future_entries(db)
+        if replica in trusted and not is_enrolled(db, replica)
+    ]
+
+
+def require_still_wanted(space: LocalSpace, candidates: Sequence[str]) -> None:
+    """Raise `busy` if a person has ruled out one of `candidates` since their branch was built.
+
+    Hooks, signing and uploads can take minutes.
+    """
+    db = space.refresh_view()
+    queue = load_queue_state(space, (), {get_task_id(db, item) for item in candidates})
+    for item in candidates:
+        candidate = queue.candidates.get(item)
+        if candidate is None:
+            change = "its device is no longer trusted"
+        elif candidate.rejected:
+            change = "it was rejected"
+        elif queue.tasks[candidate.task].dropped:
+            change = "its task was removed"
+        else:
+            continue
+        raise WaggleError(
+            "busy",
+            f"nothing landed: candidate {shorten_id(item)} was about to land, but {change}",
+            "Run the command again to land the rest.",
+        )
+
+
+def explain_project_hold(repository: Repository, snapshot: Snapshot) -> str:
+    """Return which state of the project keeps finished changes from landing, or "" if none does."""
+    if snapshot.branch.blocked_reason:
+        return f"{snapshot.branch.blocked_reason}. {UNBLOCK_STEP}"
+    queue = snapshot.queue
+    in_review = [
+        queue.candidates[item.candidate]
+        for item in snapshot.tasks.values()
+        if item.state == "review"
+        and item.candidate in queue.candidates
+        and not queue.tasks[item.task].is_from_forge
+    ]
+    return LandingRules(repository, queue, snapshot.target.commit).explain_shared_hold(in_review)

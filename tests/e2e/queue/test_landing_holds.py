@@ -1,0 +1,86 @@
+"""Nothing lands on an incomplete or outdated log, and a worker that is held says so."""
+
+import os
+import time
+
+import pytest
+
+from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.git.locate import find_repository
+from waggle.log.entry import Agent
+from waggle.space import Draft, LocalSpace, Runtime
+from waggle.state.registry import FOLDS
+from waggle.state.task_entries import TaskAdd
+from waggle.workqueue.integration.target import Target, move_target
+from waggle.workqueue.landing import landing
+
+
+def test_nothing_lands_while_only_the_fetch_of_the_log_fails(team):
+    log = team.directory / "log.git"
+    team.git("init", "-q", "--bare", str(log))
+    team.git("remote", "add", "log", log.as_uri())
+    team.json("init", "--remote", "log")
+    team.add_task("first")
+    team.work()
+    team.git("config", "remote.log.uploadpack", "false")
+
+    refusal = "the log could not be fetched from log"
+    assert refusal in team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
+    ran = team.waggle("land")
+    assert (ran.status, team.list_changes()) == (7, set())
+    assert refusal in ran.err
+
+    team.git("config", "--unset", "remote.log.uploadpack")
+    team.work("--land")
+    assert team.list_changes() == {"first"}
+
+
+def test_nothing_lands_while_a_trusted_devices_entries_are_in_the_future(team):
+    other = team.add_device()
+    team.add_task("first")
+    team.work()
+    fast = Runtime(now_ms=lambda: int(time.time() * 1000) + 3_600_000, entropy=os.urandom)
+    with LocalSpace(find_repository(str(other), {}), "main", FOLDS, fast) as space:
+        space.append(Draft(body=TaskAdd(title="later")), Agent(name="ann"))
+        space.commit_journal()
+    team.git("push", "-q", "origin", "refs/waggle/*:refs/waggle/*", cwd=other)
+    assert "dated in the future" in team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
+    assert (team.waggle("land").status, team.list_changes()) == (7, set())
+
+
+def test_a_pause_stops_a_workers_landing_but_not_a_persons(team):
+    team.add_task("first")
+    team.work()
+    team.json("pause", "--reason", "release day")
+    refusal = team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
+    assert "release day" in refusal
+    assert team.list_changes() == set()
+    team.follow_advice(refusal, -1)
+    assert team.list_changes() == {"first"}
+
+
+@pytest.mark.parametrize("command", ["reject", "remove"])
+def test_a_decision_that_arrives_during_the_hooks_stops_the_landing(team, monkeypatch, command):
+    task = team.add_task("first")
+    (result,) = team.work()["branch"]["results"]
+    decisions = {
+        "reject": ("reject", result["result"], "--reason", "wrong"),
+        "remove": ("task", "remove", task),
+    }
+
+    def decide(*_args):
+        assert team.start(*decisions[command]).finish().status == 0
+
+    monkeypatch.setattr(landing, "announce_skipped_push_hook", decide)
+    ran = team.waggle("land")
+    assert (ran.status, team.list_changes()) == (9, set())
+
+
+def test_a_landing_does_not_undo_a_reset_of_the_checked_out_branch(team):
+    removed = team.commit({"removed.txt": ""})
+    tip = team.commit({"new.txt": ""})
+    team.git("reset", "-q", "--hard", team.start_commit)
+    target = Target(name="main", remote=None, ref="refs/heads/main", commit=removed)
+    with pytest.raises(WaggleError, match="has moved"):
+        move_target(find_repository(str(team.repo_root), {}), target, tip, {})
+    assert team.git("rev-parse", "main") == team.start_commit
