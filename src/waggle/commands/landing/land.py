@@ -72,6 +72,7 @@ from waggle.workqueue.landing.landing import (
     land_commits,
     rewrite_with_hooks_and_signing,
 )
+from waggle.workqueue.landing.landing_holds import require_fetched_log
 from waggle.workqueue.landing.pull_request_branch import (
     require_overwritable_branch,
     require_valid_branch_name,
@@ -253,8 +254,7 @@ def land(
     """
     if as_ is not None:
         require_valid_branch_name(context.repository, as_)
-    # A candidate that was rejected on another device must not land.
-    build_background_sync(context).sync_and_get_next_delay()
+    _sync_before_landing(context, moves_target=as_ is None)
     if as_ is not None:
         return _push_branch(context, as_, what, onto or "", run_hooks=not no_verify)
     if what and _ID.fullmatch(what):
@@ -280,6 +280,14 @@ def land(
         notices=build_notices(context.space, notices),
         other_targets=count_tasks_of_other_targets(context.space, snapshot.target.name),
     )
+
+
+def _sync_before_landing(context: Context, *, moves_target: bool) -> None:
+    """Sync, because a candidate that was rejected on another device must not land."""
+    sync = build_background_sync(context)
+    sync.sync_and_get_next_delay()
+    if moves_target:  # a person still has to merge a branch for a pull request
+        require_fetched_log(sync.get_failed_fetch())
 
 
 def _choose_branch_argument(argument: str | None, option: str | None) -> str:
@@ -362,7 +370,7 @@ def _take_tested_snapshot(context: Context, onto: str, *, moves_target: bool = F
         refresh=refresh,
         load_settings=partial(load_or_create_work_settings, context.checkout, context.space, onto),
         run_tests=partial(_run_and_record_tests, context),
-        sync=build_background_sync(context).sync_and_get_next_delay,
+        sync=partial(_sync_before_landing, context, moves_target=moves_target),
         may_be_behind=may_be_behind,
     )
 
