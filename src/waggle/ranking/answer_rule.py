@@ -78,7 +78,14 @@ def _propose_by_ranking(tally: Tally) -> RuleProposal:
         return RuleProposal(QuestionAction.ASK_PERSON, "every answer was voted down")
     if tally.request is None:
         return RuleProposal(QuestionAction.CHOOSE, "", tuple(viable))
-    judged = tuple(filter(tally.is_judged, viable))
+    # An abstention is no approval. Without this, a tie-break could decide in the judge's place.
+    remaining = [item for item in viable if not tally.has_abstained(item)]
+    if not remaining:
+        return RuleProposal(
+            QuestionAction.ASK_JUDGE,
+            "the named judge abstained, so only one with another name can still vote",
+        )
+    judged = tuple(filter(tally.is_judged, remaining))
     if not judged:
         return RuleProposal(
             QuestionAction.ASK_JUDGE, "the remaining answers arrived after the judge had voted"

@@ -69,6 +69,11 @@ class Tally(Struct, frozen=True, kw_only=True):
         """The judges that were asked and have not voted on every answer that they were to see."""
         return self.list_owing(self.named_request) or self.list_owing(self.request)
 
+    @property
+    def needs_named_judge(self) -> bool:
+        """Whether the votes of judges that nobody has named cannot decide the question now."""
+        return any(map(self.has_abstained, self.viable))
+
     def list_owing(self, request: RequestedBallot | None) -> list[str]:
         """Return the judges that owe a vote on `request`."""
         if request is None:
@@ -85,6 +90,12 @@ class Tally(Struct, frozen=True, kw_only=True):
     def is_judged(self, conclusion: Conclusion) -> bool:
         """Return whether a judge has voted on `conclusion`, in any of the requested ballots."""
         return not conclusion.voters.isdisjoint(self.judges)
+
+    def has_abstained(self, conclusion: Conclusion) -> bool:
+        """Return whether the named judge has seen `conclusion`, and is neither for nor against."""
+        named = self.named_request.judges if self.named_request else ()
+        decided = conclusion.approvers | conclusion.objectors
+        return not conclusion.voters.isdisjoint(named) and decided.isdisjoint(named)
 
     def has_heard(self, voter: str) -> bool:
         """Return whether `voter`, given as `replica/name`, has voted on all that judges see."""

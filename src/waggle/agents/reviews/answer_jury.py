@@ -67,6 +67,13 @@ class Judges(Struct, frozen=True, kw_only=True):
             for name, spec in self.list_specs().items()
             if not tally.has_heard(f"{replica}/{name}")
         }
+        electors = {
+            name: spec
+            for name, spec in unheard.items()
+            if identify_voter(f"{replica}/{name}", decision.electorate) in decision.electorate
+        }
+        if not (self.named or decision.terms.lead) and tally.needs_named_judge:
+            return electors
         # A count needs no judge. Without one, only agreement makes an unnamed judge unnecessary.
         is_wanted = not decision.terms.lead and (self.named or len(tally.standing) > 1)
         if action is QuestionAction.ASK_JUDGE and tally.owing_judges and not unheard:
@@ -74,11 +81,7 @@ class Judges(Struct, frozen=True, kw_only=True):
             return self.list_specs()
         if action is QuestionAction.ASK_JUDGE or (action is QuestionAction.CHOOSE and is_wanted):
             return unheard
-        return {
-            name: spec
-            for name, spec in unheard.items()
-            if identify_voter(f"{replica}/{name}", decision.electorate) in decision.electorate
-        }
+        return electors
 
 
 def may_decide(space: LocalSpace, task: Task) -> bool:
