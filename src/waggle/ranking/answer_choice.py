@@ -58,6 +58,8 @@ class AnswerDecision(Struct, frozen=True):
     chosen: BallotCandidate | None = None
     hold: str = ""
     """Why the task stays open until a person or its voters act, with the next step."""
+    late_hold: str = ""
+    """What will hold it if the attempts that it lacks do not come."""
     conflict: str = ""
     """How devices have acted on different answers, with the next step."""
     in_review: BallotCandidate | None = None
@@ -184,7 +186,10 @@ def _add_hold(decision: AnswerDecision) -> AnswerDecision:
     steps.append("editing the task asks again")
     if len(steps) > 1:
         steps[-1] = f"and {steps[-1]}"
-    return replace(decision, hold=f"{proposal.reason}; {', '.join(steps)}")
+    hold = f"{proposal.reason}; {', '.join(steps)}"
+    if tally.unasked_judges and decision.propose().action is QuestionAction.SAMPLE:
+        return replace(decision, late_hold=hold)  # the judge is not due yet
+    return replace(decision, hold=hold)
 
 
 def _explain_held_choice(evidence: AnswerEvidence, choices: Sequence[BallotCandidate]) -> str:

@@ -76,6 +76,11 @@ def _propose_by_ranking(tally: Tally) -> RuleProposal:
         return RuleProposal(QuestionAction.ASK_PERSON, "there is no answer that can be chosen")
     if not viable:
         return RuleProposal(QuestionAction.ASK_PERSON, "every answer was voted down")
+    if unasked := tally.unasked_judges:
+        name = get_writer_name(unasked[0])
+        return RuleProposal(
+            QuestionAction.ASK_JUDGE, f"{name} was named as its judge and has yet to be asked"
+        )
     if tally.request is None:
         return RuleProposal(QuestionAction.CHOOSE, "", tuple(viable))
     # An abstention is no approval. Without this, a tie-break could decide in the judge's place.

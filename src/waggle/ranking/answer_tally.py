@@ -53,6 +53,8 @@ class Tally(Struct, frozen=True, kw_only=True):
     """The latest one for a judge that a user has named, which no unnamed judge replaces."""
     judges: frozenset[str] = frozenset()
     """Everyone whom any of those requests has named."""
+    announced_judges: tuple[str, ...] = ()
+    """The judges that users have named for the current text, before there was anything to see."""
 
     @property
     def standing(self) -> list[Conclusion]:
@@ -70,9 +72,16 @@ class Tally(Struct, frozen=True, kw_only=True):
         return self.list_owing(self.named_request) or self.list_owing(self.request)
 
     @property
+    def unasked_judges(self) -> tuple[str, ...]:
+        """The announced judges, until a named judge is asked or one of them has voted."""
+        if self.named_request or any(map(self.has_heard, self.announced_judges)):
+            return ()
+        return self.announced_judges
+
+    @property
     def needs_named_judge(self) -> bool:
         """Whether the votes of judges that nobody has named cannot decide the question now."""
-        return any(map(self.has_abstained, self.viable))
+        return bool(self.unasked_judges) or any(map(self.has_abstained, self.viable))
 
     def list_owing(self, request: RequestedBallot | None) -> list[str]:
         """Return the judges that owe a vote on `request`."""
@@ -109,6 +118,7 @@ def count_answers(
     votes: Iterable[Opinion] = (),
     outcomes: Mapping[str, bool] | None = None,
     requests: Sequence[RequestedBallot] = (),
+    announced_judges: Sequence[str] = (),
 ) -> Tally:
     """Count the `answers` that can win, given the trusted evidence about them.
 
@@ -141,6 +151,7 @@ def count_answers(
         request=request,
         named_request=next((item for item in requests if item.is_named), None),
         judges=judges,
+        announced_judges=tuple(announced_judges),
     )
 
 

@@ -26,7 +26,7 @@ from waggle.ranking import (
 from waggle.ranking.candidates import AttachedCommits, Candidate
 from waggle.ranking.checks import Check
 from waggle.ranking.comparisons import Comparison
-from waggle.ranking.question_records import BallotRequest
+from waggle.ranking.question_records import BallotRequest, JudgeAnnouncement
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import VerdictRecord
@@ -50,7 +50,7 @@ class RankingFold:
     """The fold for ranking entries. See view/view.py for the contract of a fold."""
 
     name = "choice"
-    version = 22
+    version = 23
     kinds: tuple[type[Body], ...] = (
         Candidate,
         AttachedCommits,
@@ -63,6 +63,7 @@ class RankingFold:
         VerdictRecord,
         Comparison,
         BallotRequest,
+        JudgeAnnouncement,
     )
     schema = "".join(owner.SCHEMA for owner in _TABLE_MODULES)
     digest_queries_by_table: Mapping[str, str] = {
@@ -99,6 +100,7 @@ class RankingFold:
         briefings.fold_reports(tables, by_kind[Candidate])
         briefings.fold_reviews(tables, by_kind[Vote])
         question_records.fold_requests(db, by_kind[BallotRequest])
+        question_records.fold_announcements(db, by_kind[JudgeAnnouncement])
         question_records.fold_counted_choices(db, counted_choices)
 
 

@@ -8,8 +8,9 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
-from waggle.log.entry import Body, Entry, Id, Name
+from waggle.log.entry import Body, Entry, Id, Name, ShortText
 from waggle.ranking.votes import Vote
+from waggle.utils.ids import get_writer_replica
 from waggle.view.view import decode_json_strings, encode_json_array
 
 COUNTER_NAME = "waggle-count"
@@ -36,13 +37,31 @@ class BallotRequest(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Whether a user has named the judge. Then only another named judge can vote in its place."""
 
 
+class JudgeAnnouncement(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A user has named a judge for a question without a lead, so nobody else may choose first.
+
+    A ballot can be requested only once the answers are known, and by then another device, or an
+    agent's `task done`, could have chosen.
+    """
+
+    KIND: ClassVar[str] = "ballot.announce"
+    REFS: ClassVar[tuple[str, ...]] = ("task",)
+    task: Id
+    judge: Name
+    text_hash: ShortText
+    """That of the question's text. An edit asks again, perhaps without this judge."""
+
+
 SCHEMA = """
+CREATE TABLE announced_judge(task TEXT, text_hash TEXT, judge TEXT,
+  PRIMARY KEY(task, text_hash, judge)) WITHOUT ROWID;
 CREATE TABLE ballot_request(task TEXT, at INTEGER, replica TEXT, candidates TEXT NOT NULL,
   judges TEXT NOT NULL, is_named INTEGER NOT NULL, PRIMARY KEY(task, at, replica)) WITHOUT ROWID;
 CREATE TABLE counted_choice(candidate TEXT, at INTEGER, replica TEXT, reason TEXT NOT NULL,
   PRIMARY KEY(candidate, at, replica)) WITHOUT ROWID;
 """
 DIGESTS: Mapping[str, str] = {
+    "announced_judge": "SELECT * FROM announced_judge ORDER BY task, text_hash, judge",
     "ballot_request": "SELECT * FROM ballot_request ORDER BY task, at, replica",
     "counted_choice": "SELECT * FROM counted_choice ORDER BY candidate, at, replica",
 }
@@ -63,6 +82,13 @@ def fold_requests(db: sqlite3.Connection, entries: Iterable[tuple[Entry, BallotR
         lists = encode_json_array(body.candidates), encode_json_array(body.judges)
         row = (body.task, entry.at, entry.replica, *lists, int(body.is_named))
         db.execute("INSERT OR IGNORE INTO ballot_request VALUES(?,?,?,?,?,?)", row)
+
+
+def fold_announcements(
+    db: sqlite3.Connection, entries: Iterable[tuple[Entry, JudgeAnnouncement]]
+) -> None:
+    rows = [(body.task, body.text_hash, f"{entry.replica}/{body.judge}") for entry, body in entries]
+    db.executemany("INSERT OR IGNORE INTO announced_judge VALUES(?,?,?)", rows)
 
 
 # --- reading -------------------------------------------------------------------------------------
@@ -94,6 +120,15 @@ def list_requests(
                 RequestedBallot(decode_json_strings(candidates), judges, bool(is_named))
             )
     return requests
+
+
+def list_announced_judges(
+    db: sqlite3.Connection, task: str, trusted: Container[str]
+) -> list[tuple[str, str]]:
+    """Return the text hash and the `replica/name` of each judge that `trusted` devices named."""
+    query = "SELECT text_hash, judge FROM announced_judge WHERE task = ? ORDER BY judge"
+    rows = db.execute(query, (task,))
+    return [(text_hash, judge) for text_hash, judge in rows if get_writer_replica(judge) in trusted]
 
 
 class CountedChoice(Struct, frozen=True):

@@ -25,7 +25,7 @@ from waggle.log.sshsig import format_public_key, sign_message
 from waggle.ranking.candidates import AttachedCommits, Candidate
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
 from waggle.ranking.comparisons import Comparison, FailedTest
-from waggle.ranking.question_records import BallotRequest
+from waggle.ranking.question_records import BallotRequest, JudgeAnnouncement
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import Verdict, VerdictRecord
@@ -235,6 +235,11 @@ def _ballot_request(world: EntryGenerator) -> BallotRequest:
     task = world.task()
     judges = world.random.choice((("ann-judge",), ("ann-judge", "bob-judge")))
     return BallotRequest(task=task, candidates=(world.candidate(task),), judges=judges)
+
+
+def _judge_announcement(world: EntryGenerator) -> JudgeAnnouncement:
+    judge = world.random.choice(("ann-judge", "bob-judge"))
+    return JudgeAnnouncement(task=world.task(), judge=judge, text_hash=world.random.choice("ab"))
 
 
 def _vote(world: EntryGenerator) -> Vote:
@@ -641,6 +646,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     AttachedCommits: _attached_commits,
     Vote: _vote,
     BallotRequest: _ballot_request,
+    JudgeAnnouncement: _judge_announcement,
     Check: _check,
     VerdictRecord: _verdict,
     Comparison: _comparison,

@@ -29,7 +29,7 @@ def build_answer(number, conclusion, author):
     return BallotCandidate(**fields | {"result": conclusion, "content": '""'}, group=VoterGroup(""))
 
 
-def propose(samples, *, votes=(), checks=None, requests=(), **terms):
+def propose(samples, *, votes=(), checks=None, requests=(), announced=(), **terms):
     """Return the action and its subject. Each letter of `samples` is one, and `?` is malformed."""
     authors = [f"here/model{number}" for number in range(len(samples))]
     answers = [
@@ -43,6 +43,7 @@ def propose(samples, *, votes=(), checks=None, requests=(), **terms):
         votes=[Opinion(answer, voter, score, "") for voter, answer, score in votes],
         outcomes=checks,
         requests=requests,
+        announced_judges=announced,
     )
     proposal = propose_next_step(Terms(has_check=checks is not None, **terms), tally)
     subject = "".join(item.first.result for item in proposal.conclusions)
@@ -147,6 +148,16 @@ def test_only_what_a_named_judge_has_approved_is_chosen(scores):
     action, subject = propose("abc", attempts=3, **ballot)
     approved = "".join(name for name, score in zip("abc", scores, strict=True) if score == 100)
     assert (subject if action == "choose" else "") == approved
+
+
+def test_an_announced_judge_delays_the_choice_but_no_sample():
+    announced = ["there/strict-judge"]
+    assert propose("a", attempts=2, announced=announced) == ("sample", 1)
+    assert propose("aa", attempts=2, announced=announced) == ("ask a judge", 0)
+    ballot = judge(a0=100)
+    assert propose("a", announced=announced, **ballot) == ("ask a judge", 0)
+    ballot["requests"] = [RequestedBallot(("a0",), (JUDGE,), is_named=True)]
+    assert propose("a", announced=announced, **ballot) == ("choose", "a")
 
 
 def test_an_authors_approval_answers_no_objection():

@@ -20,7 +20,12 @@ from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking.answer_rule import QuestionAction, RuleProposal
 from waggle.ranking.answer_tally import JUDGE_SUFFIX
-from waggle.ranking.question_records import BALLOT_ANSWERS_MAX, JUDGES_MAX, BallotRequest
+from waggle.ranking.question_records import (
+    BALLOT_ANSWERS_MAX,
+    JUDGES_MAX,
+    BallotRequest,
+    JudgeAnnouncement,
+)
 from waggle.ranking.votes import identify_voter
 from waggle.space import Draft, LocalSpace
 from waggle.state.question_terms import is_counted
@@ -89,6 +94,18 @@ def may_decide(space: LocalSpace, task: Task) -> bool:
     if task.body.has_check_function:  # only the caller of `decide` has that function
         return False
     return not (is_counted(task.body) and space.is_enrolled)
+
+
+def announce_named_judge(space: LocalSpace, task: Task, named: str | None, by: Agent) -> None:
+    """Record that the judge `named`, if any, must be heard on `task`. Call this before sampling."""
+    if not (named and task.body.wants_answer) or task.body.lead:
+        return
+    reader = AnswerReader(space)
+    version = reader.read_text_version(task)
+    (name,) = Judges(named=named).list_specs()
+    if f"{space.replica}/{name}" not in reader.list_announced_judges(version):
+        body = JudgeAnnouncement(task=task.id, judge=name, text_hash=version.hash_with_note())
+        space.append(Draft(body=body), by)
 
 
 class AnswerJury(Struct, frozen=True, kw_only=True):

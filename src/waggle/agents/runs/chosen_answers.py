@@ -214,7 +214,7 @@ class AnswerReader:
             terms=question_terms.read_terms(task.body),
         )
         if candidates.exist_for_task(self._db, task.id):
-            evidence = self._add_evidence(evidence, task, version.find_outdated_candidates())
+            evidence = self._add_evidence(evidence, task, version)
         decision = self._decisions[task.id] = answer_choice.decide_answer(evidence)
         return decision
 
@@ -231,8 +231,9 @@ class AnswerReader:
         )
 
     def _add_evidence(
-        self, evidence: AnswerEvidence, task: Task, outdated: Collection[str]
+        self, evidence: AnswerEvidence, task: Task, version: TextVersion
     ) -> AnswerEvidence:
+        outdated = version.find_outdated_candidates()
         ballot = self._read_ballot(task)
         current = [item for item in ballot.candidates if item.id not in outdated]
         approved, approved_ms = self._find_approval(task, ballot)
@@ -262,7 +263,7 @@ class AnswerReader:
             reasons=reasons,
             relied_on_by=self._find_reliance(task, {*elected, *chosen_at}, answers),
             malformed=malformed,
-            tally=self._read_tally(task, answers, samples, {item.id for item in current}),
+            tally=self._read_tally(version, answers, samples, {item.id for item in current}),
         )
 
     def _read_choices(self, task: Task, ids: list[str]) -> tuple[dict[str, int], dict[str, str]]:
@@ -290,11 +291,12 @@ class AnswerReader:
 
     def _read_tally(
         self,
-        task: Task,
+        version: TextVersion,
         answers: Sequence[BallotCandidate],
         samples: Sequence[BallotCandidate],
         current: set[str],
     ) -> Tally:
+        task = version.task
         voted_on = [answer.id for answer in answers if answer.votes]
         cast = votes.list_counted_votes(self._db, voted_on) if voted_on else ()
         outcomes = None
@@ -308,7 +310,15 @@ class AnswerReader:
             votes=[vote for vote in cast if get_writer_replica(vote.voter) in self._trusted],
             outcomes=outcomes,
             requests=[item for item in requests if not current.isdisjoint(item.candidates)],
+            announced_judges=self.list_announced_judges(version),
         )
+
+    def list_announced_judges(self, version: TextVersion) -> list[str]:
+        """Return the judges that were named for this `version` of a question, as `replica/name`."""
+        if version.task.body.lead:  # its count needs no judge
+            return []
+        announced = question_records.list_announced_judges(self._db, version.task.id, self._trusted)
+        return [judge for text_hash, judge in announced if text_hash == version.hash_with_note()]
 
     def _find_elected_answers(self, task: Task, ballot: Ballot) -> frozenset[str]:
         stages = voters.parse_task_rule(task.body)
