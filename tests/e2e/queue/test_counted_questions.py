@@ -100,3 +100,29 @@ def test_workers_take_a_step_only_if_it_is_shared(team):
     run(team, "work", "--agent=echo 42")
     assert len(team.entries("candidate.publish")) == 2
     assert decide(team.repo_root, fail, key="True", shared=True).value == "42"
+
+
+def test_a_named_judge_is_heard_although_another_agent_answers_last_and_it_abstains(team):
+    def build_judge(name, pattern):
+        script = f"""
+import sys
+answers = [line for line in sys.stdin if line.startswith("> ")]
+for number, answer in enumerate(answers, 1):
+    print(f"VOTE {{number}}: {{'UP' if {pattern} else 'DOWN'}} - so")
+"""
+        return f"{name}={team.write_agent(name, script)}"
+
+    task = team.add_task("Which?", "--answer", "--attempts=2")
+    biased = build_judge("biased", "number == 1")
+    team.json("task", "take", task, "--as", "ann")
+    run(team, "work", "--agent=echo 42", "--reviewer", biased, "--max-tasks=1")
+    assert team.read_notices() == {}, "the judge is not due yet"
+    team.json("publish", task, "--text", "41", "--as", "ann")
+    assert team.json("task", "done", task, "--as", "ann")["task"]["state"] == "open"
+    run(team, "work", "--agent=echo 42")
+    assert "has yet to be asked" in team.read_notices()["Which?"]
+
+    run(team, "work", "--agent=echo 42", "--reviewer", biased)
+    assert "abstained" in team.read_notices()["Which?"]
+    run(team, "race", "--resume", "--task", task, "--judge", build_judge("fair", "'42' in answer"))
+    assert read_answers(team, task)["chosen"]["text"] == "42"

@@ -23,7 +23,12 @@ from waggle.agents.races.race_status import (
 )
 from waggle.agents.races.sampling import Sampler
 from waggle.agents.reviews import judging
-from waggle.agents.reviews.answer_jury import AnswerJury, Judges, QuestionStalledError
+from waggle.agents.reviews.answer_jury import (
+    AnswerJury,
+    Judges,
+    QuestionStalledError,
+    announce_named_judge,
+)
 from waggle.agents.reviews.comparison import compare_candidates, warn_if_not_compared
 from waggle.agents.reviews.hidden_tests import HiddenTests, load_hidden_tests, save_hidden_tests
 from waggle.agents.runs import uncaptured_files
@@ -169,6 +174,7 @@ class Race:
             save_hidden_tests(self.space, self.task.id, self.hidden_tests)
         if self.has_programs:
             self.test_env = await self._prepare_base_environment()
+        announce_named_judge(self.space, self.task, self.judge, _RACE_AGENT)
         self._baseline_task = asyncio.create_task(self._run_baseline())
         self._baseline_task.add_done_callback(lambda _task: self._baseline_provisioned.set())
         try:

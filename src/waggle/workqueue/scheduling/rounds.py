@@ -126,7 +126,7 @@ def find_open_round(
         results=tuple(result.id for result in results),
         is_complete=is_complete,
         deadline_ms=deadline_ms,
-        hold=decision.hold if decision and is_complete else "",
+        hold=(decision.hold or decision.late_hold) if decision and is_complete else "",
     )
 
 

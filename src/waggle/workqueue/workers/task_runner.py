@@ -18,7 +18,7 @@ from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.feedback import build_revision_prompt_and_work
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
-from waggle.agents.reviews.answer_jury import AnswerJury, Judges
+from waggle.agents.reviews.answer_jury import AnswerJury, Judges, announce_named_judge
 from waggle.agents.reviews.comparison import compare_candidates
 from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.agents.runs.attempt import AttemptRunner
@@ -144,6 +144,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             # Prepare before planning the run, because a failed setup is not an attempt at the task.
             await self._hold_environment(plan.base, stack, [plan.agent])
             task = find_task(self.space.refresh_view(), plan.task)
+            announce_named_judge(self.space, task, self.delivery.reviews.reviewer, self.by)
             run = self._find_resumable_run(
                 task, plan, progress.authors | progress.list_busy_authors()
             )
@@ -342,7 +343,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         if plan.reviews:
             await self._review_candidate(plan.task, plan.reviews)
             return
-        if not find_task(self.space.refresh_view(), plan.task).body.wants_answer:
+        task = find_task(self.space.refresh_view(), plan.task)
+        announce_named_judge(self.space, task, self.delivery.reviews.reviewer, self.by)
+        if not task.body.wants_answer:
             await self.delivery.tests.wait_for_baseline(plan.base)
             await self.choose_candidate(plan.task)
             return
