@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from waggle.agents.reviews.check_errors import find_check_error
 from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader
 from waggle.agents.runs.steps import find_step_conflicts
 from waggle.commands.answer_text import TaskAnswers
@@ -60,6 +61,8 @@ def _read_question_state(
         return CachedTask(state="done")
     if decision.hold and not _is_being_judged(space, task, decision):
         return CachedTask(state="waiting", why=decision.hold, notice=decision.hold)
+    if error := find_check_error(space, decision):
+        return CachedTask(state="waiting", why=error, notice=error)
     if cached and cached.is_from_decision:
         return CachedTask(state="waiting" if task.blockers else "ready")
     return None

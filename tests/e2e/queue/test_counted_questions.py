@@ -38,6 +38,9 @@ def test_a_check_that_cannot_start_decides_nothing(team):
     assert not team.entries("check.record")
     answers = team.json("choose")["answers"]
     assert (answers["chosen"], answers["samples"]) == (None, 1)
+    assert "it could not start" in team.read_notices()["Which?"]
+    team.json("approve", answers["others"][0]["id"])
+    assert team.read_notices() == {}
 
 
 def test_workers_on_two_devices_add_what_the_lead_lacks(team):

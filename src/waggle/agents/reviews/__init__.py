@@ -10,6 +10,7 @@ prompt_diff        a change as a reviewer's prompt shows it
 pair_review        asks the reviewer which of two candidates is better
 answer_jury        checks answers, has judges vote, and records the winner
 answer_check       runs a question's check on a conclusion
+check_errors       why such a check gave no verdict on this device
 answer_vote        asks a judge for its votes on answers
 judge_material     a task and its answers as their judge sees them
 task_changes       separates one task's changes from those of other tasks

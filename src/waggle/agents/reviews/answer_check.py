@@ -9,6 +9,7 @@ import tempfile
 
 from msgspec import Struct
 
+from waggle.agents.reviews.check_errors import record_check_error
 from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.agents.runs.samples import format_conclusion
 from waggle.agents.runs.submission import format_exit_status
@@ -58,7 +59,14 @@ class ConclusionChecker(Struct, frozen=True, kw_only=True):
     timeout_s: float
 
     async def check(self, answer: BallotCandidate) -> CheckRun:
-        """Run the check on `answer`. Raise `environment`, and record nothing, without a verdict."""
+        """Run the check on `answer`. Raise `environment`, and log nothing, without a verdict."""
+        try:
+            return await self._run_and_log(answer)
+        except WaggleError as error:
+            record_check_error(self.space, self.task.id, answer.id, error)
+            raise
+
+    async def _run_and_log(self, answer: BallotCandidate) -> CheckRun:
         command = self.task.body.check or ""
         log = get_check_log_path(self.space, self.task.id, answer.id)
         text = read_answer_text(self.space, answer)
