@@ -222,3 +222,16 @@ def test_a_worker_keeps_retrying_only_with_a_reason_to_wait(
     assert 0 < due[0] < due[1]
     assert retries.is_waiting("task", due[0])
     assert (due[2] is None, "task" in retries.abandoned) == (gives_up, gives_up)
+
+
+def test_a_usage_limit_pauses_its_judge_and_uses_no_try():
+    retries = QuestionRetries(has_end_time=False)
+    limit = QuestionStalledError("failed", "at its limit", "Wait.")
+    limit.outage_until_ms, limit.paused_judges = 900_000, ("judy-judge",)
+    assert {retries.record_failure("task", limit, 0) for _ in range(5)} == {900_000}
+    assert retries.is_any_judge_paused(["judy-judge"], 899_999)
+    assert not retries.is_any_judge_paused(["judy-judge"], 900_000)
+    assert not retries.is_any_judge_paused(["other-judge"], 0)
+    crash = QuestionStalledError("failed", "no vote", "Look.")
+    due = [retries.record_failure("task", crash, 900_000) for _ in range(3)]
+    assert due == [905_000, 920_000, None]

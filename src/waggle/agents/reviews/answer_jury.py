@@ -40,6 +40,8 @@ class QuestionStalledError(WaggleError):
 
     outage_until_ms: int | None = None
     """If a judge's service is unavailable, when it expects to be back, or 0 if that is unknown."""
+    paused_judges: tuple[str, ...] = ()
+    """The names of the judges whose services are unavailable."""
 
 
 class Judges(Struct, frozen=True, kw_only=True):
@@ -220,6 +222,7 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
             f"{failures[0].next_step} The votes stay owed until a judge gives them, or you approve "
             f"one of the answers in `waggle choose {shorten_id(self.task)}`.",
         )
-        outages = [item.outage_until_ms for item in failures if item.outage_until_ms is not None]
-        error.outage_until_ms = max(outages, default=None)
+        paused = [item for item in failures if item.outage_until_ms is not None]
+        error.outage_until_ms = max((item.outage_until_ms or 0 for item in paused), default=None)
+        error.paused_judges = tuple(item.name for item in paused)
         return error

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
 
 from waggle.agents.reviews.answer_jury import QuestionStalledError
 from waggle.errors import WaggleError
@@ -19,30 +20,50 @@ class QuestionRetries:
     def __init__(self, *, has_end_time: bool) -> None:
         self._has_end_time = has_end_time
         self._failures: Counter[str] = Counter()
+        self._outages: Counter[str] = Counter()
         self._due_ms: dict[str, int] = {}
+        self._judge_due_ms: dict[str, int] = {}
         self.abandoned: dict[str, WaggleError] = {}
         """The questions that this worker does not take again, with their last errors."""
 
     def record_failure(self, task: str, error: QuestionStalledError, now_ms: int) -> int | None:
         """Return when `task` is tried again after `error`, or None if this worker gives it up."""
+        if error.outage_until_ms is not None:
+            return self._record_outage(task, error, now_ms)
         earlier = self._failures[task]
         self._failures[task] += 1
-        # As with a paused agent, an outage of a model's service is expected to end.
-        is_patient = self._has_end_time or error.outage_until_ms is not None
-        if earlier >= len(QUICK_RETRIES_MS) and not is_patient:
+        if earlier >= len(QUICK_RETRIES_MS) and not self._has_end_time:
             self.abandoned[task] = WaggleError(error.code, error.message, error.next_step)
             return None
-        delays_ms = (*QUICK_RETRIES_MS, *VENDOR_BACKOFF_MS)
-        self._due_ms[task] = now_ms + delays_ms[min(earlier, len(delays_ms) - 1)]
-        if error.outage_until_ms:
-            self._due_ms[task] = max(error.outage_until_ms, now_ms + VENDOR_BACKOFF_MS_MIN)
+        self._due_ms[task] = now_ms + _get_delay_ms(earlier)
         return self._due_ms[task]
+
+    def _record_outage(self, task: str, error: QuestionStalledError, now_ms: int) -> int:
+        """Pause the judges of `error`. As with an author, that is expected to end and is no try."""
+        due_ms = now_ms + _get_delay_ms(self._outages[task])
+        self._outages[task] += 1
+        if error.outage_until_ms:
+            due_ms = max(error.outage_until_ms, now_ms + VENDOR_BACKOFF_MS_MIN)
+        self._due_ms[task] = due_ms
+        for judge in error.paused_judges:
+            self._judge_due_ms[judge] = max(due_ms, self._judge_due_ms.get(judge, 0))
+        return due_ms
 
     def record_success(self, task: str) -> None:
         """Forget the failures of `task`."""
         self._failures.pop(task, None)
+        self._outages.pop(task, None)
         self._due_ms.pop(task, None)
 
     def is_waiting(self, task: str, now_ms: int) -> bool:
         """Return whether it is too early to try `task` again."""
         return now_ms < self._due_ms.get(task, 0)
+
+    def is_any_judge_paused(self, judges: Iterable[str], now_ms: int) -> bool:
+        """Return whether one of `judges` has reported a limit that still lasts, on any question."""
+        return any(now_ms < self._judge_due_ms.get(judge, 0) for judge in judges)
+
+
+def _get_delay_ms(earlier_tries: int) -> int:
+    delays_ms = (*QUICK_RETRIES_MS, *VENDOR_BACKOFF_MS)
+    return delays_ms[min(earlier_tries, len(delays_ms) - 1)]
