@@ -166,11 +166,22 @@ class TaskStarter:
         is_early = self._running.questions.is_waiting(scheduled.task, self._now_ms())
         if is_early or not self._can_decide(snapshot, current):
             return False
+        if self._needs_paused_judge(snapshot, scheduled.task):
+            return False
         lacks_agent = current.has_free_place and not current.hold
         if lacks_agent and self._list_agents_for(snapshot, scheduled):
             return False  # the round has waited long enough, but here is the agent that it lacks
         has_room = len(self._running) <= self._worker.options.jobs
         return has_room and scheduled.task not in self._running.list_tasks()
+
+    def _needs_paused_judge(self, snapshot: Snapshot, task: str) -> bool:
+        decision = snapshot.queue.answers.get(task)
+        if decision is None:
+            return False
+        attempts = self._worker.attempts
+        judges = attempts.list_judges(self._list_resting_agents(snapshot))
+        due = judges.select(decision, attempts.space.replica)
+        return self._running.questions.is_any_judge_paused(due, self._now_ms())
 
     async def _claim_and_decide(self, task: QueuedTask) -> Snapshot:
         """Choose the result of a round under a claim, so that only one worker pays for votes."""
