@@ -59,10 +59,9 @@ def _read_question_state(
         return CachedTask(state="done", notice=decision.conflict)
     if _is_closed_by_hand(space, task):
         return CachedTask(state="done")
-    if decision.hold and not _is_being_judged(space, task, decision):
-        return CachedTask(state="waiting", why=decision.hold, notice=decision.hold)
-    if error := find_check_error(space, decision):
-        return CachedTask(state="waiting", why=error, notice=error)
+    hold = decision.hold or find_check_error(space, decision)
+    if hold and not _is_being_judged(space, task, decision):
+        return CachedTask(state="waiting", why=hold, notice=hold)
     if cached and cached.is_from_decision:
         return CachedTask(state="waiting" if task.blockers else "ready")
     return None

@@ -83,8 +83,12 @@ def _propose_by_ranking(tally: Tally) -> RuleProposal:
         )
     if tally.request is None:
         return RuleProposal(QuestionAction.CHOOSE, "", tuple(viable))
+    return _propose_after_ballot(tally)
+
+
+def _propose_after_ballot(tally: Tally) -> RuleProposal:
     # An abstention is no approval. Without this, a tie-break could decide in the judge's place.
-    remaining = [item for item in viable if not tally.has_abstained(item)]
+    remaining = [item for item in tally.viable if not tally.has_abstained(item)]
     if not remaining:
         return RuleProposal(
             QuestionAction.ASK_JUDGE,

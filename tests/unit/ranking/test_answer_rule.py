@@ -141,7 +141,7 @@ def test_only_a_named_judge_takes_over_the_ballot_of_a_named_judge(is_named, exp
     assert propose("ab", attempts=2, votes=votes, requests=[later, owed])[0] == expected
 
 
-@pytest.mark.parametrize("scores", product((0, 50, 100), repeat=3))
+@pytest.mark.parametrize("scores", list(product((0, 50, 100), repeat=3)))
 def test_only_what_a_named_judge_has_approved_is_chosen(scores):
     ballot = judge(**dict(zip(("a0", "b1", "c2"), scores, strict=True)))
     ballot["requests"] = [RequestedBallot(("a0", "b1", "c2"), (JUDGE,), is_named=True)]

@@ -94,6 +94,7 @@ def explain_project_hold(repository: Repository, snapshot: Snapshot) -> str:
         queue.candidates[item.candidate]
         for item in snapshot.tasks.values()
         if item.state == "review"
+        and item.candidate is not None
         and item.candidate in queue.candidates
         and not queue.tasks[item.task].is_from_forge
     ]
