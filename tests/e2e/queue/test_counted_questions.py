@@ -39,7 +39,7 @@ def test_a_check_that_cannot_start_decides_nothing(team):
     answers = team.json("choose")["answers"]
     assert (answers["chosen"], answers["samples"]) == (None, 1)
     assert "it could not start" in team.read_notices()["Which?"]
-    team.json("approve", answers["others"][0]["id"])
+    team.json("approve", answers["others"][0]["candidate"])
     assert team.read_notices() == {}
 
 

@@ -59,6 +59,16 @@ def test_a_pause_stops_a_workers_landing_but_not_a_persons(team):
     assert team.list_changes() == {"first"}
 
 
+def test_a_worker_fails_while_a_rejected_change_cannot_be_reverted(team):
+    team.add_task("first")
+    (landed,) = team.work("--land")["landed"]
+    team.git("pull", "-q", "origin", "main")
+    team.commit({"first.txt": "a person's version"})
+    team.git("push", "-q", "origin", "main")
+    team.json("reject", landed, "--reason", "wrong")
+    assert "cannot be reverted" in team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
+
+
 @pytest.mark.parametrize("command", ["reject", "remove"])
 def test_a_decision_that_arrives_during_the_hooks_stops_the_landing(team, monkeypatch, command):
     task = team.add_task("first")

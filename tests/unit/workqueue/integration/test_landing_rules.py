@@ -1,0 +1,38 @@
+"""Which changes in review are held by the project, and which by their own content."""
+
+import pytest
+
+from waggle.ranking.verdicts import Verdict
+from waggle.workqueue.integration.landing_rules import LandingRules
+from waggle.workqueue.integration.model import QueuedCandidate, QueueState
+from waggle.workqueue.settings.policy import WorkPolicy
+
+OWN = Verdict(kind="needs_review", reason="weakens tests")
+UNTESTED = Verdict(kind="needs_review", reason="no test read it", is_untested=True)
+UNEXCUSED = Verdict(kind="verified", unexcused_failures=("test_db",))
+
+
+@pytest.mark.parametrize(
+    ("policy", "in_review", "accepted", "expected"),
+    [
+        (WorkPolicy(), [OWN, OWN], [], ""),
+        (WorkPolicy(), [OWN, UNEXCUSED], [], "failing tests hold 1 change"),
+        (WorkPolicy(known_failures=("test_db",)), [UNEXCUSED], [], ""),
+        (WorkPolicy(), [UNTESTED], [], ""),
+        (WorkPolicy(), [UNTESTED, UNTESTED], [], "none of the last 2 changes"),
+        (WorkPolicy(), [UNTESTED, UNTESTED], [Verdict(kind="verified")], ""),
+        (None, [OWN], [], "is invalid"),
+        (None, [], [], ""),
+    ],
+)
+def test_a_shared_hold_is_told_from_a_changes_own(policy, in_review, accepted, expected):
+    candidates = [
+        QueuedCandidate(id=str(at), task="", at=at, base="", commit="", author="", verdict=verdict)
+        for at, verdict in enumerate([*in_review, *accepted])
+    ]
+    queue = QueueState(tasks={}, candidates={item.id: item for item in candidates})
+    rules = LandingRules(None, queue, "")
+    vars(rules)["_policy"] = policy  # in place of a repository that has it
+    reason = rules.explain_shared_hold(candidates[: len(in_review)])
+    assert expected in reason
+    assert bool(reason) == bool(expected)
