@@ -1,4 +1,4 @@
-"""The gate that agents and effects both pass: whether this device may start anything now."""
+"""The gate that agents, effects and landings pass: whether this device may act on its log now."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from waggle.space import LocalSpace
 from waggle.state.pauses import find_active_pause
 from waggle.state.replicas import Replica, list_replicas
 from waggle.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
-from waggle.utils.text import format_epoch_ms, shorten_id
+from waggle.utils.text import format_epoch_ms, sanitize_line, shorten_id
 from waggle.view.pools import is_enrolled
 from waggle.view.trust import count_unaccepted_entries, get_trusted_replicas
 
@@ -24,18 +24,27 @@ class StartBlock(Struct, frozen=True):
 
 def find_start_block(space: LocalSpace) -> StartBlock | None:
     """Return why no agent and no effect may start in `space` now, or None if they may."""
-    db = space.refresh_view()
-    held_back = [item for item in count_unaccepted_entries(db) if has_authority(space, item)]
-    if held_back:
-        # Any of their entries could be a pause, a rejection or a new dependency.
-        for replica in list_replicas(space):
-            if replica.replica in held_back and (reason := _explain_held_entries(replica)):
-                return StartBlock(reason)
-    pause = find_active_pause(db)  # last, because held entries may have been applied meanwhile
+    if reason := explain_held_entries(space):
+        return StartBlock(reason)
+    # This comes last, because held entries may have been applied meanwhile.
+    pause = find_active_pause(space.refresh_view())
     if pause is None:
         return None
-    reason = pause.reason or "no reason given"
+    reason = sanitize_line(pause.reason) or "no reason given"
     return StartBlock(f"work is paused: {reason}; `waggle resume` ends the pause", is_pause=True)
+
+
+def explain_held_entries(space: LocalSpace) -> str:
+    """Return which entries of a trusted device are not applied and what ends that, or ""."""
+    db = space.refresh_view()
+    held_back = [item for item in count_unaccepted_entries(db) if has_authority(space, item)]
+    if not held_back:
+        return ""
+    # Any of their entries could be a pause, a rejection or a new dependency.
+    for replica in list_replicas(space):
+        if replica.replica in held_back and (reason := _explain_held_log(replica)):
+            return reason
+    return ""
 
 
 def has_authority(space: LocalSpace, replica: str) -> bool:
@@ -49,7 +58,7 @@ def has_authority(space: LocalSpace, replica: str) -> bool:
     return (is_trusted or is_listed) and not is_enrolled(db, replica)
 
 
-def _explain_held_entries(replica: Replica) -> str:
+def _explain_held_log(replica: Replica) -> str:
     """Return why entries of `replica` are not applied, or "" if the operator has ruled them out."""
     device = shorten_id(replica.replica)
     if replica.held_back == "distrusted":
@@ -59,13 +68,13 @@ def _explain_held_entries(replica: Replica) -> str:
         admit = f"waggle members admit {device} {shorten_id(replica.last)} --reason clock"
         return (
             f"entries of device {device} are ahead of this device's clock and are not applied "
-            f"before {due}, so nothing starts. Correct the clock that is wrong; `{admit}` applies "
-            "them now"
+            f"before {due}, so nothing starts or lands. Correct the clock that is wrong; "
+            f"`{admit}` applies them now"
         )
     if replica.forked == "open":
         admit = f"waggle members admit {device} {shorten_id(replica.last)} --reason fork"
         return (
-            f"device {device} wrote two histories and neither is applied, so nothing starts. "
-            f"`waggle verify` shows the fork; `{admit}` keeps the longest history"
+            f"device {device} wrote two histories and neither is applied, so nothing starts or "
+            f"lands. `waggle verify` shows the fork; `{admit}` keeps the longest history"
         )
     return ""

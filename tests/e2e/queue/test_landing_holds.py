@@ -44,7 +44,8 @@ def test_nothing_lands_while_a_trusted_devices_entries_are_in_the_future(team):
         space.append(Draft(body=TaskAdd(title="later")), Agent(name="ann"))
         space.commit_journal()
     team.git("push", "-q", "origin", "refs/waggle/*:refs/waggle/*", cwd=other)
-    assert "dated in the future" in team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
+    refusal = team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
+    assert "ahead of this device's clock" in refusal
     assert (team.waggle("land").status, team.list_changes()) == (7, set())
 
 

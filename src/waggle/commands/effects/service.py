@@ -11,12 +11,12 @@ from waggle.commands.landing.background_sync import build_background_sync
 from waggle.errors import WaggleError
 from waggle.git.remote import Remote
 from waggle.space import LocalSpace
-from waggle.state.start_gate import has_authority
 from waggle.state.tasks import Task
 from waggle.sync.git_sync import Exchanged
 from waggle.utils.text import sanitize_line, shorten_id
 from waggle.utils.user_dirs import get_worktrees_dir
 from waggle.workqueue.effects.service import EffectContext
+from waggle.workqueue.workers.background_sync import explain_incomplete_fetch
 
 
 def build_effect_context(
@@ -61,19 +61,7 @@ def _resolve_log_remotes(space: LocalSpace, requested: Sequence[str], cwd: str) 
 
 def require_complete_sync(space: LocalSpace, exchanges: Sequence[Exchanged]) -> None:
     """Raise `not_run` unless every remote has supplied all that it has from trusted devices."""
-    for exchange in exchanges:
-        # A device may have sent its pause to only one of the remotes.
-        if exchange.trouble and not exchange.fetched:
-            raise WaggleError(
-                "not_run",
-                f"it was not started, because the logs could not be synced with {exchange.remote}",
-                "`waggle sync` shows why.",
-            )
-        for replica in exchange.untaken:
-            if has_authority(space, replica):
-                raise WaggleError(
-                    "not_run",
-                    f"it was not started, because the log of device {shorten_id(replica)} on "
-                    f"{exchange.remote} was rejected",
-                    "`waggle sync` shows why.",
-                )
+    if reason := explain_incomplete_fetch(space, exchanges):
+        raise WaggleError(
+            "not_run", f"it was not started, because {reason}", "`waggle sync` shows why."
+        )

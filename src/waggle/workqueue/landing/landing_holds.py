@@ -8,10 +8,8 @@ from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.ranking.candidates import get_task_id
 from waggle.space import LocalSpace
-from waggle.state.pauses import find_active_pause
-from waggle.utils.text import sanitize_line, shorten_id
-from waggle.view.pools import is_enrolled
-from waggle.view.trust import get_trusted_replicas, list_replicas_with_future_entries
+from waggle.state.start_gate import find_start_block
+from waggle.utils.text import shorten_id
 from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -31,34 +29,17 @@ def require_fetched_log(failed_fetch: str) -> None:
 
 def require_no_hold(space: LocalSpace, *, is_unattended: bool) -> None:
     """Raise if entries are held back, or if work is paused and the landing `is_unattended`."""
-    if devices := _list_devices_with_held_entries(space):
-        name = devices[0][:12]
-        raise WaggleError(
-            "environment",
-            f"nothing landed: device {name} has entries that are dated in the future, so they are "
-            "held back, and one may be a rejection or a pause",
-            "`waggle doctor` compares the clocks; correct the one that is wrong. Land again once "
-            "this device's clock has reached the time of those entries.",
-        )
-    pause = find_active_pause(space.refresh_view())
-    if pause and is_unattended:
-        reason = sanitize_line(pause.reason) or "no reason given"
+    block = find_start_block(space)
+    if block is None:
+        return
+    if not block.is_pause:
+        raise WaggleError("environment", f"nothing landed: {block.reason}", "Then land again.")
+    if is_unattended:
         raise WaggleError(
             "not_allowed",
-            f"nothing landed, because work is paused: {reason}",
-            "`waggle resume` ends the pause, and `waggle land` lands during it.",
+            f"nothing landed, because {block.reason}",
+            "`waggle land` lands during a pause.",
         )
-
-
-def _list_devices_with_held_entries(space: LocalSpace) -> list[str]:
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
-    # An invited worker can neither reject nor pause, and its clock must not stop the others.
-    return [
-        replica
-        for replica in list_replicas_with_future_entries(db)
-        if replica in trusted and not is_enrolled(db, replica)
-    ]
 
 
 def require_still_wanted(space: LocalSpace, candidates: Sequence[str]) -> None:

@@ -15,12 +15,14 @@ from waggle.git.transport import REMOTE_JOBS, Transport
 from waggle.log.entry import Agent
 from waggle.space import LocalSpace
 from waggle.state.retirement import get_retired_replicas
-from waggle.sync.git_sync import GitSync, Report
+from waggle.state.start_gate import has_authority
+from waggle.sync.git_sync import Exchanged, GitSync, Report
 from waggle.sync.lfs_upload import upload_candidate_content
 from waggle.sync.rate_limit import compute_worker_delay_s
 from waggle.sync.send_check import get_hidden_replicas
 from waggle.sync.withheld_commits import publish_withheld_commits
 from waggle.utils.process import start_daemon_thread
+from waggle.utils.text import shorten_id
 from waggle.workqueue.integration.duplicate_tasks import (
     describe_removed_duplicates,
     remove_duplicate_tasks,
@@ -152,7 +154,7 @@ class BackgroundSync(Struct, frozen=True):
             report = git_sync.send(remotes)
         else:
             report = git_sync.sync(remotes)
-            self.remote_errors[_FETCH_KEY] = _explain_failed_fetch(report)
+            self.remote_errors[_FETCH_KEY] = explain_incomplete_fetch(space, report.remotes)
             for message in archive_when_due(space, transport, remotes, report):
                 self.emit("remote", message)
         self._report_changed_errors(report)
@@ -171,9 +173,13 @@ class BackgroundSync(Struct, frozen=True):
                 self.emit("remote", f"{remote.remote} is reachable again")
 
 
-def _explain_failed_fetch(report: Report) -> str:
-    # Each remote counts, because another device may have reached only the one that failed here.
-    for remote in report.remotes:
-        if remote.trouble and not remote.fetched:
-            return f"the log could not be fetched from {remote.remote} ({remote.trouble.kind})"
+def explain_incomplete_fetch(space: LocalSpace, exchanges: Sequence[Exchanged]) -> str:
+    """Return why `exchanges` may have left out entries of a trusted device, or "" if not."""
+    for exchange in exchanges:
+        # Each remote counts, because another device may have reached only the one that failed here.
+        if exchange.trouble and not exchange.fetched:
+            return f"the log could not be fetched from {exchange.remote} ({exchange.trouble.kind})"
+        for replica in exchange.untaken:
+            if has_authority(space, replica):
+                return f"the log of device {shorten_id(replica)} on {exchange.remote} was rejected"
     return ""

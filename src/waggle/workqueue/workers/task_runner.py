@@ -144,7 +144,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             # Prepare before planning the run, because a failed setup is not an attempt at the task.
             await self._hold_environment(plan.base, stack, [plan.agent])
             task = find_task(self.space.refresh_view(), plan.task)
-            announce_named_judge(self.space, task, self.delivery.reviews.reviewer, self.by)
+            announce_named_judge(self.space, task, self.delivery.reviewers.named, self.by)
             run = self._find_resumable_run(
                 task, plan, progress.authors | progress.list_busy_authors()
             )
@@ -344,7 +344,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             await self._review_candidate(plan.task, plan.reviews)
             return
         task = find_task(self.space.refresh_view(), plan.task)
-        announce_named_judge(self.space, task, self.delivery.reviews.reviewer, self.by)
+        announce_named_judge(self.space, task, self.delivery.reviewers.named, self.by)
         if not task.body.wants_answer:
             await self.delivery.tests.wait_for_baseline(plan.base)
             await self.choose_candidate(plan.task)
