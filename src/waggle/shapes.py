@@ -170,7 +170,7 @@ from waggle.ranking.candidate_entries import AttachedCommits, Brought, Candidate
 from waggle.ranking.checks import Check
 from waggle.ranking.comparisons import Comparison
 from waggle.ranking.findings import RankingFinding, RivalFailure
-from waggle.ranking.question_records import BallotRequest
+from waggle.ranking.question_records import BallotRequest, JudgeAnnouncement
 from waggle.ranking.rulings import Rejection, Ruling
 from waggle.ranking.tiebreak import Answer, Value
 from waggle.ranking.verdicts import Verdict, VerdictRecord
@@ -225,6 +225,7 @@ from waggle.taskfile.writer import PlannedChange
 from waggle.testrunner.comparison.cross_tests import BroughtTest, DistinguishingTest
 from waggle.view.trust import Admit, AdoptOperator, Distrust, Hear, Trust
 from waggle.web.serve import PageClosed, WebUiStopped
+from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.worktree.diff import Obeyed, SensitiveFile
 
 __all__ = [
@@ -350,12 +351,14 @@ __all__ = [
     "HeartbeatsExchanged",
     "HeldList",
     "HeldShape",
+    "HostNotice",
     "Imported",
     "Initialised",
     "Invite",
     "Invited",
     "Join",
     "Joined",
+    "JudgeAnnouncement",
     "Landed",
     "LandingRefused",
     "LandingStarted",

@@ -822,7 +822,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Imported:
-        """Import tasks from a list, plan or export. Reads Markdown lists, the tasks.md of spec-kit, Kiro and OpenSpec, Backlog.md tasks, Task Master's tasks.json, Ralph's prd.json, Beads' issues.jsonl, `gh issue list --json`, and CSV from Jira or Linear. Importing a file again applies its edits and adds no duplicates. A file that waggle did not generate is left unchanged unless you pass --rewrite."""
+        """Import tasks from a list, plan or export. Reads Markdown lists, the tasks.md of spec-kit, Kiro and OpenSpec, Backlog.md tasks, Task Master's tasks.json, Ralph's prd.json, Beads' issues.jsonl, `gh issue list --json`, and CSV from Jira or Linear. Importing a file again applies its edits and adds no duplicates. A file that waggle did not generate is left unchanged unless you pass --rewrite. If you trust other devices, their logs are fetched first."""
     def held(
         self,
         *,

@@ -12,8 +12,8 @@ from waggle.view.view import Fold, LazyFold
 FOLDS: tuple[Fold, ...] = (
     LazyFold(
         "choice",
-        22,
-        "e546a46a",
+        23,
+        "6385cdb0",
         "ballot candidate check question ruling vote",
         "ranking.projection:RANKING_FOLD",
     ),
@@ -34,5 +34,5 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold("checkpoints", 1, "6c7b038b", "checkpoint", "state.runs:CHECKPOINT_FOLD"),
     LazyFold("steering", 1, "d33e8fcc", "steer", "state.steering:STEERING_FOLD"),
     LazyFold("targets", 1, "adb1aa06", "target", "state.targets:TARGET_FOLD"),
-    LazyFold("tasks", 14, "b1c358dc", "forge task", "state.tasks:TASK_FOLD"),
+    LazyFold("tasks", 15, "57e79816", "forge task", "state.tasks:TASK_FOLD"),
 )

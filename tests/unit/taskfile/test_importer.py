@@ -19,6 +19,7 @@ from waggle.state import cycles, tasks
 
 if TYPE_CHECKING:
     from tests.conftest import World
+
     from waggle.git.locate import Repository
 
 
