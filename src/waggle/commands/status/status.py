@@ -73,6 +73,7 @@ from waggle.state.overview import (
     list_unvoted_candidates,
 )
 from waggle.state.retirement import get_retired_replicas
+from waggle.state.start_gate import find_start_block
 from waggle.state.task_entries import State
 from waggle.state.task_lists import Counts, count_tasks_by_state
 from waggle.state.tasks import read_task_fields
@@ -219,6 +220,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """The chains of `decide` that were extended most recently, newest first."""
     host_notices: tuple[HostNotice, ...] = ()
     """What the host said when this clone last pushed each target, if it said anything."""
+    blocked: str | None = None
+    """Why no agent and no effect starts on this device, and no worker lands."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -231,6 +234,8 @@ def _format_status(result: StatusShape) -> Iterator[str]:
 
 
 def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
+    if result.blocked:
+        yield f"blocked  {result.blocked}"
     yield from format_questions(result.race_questions)
     yield from _format_races([race for race in result.open_races if race.finding.needs_person])
     yield from format_pending_decisions(result.work) if result.work else ()
@@ -327,6 +332,7 @@ def status(context: Context) -> StatusShape:
     candidates, task_count, older = count_open_candidates_and_tasks(db)
     writer = f"{space.journal.replica}/{context.agent.name}"
     work = build_queue_summary(context)
+    block = find_start_block(space)
     return StatusShape(
         replica=space.journal.replica,
         space=space.name,
@@ -372,6 +378,7 @@ def status(context: Context) -> StatusShape:
         answers=list_latest_answers(space, RECENT_CANDIDATES, ROWS_MAX),
         chains=list_chains(space),
         host_notices=load_host_notices(space.store_dir),
+        blocked=block.reason if block else None,
     )
 
 
