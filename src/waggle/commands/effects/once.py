@@ -130,15 +130,20 @@ def once(
         probe=probe,
     )
     outcome = command.run_command_once(job, context.on_output, stdin_fd=context.stdin_fd)
-    if outcome.effect.state == "in doubt" and outcome.effect.exit == 0:
-        context.emit(
-            "warning",
-            f"{effect} is in doubt, because {outcome.effect.said}. Check whether it happened, "
-            f"then run {format_resolve_commands(effect)}.",
-        )
+    _warn_about_doubtful_success(context, effect, outcome.effect)
     return _build_once_result(
         effect, outcome.effect, ran=outcome.ran_now, note=outcome.ledger_warning
     )
+
+
+def _warn_about_doubtful_success(context: Context, key: str, effect: Effect) -> None:
+    """Say why `effect` is in doubt if its command exited with 0, and so has shown no error."""
+    if effect.state == "in doubt" and effect.exit == 0:
+        context.emit(
+            "warning",
+            f"{key} is in doubt, because {effect.said}. Check whether it happened, then run "
+            f"{format_resolve_commands(key)}.",
+        )
 
 
 def open_space_and_ledger(open_space: Callable[[], LocalSpace]) -> tuple[LocalSpace, Ledger]:
