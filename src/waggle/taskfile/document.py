@@ -15,8 +15,6 @@ from itertools import groupby
 from msgspec import Struct, structs
 
 from waggle.state.task_entries import State
-from waggle.taskfile.formats.model import UnimportedPart
-from waggle.taskfile.formats.vocabulary import is_placeholder
 from waggle.taskfile.header import BOM, MARK
 from waggle.taskfile.headings import Heading, SectionKind, get_section_kind, update_headings
 from waggle.taskfile.limits import MARKDOWN_LINES_MAX, check_limit
@@ -26,6 +24,7 @@ from waggle.taskfile.line import (
     format_line,
     get_bullet_prefix,
     has_checkbox,
+    is_placeholder,
     parse_line,
     starts_with_attribute,
     strip_checkbox,
@@ -35,7 +34,6 @@ from waggle.taskfile.titles import TitleSplitter
 
 SECTIONS = ("Ready", "Taken", "Waiting", "Done")
 REFUSED_SECTION = "Not understood"
-PLACEHOLDER_REASON = "it is a placeholder"
 END_MARKER = f"{MARK} end; what stands below is yours -->"
 REMOVED_MARKER = f"{MARK} removed -->"
 """Marks a removed task in a line that the user wrote, which waggle must not delete."""
@@ -187,20 +185,6 @@ def parse_document(
         has_title=titled,
         prose_line_count=prose_lines,
     )
-
-
-def list_unread_blocks(blocks: Iterable[Block]) -> list[UnimportedPart]:
-    """Describe the tables, code, quotations and HTML among `blocks`, which nothing has read."""
-    unread = []
-    for block in blocks:
-        if block.kind == "table":
-            reason = "it is a table that was not read as tasks"
-        elif block.kind == "other" and block.text and not block.text.startswith(MARK):
-            reason = "it is code, a quotation or HTML"
-        else:
-            continue
-        unread.append(UnimportedPart(block.start + 1, " ".join(block.text.split())[:200], reason))
-    return unread
 
 
 def _parse_list_entries(block: Block, *, in_managed_region: bool) -> Iterator[TaskEntry]:

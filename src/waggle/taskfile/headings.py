@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Literal
 
 from msgspec import Struct
 
-from waggle.taskfile.formats.model import Status
 from waggle.taskfile.markdown import Block
 
 SectionKind = Literal["open", "done", "dropped", "deferred", "blocked", "notes", "context"]
 """Under `notes`, every item is a note. Under `context`, only plain bullets are."""
-STATUS_BY_SECTION: Mapping[SectionKind, Status] = {
-    "done": "done", "dropped": "cancelled", "deferred": "deferred", "blocked": "blocked",
-}  # fmt: skip
-"""The status that an open item gets from its heading."""
 _LABEL_LEVEL = 7
 """The level of a line such as `Done:` or `**Done**`, which people use as a heading."""
 _LABEL_WORDS_MAX = 4
@@ -71,7 +66,7 @@ def update_headings(headings: tuple[Heading, ...], block: Block) -> tuple[Headin
     text = text.strip("#*_: ")[:_HEADING_CHARS_MAX]
     name, _, remark = text.partition("(")  # as in `Done (v1.2)` and `Phase 1 (done)`
     kind = _find_kind(text) or _find_kind(name)
-    if kind in {None, "open"} and _find_kind(remark) in STATUS_BY_SECTION:
+    if kind in {None, "open"} and _find_kind(remark) in {"done", "dropped", "deferred", "blocked"}:
         kind = _find_kind(remark)
     # A short paragraph such as `Blocked by T3` is about the task above it.
     if kind is None and (block.kind == "heading" or block.text.strip("*_").endswith(":")):

@@ -42,6 +42,10 @@ DONE_MARK = re.compile(
     r"(?:,? (?:on |in )?v?\d[\w./-]*)?[*!.)\]]*)"
 )
 """Matches a title that is struck out, or marked as done without a checkbox."""
+_PLACEHOLDER = re.compile(
+    r"|na|tbd|(?:currently)?(?:none|nothing|empty|no(?:active|open|blocked)?(?:tasks|items|blockers))"
+    r"(?:here)?(?:yet|currently|rightnow|fornow|atthemoment)?"
+)
 _MARKUP = re.compile(
     r"(?<!`)(`+)(?!`).+?(?<!`)\1(?!`)"  # code spans, in which a backslash is literal
     r"|\\u\{([0-9a-f]{1,6})\}|\\([!-/:-@\[-`{-~])"
@@ -113,6 +117,14 @@ def strip_checkbox(text: str) -> str:
     """Return `text` without the checkbox that it starts with, if any."""
     match = _CHECKBOX.match(text)
     return text[match.end() :] if match else text
+
+
+def is_placeholder(title: str) -> bool:
+    """Return whether `title` only fills an empty list, as `(none)` and `Nothing yet` do."""
+    text = title.strip("*_ .")
+    is_aside = text.startswith("(") and text.find(")") == len(text) - 1
+    letters = re.sub(r"[\W_]+", "", text.casefold())
+    return is_aside or bool(title and _PLACEHOLDER.fullmatch(letters))
 
 
 def looks_done(line: QueueLine, source_text: str) -> bool:

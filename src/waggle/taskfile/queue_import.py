@@ -21,8 +21,12 @@ from waggle.state import tasks
 from waggle.state.dependency_gaps import fit_names
 from waggle.state.task_entries import DEFAULT_PRIORITY, SUPERSEDED_MAX, TaskEdit, TaskRemove
 from waggle.taskfile.diff import EditedLine, NewLine, QueueEdits
-from waggle.taskfile.document import PLACEHOLDER_REASON, TaskEntry, list_unread_blocks
-from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
+from waggle.taskfile.document import TaskEntry
+from waggle.taskfile.formats.checklist import (
+    NO_CHECKBOX_REASON,
+    PLACEHOLDER_REASON,
+    list_unread_blocks,
+)
 from waggle.taskfile.formats.model import UnimportedPart, build_file_id
 from waggle.taskfile.import_keys import read_import_keys
 from waggle.taskfile.line import QueueLine, select_lasting_number

@@ -8,8 +8,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from waggle.taskfile.formats.model import SourceTask, Status, UnimportedPart, join_sections
+from waggle.taskfile.formats.vocabulary import STATUS_BY_SECTION
+from waggle.taskfile.header import MARK
 from waggle.taskfile.headings import (
-    STATUS_BY_SECTION,
     Heading,
     format_heading_path,
     get_section_kind,
@@ -19,6 +20,7 @@ from waggle.taskfile.line import get_bullet_prefix
 from waggle.taskfile.markdown import Block, Item
 
 NO_CHECKBOX_REASON = "it has no checkbox, so it is a note"
+PLACEHOLDER_REASON = "it is a placeholder"
 MARKS: Mapping[str, Status] = {
     "": "open", "x": "done", "✓": "done", "✔": "done", "✅": "done", "/": "started",
     "~": "started", "-": "cancelled",
@@ -110,6 +112,20 @@ def list_skipped_items(
         elif entry.text:
             reason = NO_CHECKBOX_REASON if entry.mark is None else checkbox_reason
             yield UnimportedPart(entry.line, entry.item.text, reason)
+
+
+def list_unread_blocks(blocks: Iterable[Block]) -> list[UnimportedPart]:
+    """Describe the tables, code, quotations and HTML among `blocks`, which nothing has read."""
+    unread = []
+    for block in blocks:
+        if block.kind == "table":
+            reason = "it is a table that was not read as tasks"
+        elif block.kind == "other" and block.text and not block.text.startswith(MARK):
+            reason = "it is code, a quotation or HTML"
+        else:
+            continue
+        unread.append(UnimportedPart(block.start + 1, " ".join(block.text.split())[:200], reason))
+    return unread
 
 
 def resolve_stated_dependencies(tasks: Sequence[SourceTask], id_pattern: re.Pattern[str]) -> None:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Collection, Sequence
 
 from waggle.errors import WaggleError
-from waggle.taskfile.document import ParsedDocument, list_unread_blocks, parse_document
+from waggle.taskfile.document import ParsedDocument, parse_document
 from waggle.taskfile.formats import (
     backlog,
     beads,
@@ -101,7 +101,7 @@ def _read_markdown(
         result = _read_list(text, document, known_titles)
     else:
         unread = _list_blocks_outside_tasks(document, result, sections)
-        result.skipped += list_unread_blocks(unread)
+        result.skipped += checklist.list_unread_blocks(unread)
         prose_line_count = sum(item.stop - item.start for item in unread if item.kind == "text")
     if prose_line_count:
         lines = format_count(prose_line_count, "line")

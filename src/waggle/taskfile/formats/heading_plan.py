@@ -15,11 +15,12 @@ from waggle.taskfile.formats.sequence import StepSequence
 from waggle.taskfile.formats.vocabulary import (
     EXPECTS_FAILURE,
     FIELD_NAMES,
+    STATUS_BY_SECTION,
     TEST_WORD,
     parse_field_name,
     parse_stated_status,
 )
-from waggle.taskfile.headings import STATUS_BY_SECTION, Heading, get_section_kind, update_headings
+from waggle.taskfile.headings import Heading, get_section_kind, update_headings
 from waggle.taskfile.line import DONE_MARK
 from waggle.taskfile.markdown import Block
 

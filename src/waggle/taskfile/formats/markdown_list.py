@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Sequence
 
-from waggle.taskfile.document import (
+from waggle.taskfile.document import ParsedDocument, TaskEntry
+from waggle.taskfile.formats.checklist import (
+    NO_CHECKBOX_REASON,
     PLACEHOLDER_REASON,
-    ParsedDocument,
-    TaskEntry,
     list_unread_blocks,
 )
-from waggle.taskfile.formats.checklist import NO_CHECKBOX_REASON
 from waggle.taskfile.formats.markdown_table import read_table
 from waggle.taskfile.formats.model import (
     STATUS_BY_STATE,
@@ -22,17 +21,18 @@ from waggle.taskfile.formats.model import (
 )
 from waggle.taskfile.formats.vocabulary import (
     FIELD_NAMES,
-    is_placeholder,
+    STATUS_BY_SECTION,
     normalize_word,
     parse_field_name,
     parse_stated_status,
 )
-from waggle.taskfile.headings import STATUS_BY_SECTION, Heading, update_headings
+from waggle.taskfile.headings import Heading, update_headings
 from waggle.taskfile.line import (
     LOOKS_DONE_REASON,
     NO_BULLET_REASON,
     LineError,
     has_checkbox,
+    is_placeholder,
     looks_done,
     parse_line,
     select_lasting_number,

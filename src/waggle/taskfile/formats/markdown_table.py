@@ -6,8 +6,12 @@ from collections.abc import Sequence
 
 from waggle.taskfile.formats import tracker_csv
 from waggle.taskfile.formats.model import SourceTask, join_sections
-from waggle.taskfile.formats.vocabulary import normalize_word, parse_stated_status
-from waggle.taskfile.headings import STATUS_BY_SECTION, Heading, get_section_kind
+from waggle.taskfile.formats.vocabulary import (
+    STATUS_BY_SECTION,
+    normalize_word,
+    parse_stated_status,
+)
+from waggle.taskfile.headings import Heading, get_section_kind
 from waggle.taskfile.markdown import Block
 
 _TITLE_COLUMNS = ("task", "item", "description")

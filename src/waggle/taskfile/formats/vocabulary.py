@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 
 from waggle.taskfile.formats.model import Status
+from waggle.taskfile.headings import SectionKind
 
 _WORDS_BY_STATUS: dict[Status, str] = {
     "open": "open todo new pending backlog triage ready reopened planned notstarted unstarted "
@@ -17,6 +19,10 @@ _WORDS_BY_STATUS: dict[Status, str] = {
     "notplanned cannotreproduce invalid skipped",
 }
 _STATUSES = {word: status for status, words in _WORDS_BY_STATUS.items() for word in words.split()}
+STATUS_BY_SECTION: Mapping[SectionKind, Status] = {
+    "done": "done", "dropped": "cancelled", "deferred": "deferred", "blocked": "blocked",
+}  # fmt: skip
+"""The status that an open item gets from its heading."""
 _WORDS_BY_PRIORITY = {
     1: "highest urgent critical blocker p0",
     3: "high major p1",
@@ -40,10 +46,6 @@ EXPECTS_FAILURE = re.compile(
     re.IGNORECASE | re.MULTILINE,
 )
 """Says that a test fails for now, unlike `a wrong password must fail with 401`."""
-_PLACEHOLDER = re.compile(
-    r"|na|tbd|(?:currently)?(?:none|nothing|empty|no(?:active|open|blocked)?(?:tasks|items|blockers))"
-    r"(?:here)?(?:yet|currently|rightnow|fornow|atthemoment)?"
-)
 _FIELD = re.compile(r"[^\w`]{0,6}([^\W\d][\w ]{1,24}?)(?:[*_]*:|\*\* +[=\u2013\u2014-])(?!//)")
 _CHANGE_TYPES = frozenset({"fix", "feat", "chore", "docs", "bug", "todo", "refactor", "perf"})
 """Words that start a task in the way that a name starts a field."""
@@ -71,13 +73,6 @@ def normalize_word(text: str) -> str:
 def parse_status(text: str) -> Status:
     """Return the status that `text` names. A task without one is open."""
     return _STATUSES.get(normalize_word(text), "unknown") if text.strip() else "open"
-
-
-def is_placeholder(title: str) -> bool:
-    """Return whether `title` only fills an empty list, as `(none)` and `Nothing yet` do."""
-    text = title.strip("*_ .")
-    is_aside = text.startswith("(") and text.find(")") == len(text) - 1
-    return is_aside or bool(title and _PLACEHOLDER.fullmatch(normalize_word(text)))
 
 
 def parse_field_name(text: str) -> str:
