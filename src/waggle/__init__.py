@@ -21,7 +21,7 @@ CLI starts quickly.
 
 from __future__ import annotations
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 _EXPORT_MODULES = {
     "Agent": "log.entry",
     "AmbiguousError": "errors",

@@ -116,8 +116,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     """
     command = command_lines.resolve_agent_spec(spec)
     if command.endpoint:
-        with contextlib.suppress(FileNotFoundError):  # some callers have made it, and it is empty
-            os.rmdir(directory)
+        _remove_unused_directory(directory)
         answer = await _query_endpoint(test_env, spec, prompt, attachments, log_path, timeout_s)
         on_answer(answer)
         return answer
@@ -158,6 +157,11 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     if gateway.denied_hosts:
         on_warning(describe_denied_hosts(gateway.denied_hosts))
     return replace(answer, denied_hosts=tuple(gateway.denied_hosts))
+
+
+def _remove_unused_directory(directory: str) -> None:
+    with contextlib.suppress(FileNotFoundError):  # some callers have made it, and it is empty
+        os.rmdir(directory)
 
 
 async def _query_endpoint(

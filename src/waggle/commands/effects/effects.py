@@ -254,7 +254,7 @@ def _format_request(result: EffectRequested) -> Iterator[str]:
     show=_format_request,
     writes=True,
     tool=Tool(
-        "Request an action that needs secrets you lack, such as a deployment. The operator "
+        "Request an action that needs secrets, like a deployment. The operator "
         "approves; it runs once per `key`.",
         arguments=(
             Arg("effect", "its configured name"),

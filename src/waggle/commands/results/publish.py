@@ -318,7 +318,7 @@ def _format_checkpoint(result: CheckpointSaved) -> Iterator[str]:
     show=_format_checkpoint,
     writes=True,
     tool=Tool(
-        "Save the working tree so that others can resume.",
+        "Save the working tree for others to resume.",
         arguments=(OWN_TASK, Arg("note", "progress and next steps")),
     ),
     in_race="its task",

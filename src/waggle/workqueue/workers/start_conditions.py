@@ -161,8 +161,6 @@ class StartConditions(Struct, frozen=True):
             return self.explain_skipped_tasks(snapshot) or None
         if self.is_budget_spent():
             return None
-        if snapshot.queue.paused is not None:
-            return f"work is paused: {snapshot.queue.paused}; `waggle resume` ends the pause"
         return self.explain_start_blocked(snapshot) or None
 
     def is_budget_spent(self) -> bool:
