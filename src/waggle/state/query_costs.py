@@ -148,6 +148,13 @@ def list_outages(db: sqlite3.Connection, since_ms: int) -> list[AgentOutage]:
     ]
 
 
+def has_answered_since(db: sqlite3.Connection, outage: AgentOutage) -> bool:
+    """Return whether the agent of `outage` has been available for a later query."""
+    query = "SELECT 1 FROM ask_end WHERE at >= ? AND replica = ? AND command = ? AND outage = ''"
+    since = make_timestamp(outage.at_ms + 1)
+    return db.execute(query, (since, outage.replica, outage.command)).fetchone() is not None
+
+
 def list_failed_reviews(
     db: sqlite3.Connection, trusted: Collection[str], tasks: Collection[str] | None = None
 ) -> list[FailedReview]:

@@ -33,6 +33,11 @@ def test_another_model_reviews_and_works_while_one_is_at_its_limit(team):
     assert "paused   claude:opus until" in team.waggle("status").out
     assert list_unreviewed(team) == []
 
+    (team.marks / "opus.limit").unlink()  # the user has bought more
+    team.add_task("third")
+    assert len(team.work("--reviewer=claude:opus", "--land")["landed"]) == 1
+    assert team.json("status")["work"]["resting"] == []
+
 
 @pytest.mark.usefixtures("critic")
 def test_worker_waits_for_the_limit_of_its_only_reviewer(team):

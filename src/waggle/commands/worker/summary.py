@@ -292,9 +292,10 @@ def _list_paused_reviewers(
     """Return the agents that have answered a query with the time at which their limit ends."""
     from waggle.state import query_costs
 
-    paused = {}
-    for outage in query_costs.list_outages(space.refresh_view(), now_ms):
-        if outage.replica in trusted and outage.until_ms > now_ms:
+    db, paused = space.refresh_view(), {}
+    for outage in query_costs.list_outages(db, now_ms):
+        is_current = outage.until_ms > now_ms and not query_costs.has_answered_since(db, outage)
+        if outage.replica in trusted and is_current:
             # These are slow to import, and an outage is rare.
             from waggle.agents.command_lines import resolve_logged_spec
             from waggle.clients.output.client_errors import describe_outage

@@ -52,9 +52,8 @@ def get_agent_backoffs(
     ]
     backoffs = _back_off_after_attempts(local_attempts)
     for outage in outages:
-        # The user may have logged in or started the server before they restarted the worker.
-        is_current = outage.until_ms or outage.at_ms >= started_ms
-        if outage.replica == replica and is_current:
+        # A refused query costs nothing, and the user may have bought credit before the restart.
+        if outage.replica == replica and outage.at_ms >= started_ms:
             name = command_lines.resolve_logged_spec(outage.command).name
             reason = f"{name} was paused: {describe_outage(outage.kind)}"
             backoff = _back_off_after_pause(outage.at_ms, outage.until_ms, reason, None)

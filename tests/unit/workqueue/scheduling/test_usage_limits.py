@@ -60,8 +60,7 @@ def test_outage_of_a_query_pauses_its_agent_on_its_device() -> None:
     assert get_agent_backoffs((), [OUTAGE], "b", 2000) == {}
 
 
-def test_new_worker_waits_only_for_an_outage_whose_end_is_known() -> None:
-    assert get_agent_backoffs((), [OUTAGE], "a", 2000, started_ms=1500) == {}
-    timed = replace(OUTAGE, until_ms=9_000_000)
-    backoffs = get_agent_backoffs((), [timed, OUTAGE], "a", 2000, started_ms=1500)
-    assert backoffs["x"].until_ms == 9_000_000
+def test_outage_lasts_until_its_named_end_or_until_the_next_worker() -> None:
+    outages = [replace(OUTAGE, until_ms=9_000_000), OUTAGE]
+    assert get_agent_backoffs((), outages, "a", 2000)["x"].until_ms == 9_000_000
+    assert get_agent_backoffs((), outages, "a", 2000, started_ms=1500) == {}
