@@ -16,13 +16,11 @@ of it. Each kind of input has its own guard against that:
 from __future__ import annotations
 
 import array
-import fcntl
 import os
 import select
 import stat
 import subprocess
 import tempfile
-import termios
 from contextlib import ExitStack, suppress
 
 import msgspec
@@ -74,6 +72,8 @@ class InputSupplier:
         self.input = self._open_input()
 
     def _open_input(self) -> CommandInput | None:
+        import fcntl  # Windows lacks it, and must still be able to print the help
+
         source_fd = self._source_fd
         # `nohup` replaces a terminal with a descriptor that cannot be read.
         if source_fd is None or fcntl.fcntl(source_fd, fcntl.F_GETFL) & os.O_ACCMODE == os.O_WRONLY:
@@ -187,6 +187,9 @@ def _copy_ended_pipe(fd: int) -> int | None:
 
 
 def _count_unread_bytes(fd: int) -> int:
+    import fcntl
+    import termios
+
     count = array.array("i", [0])
     with suppress(OSError):  # a listening socket has no data
         fcntl.ioctl(fd, termios.FIONREAD, count)
