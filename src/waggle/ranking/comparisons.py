@@ -75,6 +75,8 @@ class Comparison(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The input or the missed place for which the reviewer thinks a change is wrong."""
     question: ShortText = ""
     """The reviewer's question for the task's author, if the task leaves the difference open."""
+    is_review_owed: bool = False
+    """Whether neither may land until `reviewer` is set, or a later entry clears this."""
 
     @property
     def reviewed_by(self) -> str:

@@ -1,8 +1,11 @@
-"""Which two candidates of a task the reviewer compares next. Pure."""
+"""Which two candidates of a task the reviewer compares next, and which it still owes. Pure."""
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.comparisons import Comparison
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rivals import get_level, get_side
 from waggle.ranking.rules import index_passing
@@ -34,3 +37,14 @@ def find_pair_to_review(outcome: Outcome, *, is_adviser: bool = False) -> Pair |
         if side.failed or all(get_level(rival, item) != "same change" for item in covered):
             return candidate, rival
     return None
+
+
+def list_owed_comparisons(outcome: Outcome, among: Collection[str]) -> list[Comparison]:
+    """Return the comparisons of two candidates `among` these that wait for the reviewer."""
+    pairs = (
+        side.pair
+        for place in outcome.places
+        for side in place.candidate.comparisons
+        if place.candidate.id in among and side.rival in among
+    )
+    return [pair for pair in dict.fromkeys(pairs) if pair.is_review_owed and not pair.reviewer]

@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 from tests.support.queue.reviewers import Critic, exhaust_model, install_claude, skip_waits
 
+from waggle.agents.reviews.pair_review import review_pairs
 from waggle.errors import EXIT_FAILED
+from waggle.workqueue.workers import delivery
 
 HOLD_RISK = 'tests = ["true"]\nplaceholder_tests = true\nhold_risk = "high"\n'
 
@@ -66,6 +68,32 @@ def test_person_can_go_without_a_review_that_has_failed(team, critic):
     assert team.list_changes() == {"first", "second"}
     assert sorted(list_unreviewed(team)) == [("first", True), ("second", True)]
     assert "not reviewed by an agent" in team.waggle("status").out
+
+
+@pytest.mark.parametrize("waives", [False, True])
+def test_accepted_rivals_wait_from_before_the_reviewer_is_asked(team, critic, monkeypatch, waives):
+    async def check_hold_and_review(*args):
+        landed_meanwhile.extend(team.start("land", "--json").finish().result["results"])
+        await review_pairs(*args)
+
+    other, landed_meanwhile = team.add_device(), []
+    team.add_task("first: open('first.txt', 'w').write(os.environ.get('STYLE', 'fla' + 'wed'))")
+    team.sync_all()
+    team.set_online(other, is_online=False)
+    team.work()
+    team.waggle("work", "--agent", team.agent, "--env=STYLE", cwd=other, env={"STYLE": "sound"})
+    team.set_online(other, is_online=True)
+    team.sync_all()
+    critic.find_flaw_in("flawed")
+    critic.fail("compare", "crash")
+    with monkeypatch.context() as patch:
+        patch.setattr(delivery, "review_pairs", check_hold_and_review)
+        team.work(critic.option, "--land", statuses=(EXIT_FAILED,))
+    assert (landed_meanwhile, team.list_changes()) == ([], set())
+
+    critic.recover("compare")
+    team.work("--no-reviewer" if waives else critic.option, "--land")
+    assert team.git("show", "main:first.txt", cwd=team.hub) == ("flawed" if waives else "sound")
 
 
 def test_grade_holds_a_change_only_if_the_project_says_so(team, critic):

@@ -11,10 +11,14 @@ import contextlib
 import functools
 from collections.abc import Callable, Collection, Iterator
 
+from msgspec.structs import replace
+
 from waggle.agents.runs.prompts import load_prompt_with_note
 from waggle.errors import WaggleError
 from waggle.ranking import comparisons
 from waggle.ranking.comparisons import Comparison, FailedTest
+from waggle.ranking.outcome import Outcome
+from waggle.ranking.review_order import list_owed_comparisons
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task, read_allowed_and_denied_globs
 from waggle.testrunner.comparison import agreement
@@ -31,11 +35,13 @@ async def compare_candidates(
     report: Callable[[str], object],
     *,
     among: Collection[str] | None = None,
+    is_review_owed: bool = False,
 ) -> list[DistinguishingTest]:
     """Record the comparisons that the candidates of `task` lack, by their changes and tests.
 
     Return the tests that told candidates apart in this call. `report` receives progress messages.
-    `among` limits the comparison to the candidates with these ids.
+    `among` limits the comparison to the candidates with these ids. With `is_review_owed`, the
+    records hold their candidates until the caller has asked the reviewer.
     Raise `environment` if the tests cannot run on this machine.
     """
     space = suite.space
@@ -74,9 +80,16 @@ async def compare_candidates(
             obstacle=on_first.obstacle or on_second.obstacle,
             first_failed=_list_failed_tests(space, on_first),
             second_failed=_list_failed_tests(space, on_second),
+            is_review_owed=is_review_owed and not is_same_code,
         )
         space.append(Draft(body=body), CHECKER)
     return _list_distinguishing_tests(results, twins)
+
+
+def release_comparisons(space: LocalSpace, ranked: Outcome, among: Collection[str]) -> None:
+    """Record that no further pair `among` these candidates has to wait for the reviewer."""
+    for pair in list_owed_comparisons(ranked, among):
+        space.append(Draft(body=replace(pair, is_review_owed=False)), CHECKER)
 
 
 @contextlib.contextmanager

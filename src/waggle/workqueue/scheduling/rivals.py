@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 from msgspec.structs import replace
 
 from waggle.ranking.outcome import Outcome
-from waggle.ranking.review_order import find_pair_to_review
+from waggle.ranking.review_order import list_owed_comparisons
 from waggle.space import LocalSpace
 from waggle.testrunner.comparison.contenders import list_uncompared_pairs
 from waggle.utils.grouping import group_by
@@ -85,7 +85,7 @@ def hold_disputed_candidates(
         if not is_decided and (
             is_race_open
             or _has_uncompared_pair(space, ranked, passing)
-            or _is_comparison_owed(queue_state, ranked, passing)
+            or list_owed_comparisons(ranked, passing)
         ):
             uncompared[task], held[task] = passing, UNCOMPARED_REASON
         elif not is_decided and ranked.finding.needs_person:
@@ -138,14 +138,6 @@ def _has_uncompared_pair(space: LocalSpace, ranked: Outcome, passing: Collection
     digests = {place.candidate.id: place.candidate.result for place in ranked.places}
     pairs = list_uncompared_pairs(space, ranked.task, passing)
     return any(digests[first.id] != digests[second.id] for first, second in pairs)
-
-
-def _is_comparison_owed(queue_state: QueueState, ranked: Outcome, passing: Collection[str]) -> bool:
-    """Return whether the reviewer has failed to compare `passing`, and none was chosen since."""
-    if not queue_state.list_failed_comparisons(ranked.task, passing):
-        return False
-    is_chosen = any(queue_state.candidates[candidate].chosen for candidate in passing)
-    return not is_chosen and find_pair_to_review(ranked) is not None
 
 
 def _set_losers_aside(

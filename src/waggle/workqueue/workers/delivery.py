@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from waggle.agents.events import Event, EventName
 from waggle.agents.reviews.judging import Judgement, Origin, judge_candidate, record_checks
+from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.agents.reviews.reviewer import (
     ReviewerVote,
     load_task_text,
@@ -32,6 +33,7 @@ from waggle.agents.runs.task_text import list_answer_files
 from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.ranking.candidate_entries import HELD_FOR_MAX, MESSAGE_CHARS_MAX
+from waggle.ranking.outcome import Outcome
 from waggle.ranking.verdicts import Verdict
 from waggle.space import Draft, LocalSpace
 from waggle.state.runs import Run
@@ -39,6 +41,7 @@ from waggle.state.task_lists import is_forge_task
 from waggle.state.tasks import Task
 from waggle.sync.trial_push import try_push
 from waggle.testrunner.suites.clean_runs import wants_clean_run
+from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.testrunner.verdicts.gate import GateResult, to_rejected_result
 from waggle.testrunner.verdicts.verdict import Evidence
 from waggle.workqueue.integration.branch_tests import QueueTests
@@ -113,10 +116,28 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
                 attachments=list_answer_files(space, task),
             )
         except WaggleError as error:
-            self.report_failed_review(reviewer, commit, error, started)
+            self._report_failed_review(reviewer, commit, error, started)
             return None
 
-    def report_failed_review(
+    async def request_comparison(
+        self, spec: str, task: Task, runner: SuiteRunner, rank: Callable[[], Outcome]
+    ) -> bool:
+        """Have the agent `spec` compare the candidates in `rank`, or log its failure."""
+        reviewer = PairReviewer(
+            spec=spec,
+            by=self.by,
+            environments=runner.environments,
+            directory=runner.directory,
+            rank=rank,
+        )
+        try:
+            await review_pairs(self.space, task, reviewer)
+        except WaggleError as error:
+            self._report_failed_review(spec, None, error, Event(event="reviewing", task=task.id))
+            return False
+        return True
+
+    def _report_failed_review(
         self, reviewer: str, commit: str | None, error: WaggleError, started: Event
     ) -> None:
         """Log and announce that `reviewer` gave no review of `commit`, or no comparison."""

@@ -19,8 +19,7 @@ from waggle.agents.races.feedback import build_revision_prompt_and_work
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
 from waggle.agents.reviews.answer_jury import AnswerJury, Judges, announce_named_judge
-from waggle.agents.reviews.comparison import compare_candidates
-from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
+from waggle.agents.reviews.comparison import compare_candidates, release_comparisons
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.endpoint_attempt import EndpointAttempt, get_attempt_class
 from waggle.agents.runs.instructions import build_instructions, describe_pull_request
@@ -445,24 +444,18 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         turn = find_turn_to_compare(delivery, queue_state, task_id, passing)
         if turn is None or turn.due_ms > self.space.runtime.now_ms():
             return False
+        # A race waits for its choice, but an accepted candidate could land during the review.
+        could_land = any(queue_state.candidates[candidate].accepted for candidate in passing)
+        is_review_owed = could_land and bool(turn.agent)
+        rank = partial(leaderboard.rank_among, self.space, task_id, passing)
         with self._judging_candidates(task_id, "compared"):
             runner = (await delivery.tests.with_extra_commands(task.body.tests)).runner
-            await compare_candidates(runner, task, report, among=passing)
-            if not turn.agent:
-                return True
-            reviewer = PairReviewer(
-                spec=turn.agent,
-                by=self.by,
-                environments=runner.environments,
-                directory=runner.directory,
-                rank=partial(leaderboard.rank_among, self.space, task_id, passing),
+            await compare_candidates(
+                runner, task, report, among=passing, is_review_owed=is_review_owed
             )
-            try:
-                await review_pairs(self.space, task, reviewer)
-            except WaggleError as error:
-                started = Event(event="reviewing", task=task_id)
-                delivery.report_failed_review(turn.agent, None, error, started)
+            if turn.agent and not await delivery.request_comparison(turn.agent, task, runner, rank):
                 return False
+        release_comparisons(self.space, rank(), passing)
         return True
 
     def _find_resumable_run(
