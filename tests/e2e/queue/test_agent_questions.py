@@ -12,6 +12,8 @@ from tests.support.race.timeouts import expire_timeout_after_output
 from tests.support.race.workspace import InProcessWorkspace
 
 from waggle.agents.reviews import reviewer
+from waggle.errors import EXIT_FAILED
+from waggle.workqueue.scheduling import usage_limits
 
 __all__ = ["queue_project"]
 
@@ -117,7 +119,9 @@ def test_a_reviewer_that_times_out_is_billed_and_approves_nothing(
     client.write_text(STALLING_REVIEWER)
     client.chmod(0o755)
     queue_project.task("open('new.py', 'w').write('x = 1')")
-    queue_project.work(*TEST, "--reviewer", str(client))
+    monkeypatch.setattr(usage_limits, "QUICK_RETRIES_MS", ())
+    ran = queue_project.work(*TEST, "--reviewer", str(client), status=EXIT_FAILED)
+    assert "it ran out of time" in ran.result["branch"]["notices"][0]["why"]
     assert len(queue_project.entries("ask.end")) == 1
     assert queue_project.entries("vote.cast") == []
 

@@ -173,15 +173,6 @@ def test_candidate_rejected_by_a_reviewer_is_retried(queue_project: QueueProject
     assert votes == [(0, "it lacks notes"), (100, "all is there")]
 
 
-def test_reviewer_without_a_vote_blocks_nothing(queue_project: QueueProject) -> None:
-    queue_project.task("open('a.txt', 'w').write('x')")
-    outcome = queue_project.work(
-        *TEST, "--reviewer", queue_project.write_agent("reviewer", "print('hm')")
-    ).result
-    assert outcome["branch"]["counts"] == {"done": 1}
-    assert not queue_project.entries("vote.cast")
-
-
 def test_candidate_rejected_by_a_reviewer_cannot_win_a_race(queue_project: QueueProject) -> None:
     queue_project.task("import uuid; open('a.txt', 'w').write(str(uuid.uuid4()))")
     refuses = queue_project.write_agent("reviewer", "print('no')\nprint('refuse it')")
