@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from waggle.agents import command_lines
 from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, load_prompt_diff
-from waggle.agents.runs.query import describe_access, query_agent
+from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
 from waggle.agents.runs.task_text import list_answer_files
 from waggle.clients.output import reply
 from waggle.git.locate import Repository
@@ -77,6 +77,10 @@ _NOTHING = re.compile(r"(?:none|no|n/a|not applicable)(?: found)?\W*|-", re.IGNO
 _MENTION = re.compile(r"\bchange ([12])\b", re.IGNORECASE)
 
 
+class _CannotCompareError(Exception):
+    """A plain command has answered a comparison as if it were the review of one change."""
+
+
 class PairReviewer(Struct, frozen=True, kw_only=True):
     """The agent that compares the candidates of a task, and where it runs."""
 
@@ -87,6 +91,7 @@ class PairReviewer(Struct, frozen=True, kw_only=True):
     directory: str
     rank: Callable[[], Outcome]
     """Returns the task's current ranking."""
+    warn: Callable[[str], object]
     is_adviser: bool = False
     """Whether its preferences only order the candidates, and settle nothing."""
 
@@ -112,7 +117,15 @@ async def review_pairs(space: LocalSpace, task: Task, reviewer: PairReviewer) ->
         pair = find_pair_to_review(reviewer.rank(), is_adviser=reviewer.is_adviser)
         if pair is None:
             return
-        reviewed = await _review_in_both_orders(space, task, reviewer, pair)
+        try:
+            reviewed = await _review_in_both_orders(space, task, reviewer, pair)
+        except _CannotCompareError:
+            # Asking again would not help, and it still reviews the change that is chosen.
+            reviewer.warn(
+                "the reviewer answered a comparison with APPROVE or REJECT, so only the tests "
+                "compare the candidates; to take part, it has to end with 1, 2 or 0"
+            )
+            return
         space.append(Draft(body=reviewed), reviewer.by)
         space.commit_journal()
 
@@ -196,9 +209,18 @@ async def _ask_for_choice(
         ),
     )
     parsed = parse_pair_answer(answer.final_message, [item.name for item in pair])
-    if parsed is None or answer.process_end.exit or answer.process_end.timed_out:
+    has_failed = answer.process_end.exit or answer.process_end.timed_out
+    if parsed is None and not has_failed and _is_review_by_script(answer):
+        raise _CannotCompareError
+    if parsed is None or has_failed:
         raise single_review.build_no_decision_error(answer, log_path)
     return parsed
+
+
+def _is_review_by_script(answer: ClientAnswer) -> bool:
+    command = answer.command
+    is_script = not (command.client or command.endpoint or command.acp)
+    return is_script and single_review.parse_review(answer.final_message).rejects is not None
 
 
 def _find_choice_mark(message: str) -> reply.Mark | None:

@@ -115,6 +115,7 @@ def build_pair_reviewer(context: Context, task: Task, spec: str) -> PairReviewer
         environments=suite.environments,
         directory=directory,
         rank=lambda: leaderboard.rank_candidates(context.space, task.id),
+        warn=lambda message: context.emit("warning", message, task.id),
     )
 
 

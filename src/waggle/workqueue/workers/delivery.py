@@ -129,6 +129,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
             environments=runner.environments,
             directory=runner.directory,
             rank=rank,
+            warn=lambda message: self.listen(Event(event="warning", task=task.id, message=message)),
         )
         try:
             await review_pairs(self.space, task, reviewer)
