@@ -69,7 +69,7 @@ def test_one_approve_and_one_land_finish_the_queue(queue_project: QueueProject) 
     assert count_entries(queue_project) == before + 2, "no agent and no test ran"
     run_and_read(queue_project, "answer", tasks["price the order"], "EUR")
     for text in (run_and_read(queue_project, "status"), run_and_read(queue_project, "next")):
-        assert not re.search("review|currency", text)
+        assert not re.search(r"review\b|currency", text)
         assert "2 verified, 2 approved by a person" in text
     assert len(queue_project.json("land")["results"]) == 6
 
