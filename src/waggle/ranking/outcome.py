@@ -54,7 +54,7 @@ REJECTED = "rejected"
 NEXT_REJECTED = "left"
 ON_BRANCH = "branch"
 LISTED_NAMES_MAX = 6
-_ON_BRANCH_REASON = "it is on waggle/next, and other changes are based on it"
+_ON_BRANCH_REASON = "the merge queue has accepted it, and other changes may be based on it"
 _DECIDED_REASON = "the task's designated voters approved it"
 _TRUST_REASON = "the next candidate is from a device that is not trusted here"
 _STAGE = re.compile(r"([a-z_]+)(?:\(([0-9]{1,6})\))?")
@@ -434,7 +434,7 @@ def _explain_why_no_winner(places: Sequence[Place]) -> str:
 _UNCONTESTED_LABELS = {
     "only": "The only candidate",
     NEXT_REJECTED: "The only candidate that is not rejected",
-    ON_BRANCH: "Already on waggle/next",
+    ON_BRANCH: "Accepted by the merge queue",
 }
 
 

@@ -31,7 +31,7 @@ class MergeOrder:
         self._queue_state = queue_state
         self._merged_tasks = merged_tasks
         self._set_aside = set_aside
-        self._choices = _rank_candidates(queue_state, include_review=include_review)
+        self._choices = rank_eligible_candidates(queue_state, include_review=include_review)
         self._accepted_times = sorted(
             queued.at for queued in queue_state.candidates.values() if not queued.needs_approval
         )
@@ -96,7 +96,7 @@ def list_prerequisites(queue_state: QueueState, candidate: QueuedCandidate) -> l
     return [*queue_state.tasks[candidate.task].depends, *alive]
 
 
-def _rank_candidates(
+def rank_eligible_candidates(
     queue_state: QueueState, *, include_review: bool
 ) -> dict[str, list[QueuedCandidate]]:
     """Return the candidates that could represent each task, the best first."""
@@ -113,9 +113,8 @@ def _rank_candidates(
 
 def _compute_candidate_sort_key(queued: QueuedCandidate) -> tuple[bool, bool, bool, bool, int, str]:
     # A candidate whose blame has expired must not displace the one that was rebased from it.
-    was_blamed = queued.blame is not None and not queued.is_approved_after_blame
     return (
-        was_blamed,
+        queued.was_blamed,
         not queued.approved,
         not queued.is_eligible_for_branch,
         not queued.chosen,

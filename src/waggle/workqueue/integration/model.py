@@ -212,6 +212,11 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
         )
 
     @property
+    def was_blamed(self) -> bool:
+        """Whether the branch's tests have failed with it, and no approval has overruled that."""
+        return self.blame is not None and not self.is_approved_after_blame
+
+    @property
     def awaits_review(self) -> bool:
         """Whether it would be accepted if the operator approved it."""
         is_decided = self.approved or self.rejected or self.is_superseded or self.is_outdated

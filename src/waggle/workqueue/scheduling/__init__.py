@@ -9,6 +9,7 @@ target_queue       narrows the queue to one target
 working_set        leaves settled tasks out of a refresh
 landings           records what has landed on it
 rivals             holds a task's candidates until they are compared and their dispute is settled
+representatives    which candidate represents a task, as far as the log shows
 rounds             counts the independent attempts at a task
 usage_limits       which agents are at a usage limit
 review_turns       which agent is asked next for a review, and when

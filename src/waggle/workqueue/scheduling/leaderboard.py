@@ -30,7 +30,7 @@ from waggle.state.voters import count_deciding_votes, get_task_rule
 from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import shorten_id
 from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.scheduling.status_cache import find_accepted_candidate
+from waggle.workqueue.scheduling.representatives import find_representative
 
 
 def load_ballot(space: LocalSpace, task: str) -> Ballot:
@@ -72,8 +72,10 @@ def _read_ballot(
         return msgspec.structs.replace(candidate, base=base)
 
     outdated = find_outdated_candidates(space, task)
-    if outdated and find_accepted_candidate(space.store_dir, task.id, landed=True):
-        outdated = {}
+    if outdated:
+        representative = find_representative(space, stored_ballot)
+        if representative is not None and representative.has_landed:
+            outdated = {}  # an edit has no effect on a task that has landed
     # A ruling belongs to the text too.
     return msgspec.structs.replace(
         stored_ballot,
@@ -176,7 +178,8 @@ def rank_candidates(
     else:
         on_branch = None
         if not rule and among is None and len(task_ballot.candidates) > 1:
-            on_branch = find_accepted_candidate(space.store_dir, stored_task.id)
+            representative = find_representative(space, task_ballot)
+            on_branch = representative.candidate if representative else None
         rank = partial(
             outcome.rank_candidates,
             task_ballot,

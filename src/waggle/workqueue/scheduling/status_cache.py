@@ -1,6 +1,7 @@
 """A cache of the last snapshot, for commands that do not rebuild the branch themselves.
 
-Rebuilding the branch needs git, so `status` and `choose` read this file to answer immediately.
+Rebuilding the branch needs git, so `status` reads this file to answer immediately. It describes
+this clone only, so no ranking and no chosen answer may depend on it.
 """
 
 from __future__ import annotations
