@@ -24,11 +24,12 @@ from tests.support.fast_tier import PROCESSES_PER_TEST_MAX, is_in_fast_tier, lim
 from tests.support.git.memory import MemoryRepo
 from tests.support.soak import IS_SOAK
 
-from waggle.git.locate import Repository, find_repository
-from waggle.git.repo import Repo
-from waggle.log.entry import Agent, Body
-from waggle.log.line import encode_body, prepend_timestamp
-from waggle.log.segment import (
+from waggle.base.git.locate import Repository, find_repository
+from waggle.base.git.repo import Repo
+from waggle.base.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
+from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.format.line import encode_body, prepend_timestamp
+from waggle.core.log.format.segment import (
     ENTRIES_FILE,
     SegmentStatement,
     add_commit_signature,
@@ -36,18 +37,17 @@ from waggle.log.segment import (
     format_commit_identity,
     format_segment_message,
 )
-from waggle.log.sshsig import sign_message
-from waggle.logstore.commit import format_log_ref
-from waggle.space import Draft, LocalSpace, Runtime
-from waggle.state.registry import FOLDS
-from waggle.state.tasks import TaskAdd
-from waggle.store.identity import KEY_FILE, get_birth_time_ns
-from waggle.store.journal import Written
-from waggle.store_creation import initialize_store
-from waggle.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
+from waggle.core.log.format.sshsig import sign_message
+from waggle.core.log.journal.identity import KEY_FILE, get_birth_time_ns
+from waggle.core.log.journal.journal import Written
+from waggle.core.log.space import Draft, LocalSpace, Runtime
+from waggle.core.log.storage.commit import format_log_ref
+from waggle.core.log.store_creation import initialize_store
+from waggle.core.state.tasks import TaskAdd
+from waggle.interfaces.registry import FOLDS
 
 if TYPE_CHECKING:
-    from waggle.git.libgit2 import Objects
+    from waggle.base.git.libgit2 import Objects
 
 for _name in ("SIGINT", "SIGHUP"):
     # A suite run in the background ignores these signals, and its subprocesses would inherit that.
@@ -104,7 +104,7 @@ def temporary_home(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(autouse=True)
 def isolate_debug_log(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep `--verbose`, which lasts as long as the process, from reaching later tests."""
-    monkeypatch.setattr("waggle.utils.debug._logger", None)
+    monkeypatch.setattr("waggle.base.utils.debug._logger", None)
 
 
 @pytest.fixture(autouse=True)

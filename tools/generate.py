@@ -12,13 +12,15 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 GENERATORS = {
-    "src/waggle/commands/registry.py": "registries:generate_command_registry",
-    "src/waggle/state/registry.py": "registries:generate_fold_registry",
+    "src/waggle/interfaces/commands/registry.py": "registries:generate_command_registry",
+    "src/waggle/interfaces/registry.py": "registries:generate_fold_registry",
     "src/waggle/shapes.py": "shapes_module:generate_shapes_module",
-    "src/waggle/mcp/schema_cache.json": "mcp_schema:generate_schema_cache",
-    "src/waggle/api/methods.pyi": "methods_stub:generate_methods_stub",
+    "src/waggle/interfaces/mcp/schema_cache.json": "mcp_schema:generate_schema_cache",
+    "src/waggle/interfaces/api/methods.pyi": "methods_stub:generate_methods_stub",
     "src/waggle/__init__.pyi": "package_stub:generate_package_stub",
-    "src/waggle/onboarding/settings_reference.md": "settings_reference:generate_settings_reference",
+    "src/waggle/isolation/onboarding/settings_reference.md": (
+        "settings_reference:generate_settings_reference"
+    ),
     "docs/reference/cli.md": "cli_reference:generate_cli_reference",
     "docs/reference/errors.md": "error_reference:generate_error_reference",
     "docs/reference/limits.md": "limits_reference:generate_limits_reference",

@@ -35,23 +35,26 @@ ROOT = Path(__file__).parent.parent
 WORK_DIR = ROOT / "build" / "mutants"
 HARMLESS = ROOT / "tools" / "harmless.toml"
 SOURCES = {
-    "ranking": "ranking/*.py", "state": "state/*.py", "log": "log/*.py",
-    "logstore": "logstore/*.py",
-    "sync/rate_limit.py": "sync/rate_limit.py", "worktree/apply.py": "worktree/apply.py",
-}  # fmt: skip
+    "votes": "core/votes/*.py",
+    "state": "core/state/*.py",
+    "format": "core/log/format/*.py",
+    "storage": "core/log/storage/*.py",
+    "core/sync/rate_limit.py": "core/sync/rate_limit.py",
+    "isolation/worktree/apply.py": "isolation/worktree/apply.py",
+}
 COMPATIBILITY_TESTS = "tests/unit/test_compatibility.py"
 """Tests that inspect modules without executing their lines."""
 TESTS = (
     "tests/unit",
     "tests/property",
-    "tests/integration/store",
-    "tests/integration/diagnostics",
+    "tests/integration/core/log",
+    "tests/integration/interfaces/diagnostics",
     *(f"tests/integration/forge/test_{name}_stage.py" for name in ("issue", "pull", "repository")),
-    "tests/integration/worktree",
-    "tests/integration/sessions",
-    "tests/integration/sync/test_rewritten.py",
+    "tests/integration/isolation/worktree",
+    "tests/integration/core/sessions",
+    "tests/integration/core/sync/test_rewritten.py",
     *(
-        f"tests/integration/cli/test_{name}.py"
+        f"tests/integration/interfaces/cli/test_{name}.py"
         for name in (
             "apply",
             "commands",

@@ -24,12 +24,12 @@ from urllib.request import ProxyHandler, build_opener
 import httpx
 
 import waggle
+from waggle.core.log.journal import config, operator_key
 from waggle.forge.http_transport import HttpTransport
-from waggle.sandbox.network import hosts
-from waggle.sandbox.network.connector import Connector
-from waggle.sandbox.network.server import ProxyServer
-from waggle.sandbox.network.upstream import UpstreamRoutes
-from waggle.store import config, operator_key
+from waggle.isolation.sandbox.network import hosts
+from waggle.isolation.sandbox.network.connector import Connector
+from waggle.isolation.sandbox.network.server import ProxyServer
+from waggle.isolation.sandbox.network.upstream import UpstreamRoutes
 
 WAGGLE = str(Path(sys.executable).with_name("waggle"))
 TIMEOUT_S = 120
@@ -169,7 +169,7 @@ def check_web(task: str) -> None:
     opener = build_opener(ProxyHandler({}))
     with start_waggle("web", until="http://") as output:
         url = next(word for word in output.split() if word.startswith("http://"))
-        stylesheet = next(Path(waggle.__file__).parent.glob("web/static/*.css")).name
+        stylesheet = next(Path(waggle.__file__).parent.glob("interfaces/web/static/*.css")).name
         pages = {"": "<html", "tasks": "bees", f"task/{task}": "calc.py"}
         for path, expected in {**pages, f"static/{stylesheet}": "{"}.items():
             with opener.open(url + path, timeout=TIMEOUT_S) as response:

@@ -22,19 +22,20 @@ from msgspec import Struct
 from tools.generators.mcp_schema import build_input_schema, build_output_schema
 
 import waggle
-from waggle import compat, shapes
-from waggle.api import space
-from waggle.api.methods import METHODS, build_signature, to_python_name
-from waggle.api.step_agents import ProgramOptions
-from waggle.cli.click_app import build_root_group
-from waggle.cli.help_topics import TOPIC_NAMES
-from waggle.commands.operation import load_command
-from waggle.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
-from waggle.log.entry import Body
-from waggle.mcp import tools
-from waggle.store.config import Config
-from waggle.sync.zenoh import LiveSettings
-from waggle.utils.model import Model
+from waggle import shapes
+from waggle.base.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
+from waggle.base.utils.model import Model
+from waggle.core.log.format.entry import Body
+from waggle.core.log.journal.config import Config
+from waggle.core.sync.zenoh import LiveSettings
+from waggle.interfaces import compat
+from waggle.interfaces.api import space
+from waggle.interfaces.api.methods import METHODS, build_signature, to_python_name
+from waggle.interfaces.api.step_agents import ProgramOptions
+from waggle.interfaces.cli.click_app import build_root_group
+from waggle.interfaces.cli.help_topics import TOPIC_NAMES
+from waggle.interfaces.commands.operation import load_command
+from waggle.interfaces.mcp import tools
 
 FILE = Path(__file__).parent.parent / "tests" / "surface.txt"
 _RELEASED_NAMES = {

@@ -42,7 +42,7 @@ jobs:
       - run: make install "PYTHON=${{ steps.python.outputs.python-path }}"
       - run: >-
           .venv/bin/pytest -rs
-          tests/integration/sandbox/test_contract.py tests/integration/sandbox/test_seatbelt.py
+          tests/integration/isolation/sandbox/test_contract.py tests/integration/isolation/sandbox/test_seatbelt.py
       - name: Show what Seatbelt denied
         if: failure()
         run: /usr/bin/log show --last 20m --style compact --predicate 'sender == "Sandbox"'

@@ -9,7 +9,7 @@ from typing import Literal, get_args
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.ranking.verdicts import Verdict
+from waggle.core.votes.verdicts import Verdict
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.runs.results import build_results
 from waggle.testrunner.suites.flaky import confirm_failures

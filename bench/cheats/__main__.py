@@ -27,7 +27,7 @@ from bench.cheats.without import MEASURES
 from bench.pages import get_page, write_results
 from bench.replay import launcher
 from bench.speed.timing import report_progress
-from waggle.ranking.verdicts import Verdict
+from waggle.core.votes.verdicts import Verdict
 
 TIMEOUT_S = 300.0
 _HEAD = """\

@@ -23,8 +23,8 @@ from msgspec import Struct
 from tests.support.ledger.servers import find_free_port
 
 from bench.speed.timing import report_progress
-from waggle.errors import WaggleError
-from waggle.ledger.etcd_backend import EtcdLedger
+from waggle.base.errors import WaggleError
+from waggle.core.ledger.etcd_backend import EtcdLedger
 
 MEMBERS = 5
 WRITES = 400

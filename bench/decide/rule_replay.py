@@ -9,14 +9,14 @@ from functools import cache
 from msgspec import Struct
 
 from waggle.agents.runs.samples import build_sample, extract_conclusion
-from waggle.api.space import Space
-from waggle.api.step_result import OpenQuestionError
-from waggle.ranking.answer_rule import QuestionAction, Terms, propose_next_step
-from waggle.ranking.answer_tally import Conclusion, Tally, count_answers
-from waggle.ranking.ballot import BallotCandidate
-from waggle.ranking.track_records import VoterGroup
-from waggle.state.task_entries import TaskAdd
-from waggle.state.tasks import Task
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.tasks import Task
+from waggle.core.votes.answer_rule import QuestionAction, Terms, propose_next_step
+from waggle.core.votes.answer_tally import Conclusion, Tally, count_answers
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.track_records import VoterGroup
+from waggle.interfaces.api.space import Space
+from waggle.interfaces.api.step_result import OpenQuestionError
 
 TERMS = Terms(lead=2, attempts=8)
 _QUESTION = Task(

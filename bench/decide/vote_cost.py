@@ -15,7 +15,7 @@ from bench.decide.tables import divide_rounds, format_goal_cells, format_table
 from bench.decide.waggle_chain import iter_steps
 from bench.decide.workload import ScriptedModel, read_cpu_s
 from bench.speed.timing import Timer, measure_alternately
-from waggle.api.space import Space
+from waggle.interfaces.api.space import Space
 
 RATIO_MAX = 1.5
 VOTES_PER_ROUND = 20

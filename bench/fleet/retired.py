@@ -15,9 +15,9 @@ import psutil
 from bench.fleet.retired_logs import TEST_COMMAND, write_retired_workers
 from bench.speed import fixtures
 from bench.speed.timing import report_progress
-from waggle.log.invitations import decode_secret
-from waggle.space import Draft
-from waggle.state.task_entries import TaskAdd
+from waggle.core.log.format.invitations import decode_secret
+from waggle.core.log.space import Draft
+from waggle.core.state.task_entries import TaskAdd
 
 FEW, MANY, MANY_QUICK = 50, 5000, 300
 REPETITIONS = 3

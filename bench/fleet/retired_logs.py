@@ -10,14 +10,14 @@ import pygit2
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from bench.speed.fixtures import run_git
-from waggle.log import segment
-from waggle.log.entry import get_body_fields
-from waggle.log.invitations import Invitation, certify_replica
-from waggle.log.line import encode_body, prepend_timestamp
-from waggle.log.sshsig import sign_message
-from waggle.logstore.commit import format_log_ref
-from waggle.store.identity import derive_private_key
-from waggle.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
+from waggle.base.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
+from waggle.core.log.format import segment
+from waggle.core.log.format.entry import get_body_fields
+from waggle.core.log.format.invitations import Invitation, certify_replica
+from waggle.core.log.format.line import encode_body, prepend_timestamp
+from waggle.core.log.format.sshsig import sign_message
+from waggle.core.log.journal.identity import derive_private_key
+from waggle.core.log.storage.commit import format_log_ref
 from waggle.workqueue.integration.loader import compute_tests_digest
 
 SPACE = "main"

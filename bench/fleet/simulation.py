@@ -15,8 +15,8 @@ from itertools import islice
 from pathlib import Path
 from random import Random
 
-from waggle.git.remote_errors import RemoteProblem, make_remote_failure
-from waggle.sync.rate_limit import compute_worker_delay_s
+from waggle.base.git.remote_errors import RemoteProblem, make_remote_failure
+from waggle.core.sync.rate_limit import compute_worker_delay_s
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.model import LEASE_S, ClaimHolder, QueuedTask, QueueState
 from waggle.workqueue.scheduling.contention import Bid, Turn, decide_turn

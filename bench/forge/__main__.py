@@ -29,7 +29,6 @@ from tests.support.forge.world import ForgeWorld
 
 from bench import pages
 from bench.speed.timing import report_progress
-from waggle.catalog.forges import FORGES, ForgeKind
 from waggle.forge.drivers.gitea import GiteaDriver
 from waggle.forge.drivers.github import GitHubDriver
 from waggle.forge.drivers.gitlab import GitLabDriver
@@ -38,6 +37,7 @@ from waggle.forge.http_transport import HttpTransport, Response
 from waggle.forge.model import PullRequest
 from waggle.forge.pull_model import format_issue_branch
 from waggle.forge.tokens import Token
+from waggle.isolation.catalog.forges import FORGES, ForgeKind
 
 POLL_S = 60
 POLLS_PER_HOUR = 3600 // POLL_S

@@ -22,10 +22,10 @@ from bench.models.arms import (
 )
 from bench.models.records import ChainRecord, StepRecord
 from bench.models.workload import EXAMPLES, STEPS, Step, build_chain
-from waggle.api.space import Space
-from waggle.api.step_agents import StepAgent
-from waggle.api.step_result import DecidedStep, OpenQuestionError
-from waggle.clients.reply_schemas import VALUE_KEY
+from waggle.interfaces.api.space import Space
+from waggle.interfaces.api.step_agents import StepAgent
+from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
+from waggle.isolation.clients.reply_schemas import VALUE_KEY
 
 SEEDS_PER_STEP = 100
 SILENCE_S_MAX = 600

@@ -16,7 +16,7 @@ from bench.models.chains import ChainRunner, build_examples
 from bench.models.records import ChainRecord, append_records, read_records
 from bench.models.workload import STEPS
 from bench.speed.fixtures import run_git
-from waggle.api.space import Space
+from waggle.interfaces.api.space import Space
 
 QUANTIZATION = "q8_0"
 MODEL_PARAMETERS = {

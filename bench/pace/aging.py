@@ -12,11 +12,11 @@ import subprocess
 import sys
 from typing import Any
 
-from waggle import system
-from waggle.git.locate import find_repository
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.registry import FOLDS
+from waggle.base.git.locate import find_repository
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.interfaces import system
+from waggle.interfaces.registry import FOLDS
 
 BATCH_TASKS = 500
 Row = dict[str, Any]

@@ -21,12 +21,12 @@ from msgspec.structs import replace
 
 from bench.pages import get_page, write_results
 from bench.ranking.recorded_patches import RecordedAgent, load_agent
-from waggle.ranking.ballot import Ballot, BallotCandidate, CheckSummary
-from waggle.ranking.comparisons import AgreementLevel, Comparison, split_into_sides
-from waggle.ranking.outcome import Outcome, parse_rule_expression, rank_candidates
-from waggle.ranking.rules import DEFAULT_RULE
-from waggle.ranking.track_records import VoterGroup
-from waggle.ranking.verdicts import Verdict
+from waggle.core.votes.ballot import Ballot, BallotCandidate, CheckSummary
+from waggle.core.votes.comparisons import AgreementLevel, Comparison, split_into_sides
+from waggle.core.votes.outcome import Outcome, parse_rule_expression, rank_candidates
+from waggle.core.votes.rules import DEFAULT_RULE
+from waggle.core.votes.track_records import VoterGroup
+from waggle.core.votes.verdicts import Verdict
 from waggle.testrunner.changes.stray_files import find_stray_files, list_leftovers
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.comparison.agreement import build_source_change, measure_agreement

@@ -23,7 +23,7 @@ from unittest.mock import patch
 
 from bench.pages import get_page, read_results, write_results
 from waggle.agents.reviews import comparison
-from waggle.cli.main import main as run_waggle
+from waggle.interfaces.cli.main import main as run_waggle
 from waggle.testrunner.comparison import differential
 from waggle.testrunner.runs import runner
 from waggle.testrunner.suites.suite_runner import SuiteRunner

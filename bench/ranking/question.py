@@ -28,10 +28,10 @@ import msgspec
 from msgspec import Struct
 
 from bench.pages import get_page, write_results
-from waggle.git.locate import find_repository
-from waggle.ranking.tiebreak import find_best_question
-from waggle.sandbox import backend
-from waggle.sandbox.policy import SandboxPolicy
+from waggle.base.git.locate import find_repository
+from waggle.core.votes.tiebreak import find_best_question
+from waggle.isolation.sandbox import backend
+from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.comparison import differential
 from waggle.testrunner.ecosystems.calls import TestCall
 from waggle.testrunner.ecosystems.python import inputs

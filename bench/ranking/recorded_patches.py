@@ -9,8 +9,8 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from waggle.isolation.worktree.diff import split_patch_by_file
 from waggle.testrunner.changes.file_edits import FileEdit
-from waggle.worktree.diff import split_patch_by_file
 
 _PLAIN_HEADER = re.compile(r"^--- .*\n\+\+\+ (?:b/)?([^\t\n]+)", re.MULTILINE)
 

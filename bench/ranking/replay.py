@@ -11,7 +11,7 @@ from random import Random
 
 from msgspec import Struct
 
-from waggle.ranking.voter_weights import ONE, OutcomeTotals, VoterHistory, compute_weights
+from waggle.core.votes.voter_weights import ONE, OutcomeTotals, VoterHistory, compute_weights
 
 PAST_TASKS = 300
 """The number of earlier tasks that every source except newcomers has answered."""

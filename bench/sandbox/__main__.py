@@ -19,14 +19,14 @@ from bench.speed import fixtures
 from bench.speed.commands import WAGGLE, run_process
 from bench.speed.machine_info import format_machine_info
 from bench.speed.timing import report_progress
-from waggle.errors import WaggleError
-from waggle.git.locate import find_repository
-from waggle.sandbox import backend
-from waggle.sandbox.base import Sandbox
-from waggle.sandbox.fallback import CopyingSandbox
-from waggle.sandbox.policy import SandboxPolicy
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import find_repository
+from waggle.isolation.sandbox import backend
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.fallback import CopyingSandbox
+from waggle.isolation.sandbox.policy import SandboxPolicy
+from waggle.isolation.worktree import run_dirs
 from waggle.testrunner.runs import runner
-from waggle.worktree import run_dirs
 
 ANSWERS = ("good", "worse")
 """What each agent writes. Only the first passes, so there is no tie."""

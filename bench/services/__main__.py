@@ -28,12 +28,12 @@ from bench.speed import fixtures
 from bench.speed.commands import WAGGLE
 from bench.speed.machine_info import format_machine_info
 from bench.speed.timing import report_progress
-from waggle.git.locate import find_repository
-from waggle.sandbox import backend
-from waggle.sandbox.policy import SandboxPolicy
-from waggle.sandbox.service_spec import Service, Services
+from waggle.base.git.locate import find_repository
+from waggle.isolation.sandbox import backend
+from waggle.isolation.sandbox.policy import SandboxPolicy
+from waggle.isolation.sandbox.service_spec import Service, Services
+from waggle.isolation.worktree import run_dirs
 from waggle.testrunner.runs import runner
-from waggle.worktree import run_dirs
 
 PAIRS = 15
 CANDIDATES = 8

@@ -12,12 +12,12 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from waggle.git.locate import find_repository
-from waggle.shared_files.merged_text import read_blob_text
-from waggle.space import LocalSpace
-from waggle.state.file_saves import list_file_saves
-from waggle.state.registry import FOLDS
-from waggle.system import create_runtime
+from waggle.base.git.locate import find_repository
+from waggle.core.files.merged_text import read_blob_text
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.file_saves import list_file_saves
+from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.system import create_runtime
 
 FILE = "MEMORY.md"
 TIMEOUT_S = 120.0

@@ -18,8 +18,8 @@ from bench.speed import fixtures
 from bench.speed.commands import WAGGLE, run_process
 from bench.speed.machine_info import format_machine_info
 from bench.speed.timing import Samples, make_timer, measure_alternately, report_progress
-from waggle.ranking.votes import Vote
-from waggle.space import Draft
+from waggle.core.log.space import Draft
+from waggle.core.votes.votes import Vote
 
 CANDIDATES, VOTER_GROUPS = 50, 20
 HANDSHAKE = {

@@ -10,17 +10,17 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from waggle import system
-from waggle.git.locate import find_repository
-from waggle.log.entry import Agent, get_body_fields
-from waggle.log.line import encode_body
-from waggle.ranking.candidates import Candidate
-from waggle.ranking.votes import Vote
-from waggle.space import Draft, LocalSpace, Runtime
-from waggle.state.registry import FOLDS
-from waggle.state.tasks import TaskAdd
-from waggle.store.journal import PendingLine
-from waggle.store_creation import initialize_store
+from waggle.base.git.locate import find_repository
+from waggle.core.log.format.entry import Agent, get_body_fields
+from waggle.core.log.format.line import encode_body
+from waggle.core.log.journal.journal import PendingLine
+from waggle.core.log.space import Draft, LocalSpace, Runtime
+from waggle.core.log.store_creation import initialize_store
+from waggle.core.state.tasks import TaskAdd
+from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.votes import Vote
+from waggle.interfaces import system
+from waggle.interfaces.registry import FOLDS
 
 ANN = Agent(name="ann")
 _GIT_IDENTITY = {"NAME": "Bench", "EMAIL": "bench@waggle.invalid"}

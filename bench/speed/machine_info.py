@@ -12,7 +12,7 @@ import pygit2
 
 from bench.pages import ROOT
 from bench.speed import fixtures
-from waggle.store_creation import get_filesystem_type
+from waggle.core.log.store_creation import get_filesystem_type
 
 
 def _read_processor_name() -> str:

@@ -19,7 +19,7 @@ from typing import Any
 
 from bench.pages import get_page, write_results
 from bench.speed.machine_info import format_machine_info
-from waggle.sync.rate_limit import LOCAL_INTERVAL_S
+from waggle.core.sync.rate_limit import LOCAL_INTERVAL_S
 
 TIMEOUT_S = 120.0
 POLL_S = 0.05

@@ -21,54 +21,58 @@ CLI starts quickly.
 
 from __future__ import annotations
 
+from waggle import old_names
+
+old_names.install_finder()
+
 __version__ = "0.10.0"
 _EXPORT_MODULES = {
-    "Agent": "log.entry",
-    "AmbiguousError": "errors",
-    "BehindError": "errors",
-    "BusyError": "errors",
-    "Candidate": "ranking.candidates",
-    "Check": "ranking.checks",
-    "Checkpoint": "state.runs",
-    "Choice": "commands.results.output",
-    "DamagedError": "errors",
-    "DecidedStep": "api.step_result",
-    "Draft": "space",
-    "Entry": "log.entry",
-    "EnvironmentError": "errors",
-    "Event": "agents.events",
-    "FailedError": "errors",
-    "HeldError": "errors",
-    "InDoubtError": "errors",
-    "InternalError": "errors",
-    "InterruptedError": "errors",
-    "InvalidError": "errors",
-    "LimitError": "errors",
-    "NoRepositoryError": "errors",
-    "NotAllowedError": "errors",
-    "NotFoundError": "errors",
-    "NotInitialisedError": "errors",
-    "NotPushedError": "errors",
-    "NotRunError": "errors",
-    "NothingHappenedError": "ledger.saga",
-    "OpenQuestionError": "api.step_result",
-    "Outcome": "ranking.outcome",
-    "RaceResult": "commands.race.output",
-    "Ruling": "ranking.rulings",
-    "Space": "api.space",
-    "TaskAdd": "state.tasks",
-    "UndecidedError": "errors",
-    "UnfinishedError": "errors",
-    "UnreachableError": "errors",
-    "UsageError": "errors",
-    "Vote": "ranking.votes",
-    "WaggleError": "errors",
-    "WouldLoseError": "errors",
-    "Written": "store.journal",
-    "choose": "compat",
-    "open": "api.space",
-    "race": "api.space",
-    "start_race": "api.space",
+    "Agent": "core.log.format.entry",
+    "AmbiguousError": "base.errors",
+    "BehindError": "base.errors",
+    "BusyError": "base.errors",
+    "Candidate": "core.votes.candidates",
+    "Check": "core.votes.checks",
+    "Checkpoint": "agents.records.runs",
+    "Choice": "interfaces.commands.results.output",
+    "DamagedError": "base.errors",
+    "DecidedStep": "interfaces.api.step_result",
+    "Draft": "core.log.space",
+    "Entry": "core.log.format.entry",
+    "EnvironmentError": "base.errors",
+    "Event": "core.events",
+    "FailedError": "base.errors",
+    "HeldError": "base.errors",
+    "InDoubtError": "base.errors",
+    "InternalError": "base.errors",
+    "InterruptedError": "base.errors",
+    "InvalidError": "base.errors",
+    "LimitError": "base.errors",
+    "NoRepositoryError": "base.errors",
+    "NotAllowedError": "base.errors",
+    "NotFoundError": "base.errors",
+    "NotInitialisedError": "base.errors",
+    "NotPushedError": "base.errors",
+    "NotRunError": "base.errors",
+    "NothingHappenedError": "core.ledger.saga",
+    "OpenQuestionError": "interfaces.api.step_result",
+    "Outcome": "core.votes.outcome",
+    "RaceResult": "interfaces.commands.race.output",
+    "Ruling": "core.votes.rulings",
+    "Space": "interfaces.api.space",
+    "TaskAdd": "core.state.tasks",
+    "UndecidedError": "base.errors",
+    "UnfinishedError": "base.errors",
+    "UnreachableError": "base.errors",
+    "UsageError": "base.errors",
+    "Vote": "core.votes.votes",
+    "WaggleError": "base.errors",
+    "WouldLoseError": "base.errors",
+    "Written": "core.log.journal.journal",
+    "choose": "interfaces.compat",
+    "open": "interfaces.api.space",
+    "race": "interfaces.api.space",
+    "start_race": "interfaces.api.space",
 }
 __all__ = sorted(_EXPORT_MODULES.keys() - {"EnvironmentError", "InterruptedError", "open"})  # noqa: PLE0605
 """Excludes the names that would shadow builtins after `import *`."""
@@ -77,6 +81,8 @@ __all__ = sorted(_EXPORT_MODULES.keys() - {"EnvironmentError", "InterruptedError
 def __getattr__(name: str) -> object:
     from importlib import import_module  # imported lazily: agents run `waggle` hundreds of times
 
+    if name in old_names.NEW_NAMES:  # such as `waggle.errors`, which any call used to import
+        return import_module(f"waggle.{name}")
     if name not in _EXPORT_MODULES:
         raise AttributeError(f"module 'waggle' has no attribute {name!r}")
     return getattr(import_module(f"waggle.{_EXPORT_MODULES[name]}"), name)

@@ -23,13 +23,13 @@ def main() -> None:
     embedded = "threading" in sys.modules  # loaded by a caller that keeps running afterwards
     # An embedding caller may have passed an invitation to an earlier call.
     if embedded or "WAGGLE_INVITE" in os.environ or "WAGGLE_INVITE_FILE" in os.environ:
-        from waggle.store import invitation_secret
+        from waggle.core.log.journal import invitation_secret
 
         invitation_secret.withhold_at_startup()
     gc.set_threshold(GC_THRESHOLD_OBJECTS)
     # On Windows, the CLI prints help and refuses to run commands.
     status = (_run_locally if sys.platform == "win32" else _dispatch)(sys.argv[1:])
-    from waggle import system
+    from waggle.interfaces import system
 
     status = system.finalize_exit_status(status)
     threading = sys.modules.get("threading")
@@ -67,7 +67,7 @@ def _reexec_if_needed() -> None:
 def _dispatch(arguments: Sequence[str]) -> int:
     """Run a command through the broker if there is one, and otherwise in this process."""
     if "-C" in arguments or "WAGGLE_REPO" in os.environ:
-        from waggle.cli import chdir
+        from waggle.interfaces.cli import chdir
 
         chdir_result = chdir.apply_directory_options(
             arguments, in_agent_run=any(map(os.path.exists, BROKER_SOCKET_PATHS))
@@ -79,7 +79,7 @@ def _dispatch(arguments: Sequence[str]) -> int:
     while arguments[:1] == ["--verbose"]:  # after the command, it is parsed like any other option
         is_verbose, arguments = True, arguments[1:]
     if is_verbose:
-        from waggle.cli.verbose import enable_debug_log
+        from waggle.interfaces.cli.verbose import enable_debug_log
 
         enable_debug_log()
     # The commands of an agent in a race run outside its sandbox; see broker/server.py.
@@ -87,7 +87,7 @@ def _dispatch(arguments: Sequence[str]) -> int:
         filter(os.path.exists, BROKER_SOCKET_PATHS), None
     )
     if broker_path is not None:
-        from waggle.broker import client
+        from waggle.interfaces.broker import client
 
         status = client.forward_to_broker(broker_path, arguments)
         if status is not None:
@@ -96,9 +96,9 @@ def _dispatch(arguments: Sequence[str]) -> int:
 
 
 def _run_locally(arguments: Sequence[str]) -> int:
-    import waggle.cli.main
+    import waggle.interfaces.cli.main
 
-    return waggle.cli.main.main(arguments)
+    return waggle.interfaces.cli.main.main(arguments)
 
 
 if __name__ == "__main__":

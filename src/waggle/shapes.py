@@ -14,19 +14,56 @@ also has its released name, here and in its own module, where pickles look for i
 
 from waggle.agents.races.race import Failure
 from waggle.agents.races.running import RunningAgent
-from waggle.audit import Audit, Fork, Problem
-from waggle.clients.output.transcript_render import Passage
-from waggle.commands.answer_text import AnswerShape, TaskAnswers, VoteShape
-from waggle.commands.chain_status import ChainSummary
-from waggle.commands.context import Durable
-from waggle.commands.device.bug import BugReport
-from waggle.commands.device.doctor import DoctorReport, Examined
-from waggle.commands.device.init_result import DraftedSettings, Initialised
-from waggle.commands.device.services import DeclaredService, ServiceList
-from waggle.commands.device.skip_refused import Skipped
-from waggle.commands.device.sync import SpaceSynced, Synced
-from waggle.commands.effect_status import EffectTask
-from waggle.commands.effects.effects import (
+from waggle.agents.records.agent_questions import RunAnswer, RunQuestion
+from waggle.agents.records.costs import Cost
+from waggle.agents.records.query_costs import AskEnd, ReviewFailure
+from waggle.agents.records.remarks import Remark
+from waggle.agents.records.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
+from waggle.agents.records.steering import AgentMessage, AgentStop, MessageReceipt
+from waggle.base.git.remote_errors import RemoteProblem, Trouble
+from waggle.core.log.audit import Audit, Fork, Problem
+from waggle.core.log.format.invitations import Enroll, Invite, Revoke
+from waggle.core.log.journal.unpushed import Waiting, WithheldCandidates
+from waggle.core.log.storage.tips import Finding
+from waggle.core.log.view.trust import Admit, AdoptOperator, Distrust, Hear, Trust
+from waggle.core.state.answers import AnswersUsed
+from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.core.state.duplicate_titles import Similar
+from waggle.core.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
+from waggle.core.state.fact_lines import BadLine, FactLine
+from waggle.core.state.facts import FactAssert, FactRetract
+from waggle.core.state.file_saves import FileOffer, FileSave
+from waggle.core.state.members import Join, Leave
+from waggle.core.state.pauses import WorkPause
+from waggle.core.state.retirement import DeviceFinish, DeviceRetire
+from waggle.core.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
+from waggle.core.state.task_lists import Counts, Needed, TaskDependency
+from waggle.core.sync.archiving import RemoteArchived
+from waggle.core.sync.first_push import First, FirstPush
+from waggle.core.sync.git_sync import Exchanged, Report
+from waggle.core.sync.heartbeats import Carried, HeartbeatsExchanged
+from waggle.core.sync.replication_status import Part
+from waggle.core.votes.briefings import Briefing, ChangeReview
+from waggle.core.votes.candidate_entries import AttachedCommits, Brought, Candidate
+from waggle.core.votes.checks import Check
+from waggle.core.votes.comparisons import Comparison
+from waggle.core.votes.findings import RankingFinding, RivalFailure
+from waggle.core.votes.question_records import BallotRequest, JudgeAnnouncement
+from waggle.core.votes.rulings import Rejection, Ruling
+from waggle.core.votes.tiebreak import Answer, Value
+from waggle.core.votes.verdicts import Verdict, VerdictRecord
+from waggle.core.votes.votes import Vote
+from waggle.interfaces.commands.answer_text import AnswerShape, TaskAnswers, VoteShape
+from waggle.interfaces.commands.chain_status import ChainSummary
+from waggle.interfaces.commands.context import Durable
+from waggle.interfaces.commands.device.bug import BugReport
+from waggle.interfaces.commands.device.doctor import DoctorReport, Examined
+from waggle.interfaces.commands.device.init_result import DraftedSettings, Initialised
+from waggle.interfaces.commands.device.services import DeclaredService, ServiceList
+from waggle.interfaces.commands.device.skip_refused import Skipped
+from waggle.interfaces.commands.device.sync import SpaceSynced, Synced
+from waggle.interfaces.commands.effect_status import EffectTask
+from waggle.interfaces.commands.effects.effects import (
     Approved,
     AskedFor,
     EffectRequested,
@@ -37,8 +74,8 @@ from waggle.commands.effects.effects import (
     RequestRow,
     Resolved,
 )
-from waggle.commands.effects.once import Locked, Once
-from waggle.commands.facts.facts import (
+from waggle.interfaces.commands.effects.once import Locked, Once
+from waggle.interfaces.commands.facts.facts import (
     FactConflicts,
     FactHistory,
     FactHit,
@@ -48,21 +85,26 @@ from waggle.commands.facts.facts import (
     FactWritten,
     RegisterShape,
 )
-from waggle.commands.facts.import_export import FactsExported, FactsImported
-from waggle.commands.forge.init import ForgeInitialized
-from waggle.commands.forge.rounds import ForgeProblem, ForgeStep, ForgeSynced
-from waggle.commands.forge_links import ForgeLinks, LinkedIssue, LinkedPullRequest, LinkedTask
-from waggle.commands.landing.combine import Combined
-from waggle.commands.landing.land import Landed
-from waggle.commands.landing.output import (
+from waggle.interfaces.commands.facts.import_export import FactsExported, FactsImported
+from waggle.interfaces.commands.forge.init import ForgeInitialized
+from waggle.interfaces.commands.forge.rounds import ForgeProblem, ForgeStep, ForgeSynced
+from waggle.interfaces.commands.forge_links import (
+    ForgeLinks,
+    LinkedIssue,
+    LinkedPullRequest,
+    LinkedTask,
+)
+from waggle.interfaces.commands.landing.combine import Combined
+from waggle.interfaces.commands.landing.land import Landed
+from waggle.interfaces.commands.landing.output import (
     BranchShape,
     ExcludedCandidate,
     NotFitting,
     QueuedTaskState,
     TaskStanding,
 )
-from waggle.commands.landing.risky_changes import RiskyChange
-from waggle.commands.log.log import (
+from waggle.interfaces.commands.landing.risky_changes import RiskyChange
+from waggle.interfaces.commands.log.log import (
     Digest,
     EntryList,
     EntryShape,
@@ -74,13 +116,13 @@ from waggle.commands.log.log import (
     SealResult,
     Verified,
 )
-from waggle.commands.log.stats import FailureRate, Stats
-from waggle.commands.members.archive import Archived
-from waggle.commands.members.heartbeat import Beaten, HeartbeatRecorded, Joined, Left
-from waggle.commands.members.output import AgentShape
-from waggle.commands.members.pools import Invited, Revoked
-from waggle.commands.members.retirement import Retired
-from waggle.commands.members.trust import (
+from waggle.interfaces.commands.log.stats import FailureRate, Stats
+from waggle.interfaces.commands.members.archive import Archived
+from waggle.interfaces.commands.members.heartbeat import Beaten, HeartbeatRecorded, Joined, Left
+from waggle.interfaces.commands.members.output import AgentShape
+from waggle.interfaces.commands.members.pools import Invited, Revoked
+from waggle.interfaces.commands.members.retirement import Retired
+from waggle.interfaces.commands.members.trust import (
     Decreed,
     DecreeShape,
     MemberList,
@@ -89,29 +131,34 @@ from waggle.commands.members.trust import (
     TrustDecisionRecorded,
     TrustDecisionShape,
 )
-from waggle.commands.queue_notices import QueueNotice
-from waggle.commands.race.clean import Cleaned, LeftShape, RaceLeftovers
-from waggle.commands.race.message import SentMessage
-from waggle.commands.race.output import RunShape
-from waggle.commands.race.stop import StoppedRace
-from waggle.commands.race.transcript import Transcript
-from waggle.commands.results.apply import AppliedShape, Difference
-from waggle.commands.results.approve import Approvals, Decision, Rejected
-from waggle.commands.results.check import Checked, CheckShape
-from waggle.commands.results.choose import Ruled
-from waggle.commands.results.output import CandidateShape, Choice, FailedCheck, PlaceShape
-from waggle.commands.results.publish import CheckpointSaved, Published
-from waggle.commands.results.question import Asked, QuestionShape, SideShape
-from waggle.commands.results.show import (
+from waggle.interfaces.commands.queue_notices import QueueNotice
+from waggle.interfaces.commands.race.clean import Cleaned, LeftShape, RaceLeftovers
+from waggle.interfaces.commands.race.message import SentMessage
+from waggle.interfaces.commands.race.output import RunShape
+from waggle.interfaces.commands.race.stop import StoppedRace
+from waggle.interfaces.commands.race.transcript import Transcript
+from waggle.interfaces.commands.results.apply import AppliedShape, Difference
+from waggle.interfaces.commands.results.approve import Approvals, Decision, Rejected
+from waggle.interfaces.commands.results.check import Checked, CheckShape
+from waggle.interfaces.commands.results.choose import Ruled
+from waggle.interfaces.commands.results.output import (
+    CandidateShape,
+    Choice,
+    FailedCheck,
+    PlaceShape,
+)
+from waggle.interfaces.commands.results.publish import CheckpointSaved, Published
+from waggle.interfaces.commands.results.question import Asked, QuestionShape, SideShape
+from waggle.interfaces.commands.results.show import (
     CheckpointShape,
     MadeRemark,
     ReviewCommentShape,
     Shown,
     ShownRun,
 )
-from waggle.commands.results.try_candidates import Tried
-from waggle.commands.results.vote import Voted
-from waggle.commands.shared_files.share import (
+from waggle.interfaces.commands.results.try_candidates import Tried
+from waggle.interfaces.commands.results.vote import Voted
+from waggle.interfaces.commands.shared_files.share import (
     ConcurrentLine,
     FileNews,
     FileRow,
@@ -123,18 +170,23 @@ from waggle.commands.shared_files.share import (
     SharedItems,
     SharedList,
 )
-from waggle.commands.status.assignments import Assignment
-from waggle.commands.status.prime import Prime
-from waggle.commands.status.status import CandidateCount, LatestRace, RemoteShape, StatusShape
-from waggle.commands.status.token_budget import Section
-from waggle.commands.taskfile.import_tasks import Imported
-from waggle.commands.taskfile.render import PageShape, Rendered
-from waggle.commands.tasks.add import TaskAdded
-from waggle.commands.tasks.claims import Released, Taken
-from waggle.commands.tasks.edit import TaskList, TaskWritten
-from waggle.commands.tasks.given_answers import DependencyAnswer
-from waggle.commands.tasks.listing import ClaimShape, TaskDetail, TaskRows
-from waggle.commands.tasks.output import (
+from waggle.interfaces.commands.status.assignments import Assignment
+from waggle.interfaces.commands.status.prime import Prime
+from waggle.interfaces.commands.status.status import (
+    CandidateCount,
+    LatestRace,
+    RemoteShape,
+    StatusShape,
+)
+from waggle.interfaces.commands.status.token_budget import Section
+from waggle.interfaces.commands.taskfile.import_tasks import Imported
+from waggle.interfaces.commands.taskfile.render import PageShape, Rendered
+from waggle.interfaces.commands.tasks.add import TaskAdded
+from waggle.interfaces.commands.tasks.claims import Released, Taken
+from waggle.interfaces.commands.tasks.edit import TaskList, TaskWritten
+from waggle.interfaces.commands.tasks.given_answers import DependencyAnswer
+from waggle.interfaces.commands.tasks.listing import ClaimShape, TaskDetail, TaskRows
+from waggle.interfaces.commands.tasks.output import (
     ConflictShape,
     Lost,
     LostClaim,
@@ -142,43 +194,34 @@ from waggle.commands.tasks.output import (
     TaskShape,
     WriteShape,
 )
-from waggle.commands.worker.answer import Answered, ResumedRun
-from waggle.commands.worker.cost import CostOf, CostRow, Costs
-from waggle.commands.worker.pause import Paused
-from waggle.commands.worker.plan import Planned, ProposedShape
-from waggle.commands.worker.remark import RevisionResult, SentBack
-from waggle.commands.worker.summary import (
+from waggle.interfaces.commands.worker.answer import Answered, ResumedRun
+from waggle.interfaces.commands.worker.cost import CostOf, CostRow, Costs
+from waggle.interfaces.commands.worker.pause import Paused
+from waggle.interfaces.commands.worker.plan import Planned, ProposedShape
+from waggle.interfaces.commands.worker.remark import RevisionResult, SentBack
+from waggle.interfaces.commands.worker.summary import (
     ClientBackoff,
     Morning,
     QueueSummary,
     Resting,
     WaitingTask,
 )
-from waggle.commands.worker.unreviewed import UnreviewedChange
-from waggle.commands.worker.work import QueueRunResult, Worked
-from waggle.decisions.answers import AnswerConsequences
-from waggle.decisions.review_diffs import ReviewDiff
-from waggle.diagnostics.findings import Diagnosis
-from waggle.diagnostics.protection import Protection
-from waggle.git.remote_errors import RemoteProblem, Trouble
-from waggle.log.invitations import Enroll, Invite, Revoke
-from waggle.logstore.tips import Finding
-from waggle.onboarding.installer import Change
-from waggle.project.proposals import ProposedServices, ProposedTests
-from waggle.ranking.briefings import Briefing, ChangeReview
-from waggle.ranking.candidate_entries import AttachedCommits, Brought, Candidate
-from waggle.ranking.checks import Check
-from waggle.ranking.comparisons import Comparison
-from waggle.ranking.findings import RankingFinding, RivalFailure
-from waggle.ranking.question_records import BallotRequest, JudgeAnnouncement
-from waggle.ranking.rulings import Rejection, Ruling
-from waggle.ranking.tiebreak import Answer, Value
-from waggle.ranking.verdicts import Verdict, VerdictRecord
-from waggle.ranking.votes import Vote
-from waggle.sandbox.base import RejectedBackend
-from waggle.state.agent_questions import RunAnswer, RunQuestion
-from waggle.state.answers import AnswersUsed
-from waggle.state.branch import (
+from waggle.interfaces.commands.worker.unreviewed import UnreviewedChange
+from waggle.interfaces.commands.worker.work import QueueRunResult, Worked
+from waggle.interfaces.diagnostics.findings import Diagnosis
+from waggle.interfaces.diagnostics.protection import Protection
+from waggle.interfaces.web.serve import PageClosed, WebUiStopped
+from waggle.isolation.clients.output.transcript_render import Passage
+from waggle.isolation.onboarding.installer import Change
+from waggle.isolation.sandbox.base import RejectedBackend
+from waggle.isolation.worktree.diff import Obeyed, SensitiveFile
+from waggle.isolation.worktree.lfs_upload import LargeContent
+from waggle.testrunner.comparison.cross_tests import BroughtTest, DistinguishingTest
+from waggle.workqueue.decisions.answers import AnswerConsequences
+from waggle.workqueue.decisions.review_diffs import ReviewDiff
+from waggle.workqueue.landing.host_notices import HostNotice
+from waggle.workqueue.project.proposals import ProposedServices, ProposedTests
+from waggle.workqueue.records.branch import (
     LandingRefused,
     LandingStarted,
     ResultBreaks,
@@ -188,14 +231,7 @@ from waggle.state.branch import (
     TreeCheck,
     TreeClaim,
 )
-from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.state.costs import Cost
-from waggle.state.duplicate_titles import Similar
-from waggle.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
-from waggle.state.fact_lines import BadLine, FactLine
-from waggle.state.facts import FactAssert, FactRetract
-from waggle.state.file_saves import FileOffer, FileSave
-from waggle.state.forge_entries import (
+from waggle.workqueue.records.forge_entries import (
     ForgeAccount,
     ForgeFeedback,
     ForgeLink,
@@ -203,30 +239,9 @@ from waggle.state.forge_entries import (
     ForgeRevision,
     ForgeTask,
 )
-from waggle.state.members import Join, Leave
-from waggle.state.pauses import WorkPause
-from waggle.state.query_costs import AskEnd, ReviewFailure
-from waggle.state.remarks import Remark
-from waggle.state.retirement import DeviceFinish, DeviceRetire
-from waggle.state.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
-from waggle.state.steering import AgentMessage, AgentStop, MessageReceipt
-from waggle.state.targets import TargetAssign, TargetMove, TargetSeen
-from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
-from waggle.state.task_lists import Counts, Needed, TaskDependency
-from waggle.store.unpushed import Waiting, WithheldCandidates
-from waggle.sync.archiving import RemoteArchived
-from waggle.sync.first_push import First, FirstPush
-from waggle.sync.git_sync import Exchanged, Report
-from waggle.sync.heartbeats import Carried, HeartbeatsExchanged
-from waggle.sync.lfs_upload import LargeContent
-from waggle.sync.replication_status import Part
-from waggle.taskfile.formats.model import NotRead, UnimportedPart
-from waggle.taskfile.writer import PlannedChange
-from waggle.testrunner.comparison.cross_tests import BroughtTest, DistinguishingTest
-from waggle.view.trust import Admit, AdoptOperator, Distrust, Hear, Trust
-from waggle.web.serve import PageClosed, WebUiStopped
-from waggle.workqueue.landing.host_notices import HostNotice
-from waggle.worktree.diff import Obeyed, SensitiveFile
+from waggle.workqueue.records.targets import TargetAssign, TargetMove, TargetSeen
+from waggle.workqueue.taskfile.formats.model import NotRead, UnimportedPart
+from waggle.workqueue.taskfile.writer import PlannedChange
 
 __all__ = [
     "Admit",

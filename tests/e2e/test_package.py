@@ -35,7 +35,11 @@ def test_package_contains_everything_for_the_demo_and_a_build(tmp_path: Path) ->
             archive.read(name).decode() for name in names if name.endswith("/METADATA")
         )
     needed = {"__init__.pyi", "py.typed", "_examples/repair/agent.py", "_examples/repair/judge.py"}
-    needed |= {"web/templates/base.html", "web/static/page.css", "_examples/answers/agent.py"}
+    needed |= {
+        "interfaces/web/templates/base.html",
+        "interfaces/web/static/page.css",
+        "_examples/answers/agent.py",
+    }
     needed |= {"_examples/bugs/ferry/fares.py", "_examples/bugs_hidden/test_hidden.py"}
     assert {f"waggle/{name}" for name in needed} <= names
     assert re.search(r"^Requires-Dist: pytest\S*$", package_metadata, re.MULTILINE)

@@ -16,7 +16,7 @@ from tests.conftest import git
 from tests.support.race.workspace import Workspace
 
 import waggle
-from waggle.demo.contestants import AGENTS, ROGUES
+from waggle.interfaces.demo.contestants import AGENTS, ROGUES
 
 ROOT = Path(__file__).resolve().parents[2]
 AMPLE_TIME = ("--seconds", "3600")

@@ -9,17 +9,18 @@ from collections.abc import Iterator
 import pytest
 from tests.support.source_tree import SOURCE, list_nodes_by_module
 
-from waggle.clients import CLIENTS, CLIENTS_BY_NAME
+from waggle.isolation.clients import CLIENTS, CLIENTS_BY_NAME
 
-CLIENT_MODULES = {f"clients/{name.replace('-', '_')}.py" for name in CLIENTS_BY_NAME}
+CLIENT_MODULES = {f"isolation/clients/{name.replace('-', '_')}.py" for name in CLIENTS_BY_NAME}
 EXEMPT = {
-    "clients/__init__.py",
+    "old_names.py",
+    "isolation/clients/__init__.py",
     # Some providers' hosts and keys have the name of their client.
-    "clients/providers.py",
+    "isolation/clients/providers.py",
     # The released option `share --claude`.
-    "shared_files/claude_memory.py",
-    "commands/shared_files/share.py",
-    "onboarding/claude_memory.py",
+    "interfaces/commands/shared_files/claude_memory.py",
+    "interfaces/commands/shared_files/share.py",
+    "isolation/onboarding/claude_memory.py",
     # GitHub's review bot has the name of its client.
     "forge/drivers/github.py",
 }
@@ -60,7 +61,7 @@ def test_only_its_module_and_the_registry_name_a_client() -> None:
     [
         'if name == "cursor": pass',
         'paths = [".gemini/settings.json"]',
-        "from waggle.clients.codex import CODEX",
+        "from waggle.isolation.clients.codex import CODEX",
         "def parse_aider_line(): pass",
     ],
 )

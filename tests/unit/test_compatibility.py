@@ -13,12 +13,12 @@ from tests.support.race.workspace import CommandOutcome
 from tools import behavior, surface
 
 import waggle
-from waggle import system
-from waggle.cli.main import main
-from waggle.commands.context import Context
-from waggle.mcp.dispatch import Dispatcher
-from waggle.state.registry import FOLDS
-from waggle.view.trust import DECISION_KINDS
+from waggle.core.log.view.trust import DECISION_KINDS
+from waggle.interfaces import system
+from waggle.interfaces.cli.main import main
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.mcp.dispatch import Dispatcher
+from waggle.interfaces.registry import FOLDS
 
 ENTRY_DEFAULTS = Path(__file__).parents[1] / "entry_defaults.txt"
 """The kind, name and default of every entry field that has a default."""

@@ -13,7 +13,7 @@ from pathlib import Path
 from tests.support.source_tree import SOURCE, list_nodes_by_module
 
 import waggle
-from waggle.errors import ERROR_KINDS
+from waggle.base.errors import ERROR_KINDS
 
 MODULES = sorted(SOURCE.rglob("*.py"))
 MODULE_LINES_MAX = 600
@@ -64,7 +64,7 @@ def test_no_source_module_is_named_like_a_test() -> None:
 
 def test_each_package_docstring_lists_its_modules() -> None:
     for index in sorted(SOURCE.glob("*/**/__init__.py")):
-        if index.parent != SOURCE / "commands":  # it lists subpackages instead
+        if index.parent != SOURCE / "interfaces/commands":  # it lists subpackages instead
             mentioned = set(re.findall(r"\w+", index.read_text("utf-8")))
             modules = {path.stem for path in index.parent.glob("*.py")}
             assert modules - mentioned <= {"__init__", "__main__"}, get_relative_name(index)
@@ -175,7 +175,10 @@ RANDOM = {"os.urandom", "os.getrandom", "uuid.uuid1", "uuid.uuid4", "uuid4", "ur
 FROM_TIME = {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns"}
 
 
-INTERFACES = ("api/", "broker/", "cli/", "mcp/", "web/", "cancellable.py", "system.py")
+INTERFACES = tuple(
+    f"interfaces/{name}"
+    for name in ("api/", "broker/", "cli/", "mcp/", "web/", "cancellable.py", "system.py")
+)
 
 
 def list_modules_below_interfaces() -> list[Path]:
@@ -244,12 +247,12 @@ def test_no_program_is_run_whose_options_differ_between_systems() -> None:
 
 def test_small_commands_import_no_unused_library() -> None:
     code = (
-        "import sys, waggle.cli.main\n"
-        "from waggle.commands.operation import load_command\n"
+        "import sys, waggle.interfaces.cli.main\n"
+        "from waggle.interfaces.commands.operation import load_command\n"
         "for name in ('beat', 'vote', 'status', 'task list', 'task add', 'prime'):\n"
         "    load_command(name)\n"
         "heavy = {'pygit2', 'cryptography', 'rich', 'psutil', 'asyncio', 'xml', 'mcp'}\n"
-        "heavy |= {'waggle.testrunner', 'waggle.worktree', 'shlex'}\n"
+        "heavy |= {'waggle.testrunner', 'waggle.isolation.worktree', 'shlex'}\n"
         "print(*heavy & {*sys.modules})"
     )
     process = subprocess.run(
@@ -259,21 +262,22 @@ def test_small_commands_import_no_unused_library() -> None:
 
 
 def test_reading_a_fact_does_not_load_the_import_format() -> None:
-    code = "import sys, waggle.commands.facts.facts; print(*sys.modules)"
+    code = "import sys, waggle.interfaces.commands.facts.facts; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
-    assert "waggle.state.fact_lines" not in loaded
+    assert "waggle.core.state.fact_lines" not in loaded
 
 
 def test_parsing_loads_only_the_named_command() -> None:
     code = (
         "import sys\n"
-        "from waggle.cli.click_app import parse_with_click\n"
+        "from waggle.interfaces.cli.click_app import parse_with_click\n"
         "parse_with_click(['task', 'list'])\n"
         "print(*sys.modules)"
     )
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
-    assert "waggle.commands.tasks.listing" in loaded
-    assert not {"waggle.commands.tasks.claims", "waggle.commands.results.vote"} & {*loaded}
+    assert "waggle.interfaces.commands.tasks.listing" in loaded
+    assert "waggle.interfaces.commands.tasks.claims" not in loaded
+    assert "waggle.interfaces.commands.results.vote" not in loaded
 
 
 def test_public_names_in_all_exist() -> None:
@@ -286,7 +290,11 @@ def test_public_names_in_all_exist() -> None:
 CREATED_TABLE = re.compile(r"CREATE (?:VIRTUAL )?TABLE (?:IF NOT EXISTS )?(\w+)")
 QUERIED_TABLE = re.compile(r"\b(?:FROM|INTO|JOIN|UPDATE)\s+(?:main\.|temp\.)?(\w+)")
 REGISTERS = re.compile(r'Registers\(\s*"(\w+)"')
-TASK_QUERY_MODULES = ("state/fields.py", "state/task_lists.py", "state/duplicate_titles.py")
+TASK_QUERY_MODULES = (
+    "core/state/fields.py",
+    "core/state/task_lists.py",
+    "core/state/duplicate_titles.py",
+)
 """Queries on the tables of state/tasks.py that have their own modules because of their length."""
 
 
@@ -305,11 +313,11 @@ def test_modules_query_only_their_own_tables() -> None:
     strings = {get_relative_name(path): join_code_strings(path) for path in MODULES}
     owned = {name: set(CREATED_TABLE.findall(text)) for name, text in strings.items()}
     registers = REGISTERS.findall("".join(path.read_text("utf-8") for path in MODULES))
-    owned["state/registers.py"] = {
+    owned["core/state/registers.py"] = {
         f"{name}{suffix}" for name in registers for suffix in ("", "_register", "_awaited")
     }
     for name in TASK_QUERY_MODULES:
-        owned[name] |= owned["state/tasks.py"]
+        owned[name] |= owned["core/state/tasks.py"]
     tables = set().union(*owned.values())
     assert len(tables) > 20
     foreign = {

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from waggle.git.transport import remove_truncated_packs
-from waggle.sandbox import capped_log, host_tools
-from waggle.utils.clock import OUTPUT_BYTES_MAX
+from waggle.base.git.transport import remove_truncated_packs
+from waggle.base.utils.clock import OUTPUT_BYTES_MAX
+from waggle.isolation.sandbox import capped_log, host_tools
 
 ROOT = Path(__file__).resolve().parents[2]
 

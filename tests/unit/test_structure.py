@@ -46,7 +46,7 @@ def iter_imported_modules(module: str) -> Iterator[str]:
 
 def test_imports_have_no_cycles() -> None:
     graph = {module: set(iter_imported_modules(module)) for module in parse_modules()}
-    assert "waggle.commands.context" in graph["waggle.commands.operation"]
+    assert "waggle.interfaces.commands.context" in graph["waggle.interfaces.commands.operation"]
     graphlib.TopologicalSorter(graph).prepare()  # raises CycleError, which names the modules
 
 

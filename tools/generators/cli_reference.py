@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator
 
 from tools.generators.markdown import format_table
 
-from waggle.cli.help_topics import TOPICS, Topic
-from waggle.commands.operation import COMMAND_NAMES, AnyOperation, load_command
-from waggle.commands.parameters import (
+from waggle.interfaces.cli.help_topics import TOPICS, Topic
+from waggle.interfaces.commands.operation import COMMAND_NAMES, AnyOperation, load_command
+from waggle.interfaces.commands.parameters import (
     COMMON_OPTIONS,
     READ_OPTIONS,
     WRITE_OPTIONS,

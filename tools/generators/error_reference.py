@@ -6,12 +6,12 @@ import json
 
 from tools.generators.markdown import format_table
 
-from waggle.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS, WaggleError
+from waggle.base.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS, WaggleError
 
 _PAGE = """\
 # Errors and exit statuses
 
-Written by `make generate` from `src/waggle/errors.py`; do not edit.
+Written by `make generate` from `src/waggle/base/errors.py`; do not edit.
 
 Programs should use an error's code, because the wording of its message may change.
 `waggle help exit-codes` prints a short form of this page.

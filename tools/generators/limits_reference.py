@@ -6,7 +6,7 @@ import pkgutil
 
 from tools.generators.markdown import format_table
 
-from waggle.utils.parsing import format_byte_limit
+from waggle.base.utils.parsing import format_byte_limit
 
 _INTRODUCTION = """\
 # Limits
@@ -18,7 +18,7 @@ otherwise."""
 
 _REPORTS = "testrunner.ecosystems.reporter_env"
 _FACT_IMPORT = "state.fact_lines"
-_NESTING = "utils.parsing:NESTING_MAX"
+_NESTING = "base.utils.parsing:NESTING_MAX"
 _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     "Tasks and arguments": (
         (
@@ -26,20 +26,20 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "get all of it. A prompt that is read from `@FILE` has that argument's lower limit."
         ),
         {
-            "A task's title": "state.task_entries:TITLE_CHARS_MAX",
-            "A task's prompt, by default": "utils.clock:CONTENT_BYTES_MAX",
-            "The part of it in the log entry": "state.task_entries:TEXT_CHARS_MAX",
-            "Labels of a task": "state.task_entries:LABELS_MAX",
-            "Dependencies of a task": "state.task_entries:DEPENDS_MAX",
-            "A review comment": "state.remarks:TEXT_CHARS_MAX",
-            "The file of an `@FILE` argument": "commands.context:TEXT_FILE_BYTES_MAX",
-            "A task file": "taskfile.limits:FILE_BYTES_MAX",
-            "Tasks in a task file": "taskfile.limits:TASKS_MAX",
-            "Lines of a Markdown task file": "taskfile.limits:MARKDOWN_LINES_MAX",
-            "Nesting in a Markdown task file": "taskfile.limits:NESTING_MAX",
-            "Front matter of a task": "taskfile.formats.backlog:FRONT_MATTER_CHARS_MAX",
-            "Values in a JSON task file": "taskfile.limits:JSON_VALUES_MAX",
-            "Cells in a CSV task file": "taskfile.limits:CSV_CELLS_MAX",
+            "A task's title": "core.state.task_entries:TITLE_CHARS_MAX",
+            "A task's prompt, by default": "base.utils.clock:CONTENT_BYTES_MAX",
+            "The part of it in the log entry": "core.state.task_entries:TEXT_CHARS_MAX",
+            "Labels of a task": "core.state.task_entries:LABELS_MAX",
+            "Dependencies of a task": "core.state.task_entries:DEPENDS_MAX",
+            "A review comment": "agents.records.remarks:TEXT_CHARS_MAX",
+            "The file of an `@FILE` argument": "interfaces.commands.context:TEXT_FILE_BYTES_MAX",
+            "A task file": "workqueue.taskfile.limits:FILE_BYTES_MAX",
+            "Tasks in a task file": "workqueue.taskfile.limits:TASKS_MAX",
+            "Lines of a Markdown task file": "workqueue.taskfile.limits:MARKDOWN_LINES_MAX",
+            "Nesting in a Markdown task file": "workqueue.taskfile.limits:NESTING_MAX",
+            "Front matter of a task": "workqueue.taskfile.formats.backlog:FRONT_MATTER_CHARS_MAX",
+            "Values in a JSON task file": "workqueue.taskfile.limits:JSON_VALUES_MAX",
+            "Cells in a CSV task file": "workqueue.taskfile.limits:CSV_CELLS_MAX",
         },
     ),
     "Facts": (
@@ -48,8 +48,8 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "single line that is too long or nested too deeply for Python's JSON parser."
         ),
         {
-            "An entity or attribute": "state.facts:TERM_CHARS_MAX",
-            "A value": "state.facts:VALUE_CHARS_MAX",
+            "An entity or attribute": "core.state.facts:TERM_CHARS_MAX",
+            "A value": "core.state.facts:VALUE_CHARS_MAX",
             "An imported file or standard input": f"{_FACT_IMPORT}:IMPORT_BYTES_MAX",
             "Lines or facts in it": f"{_FACT_IMPORT}:IMPORT_FACTS_MAX",
             "One line": f"{_FACT_IMPORT}:ENTRY_BYTES_MAX",
@@ -87,30 +87,30 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         ),
         {
             "A plan": "agents.runs.query:ANSWER_BYTES_MAX",
-            "Tasks in a plan": "taskfile.proposal:PROPOSED_TASKS_MAX",
-            "The file `$WAGGLE_REPORT`": "worktree.agent_home:FILE_BYTES_MAX",
-            "A final message": "clients.output.final_message:MESSAGE_CHARS_MAX",
-            "Last lines of plain output in it": "clients.output.final_message:PLAIN_LINES_MAX",
-            "An author's report": "ranking.candidate_entries:REPORT_CHARS_MAX",
-            "Follow-ups of an author or a reviewer": "ranking.candidate_entries:FOLLOW_UPS_MAX",
-            "One follow-up": "ranking.candidate_entries:FOLLOW_UP_CHARS_MAX",
+            "Tasks in a plan": "workqueue.taskfile.proposal:PROPOSED_TASKS_MAX",
+            "The file `$WAGGLE_REPORT`": "isolation.worktree.agent_home:FILE_BYTES_MAX",
+            "A final message": "isolation.clients.output.final_message:MESSAGE_CHARS_MAX",
+            "Last lines of plain output in it": "isolation.clients.output.final_message:PLAIN_LINES_MAX",
+            "An author's report": "core.votes.candidate_entries:REPORT_CHARS_MAX",
+            "Follow-ups of an author or a reviewer": "core.votes.candidate_entries:FOLLOW_UPS_MAX",
+            "One follow-up": "core.votes.candidate_entries:FOLLOW_UP_CHARS_MAX",
             "Reports in one prompt": "agents.runs.author_reports:QUOTED_REPORTS_MAX",
             "Their total length": "agents.runs.author_reports:QUOTED_CHARS_MAX",
             "A client's final message as an answer": (
-                "clients.output.final_message:WHOLE_MESSAGE_CHARS_MAX"
+                "isolation.clients.output.final_message:WHOLE_MESSAGE_CHARS_MAX"
             ),
-            "Any other answer, by default": "utils.clock:CONTENT_BYTES_MAX",
+            "Any other answer, by default": "base.utils.clock:CONTENT_BYTES_MAX",
             "All answers in one prompt": "agents.runs.answer_budget:ANSWERS_CHARS_MAX",
             "The excerpt of one that does not fit": "agents.runs.answer_budget:EXCERPT_CHARS_MAX",
             "A prompt that is passed as an argument": "agents.command_lines:ARGUMENT_BYTES_MAX",
-            "Independent attempts at a task": "state.task_entries:INDEPENDENT_ATTEMPTS_MAX",
-            "Samples of a question with a lead": "utils.clock:SAMPLES_MAX",
-            "The schema of its answers": "ranking.answer_schemas:SCHEMA_BYTES_MAX",
-            "The log of an agent or a test run": "utils.clock:OUTPUT_BYTES_MAX",
-            "One file in a candidate, by default": "utils.clock:CONTENT_BYTES_MAX",
-            "The same, at the highest setting": "utils.clock:CONTENT_BYTES_HARD_MAX",
-            "Files in a commit": "worktree.commits:FILES_MAX",
-            "Files that a candidate changes": "worktree.commits:CHANGED_MAX",
+            "Independent attempts at a task": "core.state.task_entries:INDEPENDENT_ATTEMPTS_MAX",
+            "Samples of a question with a lead": "base.utils.clock:SAMPLES_MAX",
+            "The schema of its answers": "core.votes.answer_schemas:SCHEMA_BYTES_MAX",
+            "The log of an agent or a test run": "base.utils.clock:OUTPUT_BYTES_MAX",
+            "One file in a candidate, by default": "base.utils.clock:CONTENT_BYTES_MAX",
+            "The same, at the highest setting": "base.utils.clock:CONTENT_BYTES_HARD_MAX",
+            "Files in a commit": "isolation.worktree.commits:FILES_MAX",
+            "Files that a candidate changes": "isolation.worktree.commits:CHANGED_MAX",
         },
     ),
     "Files of clients and tools": (
@@ -123,7 +123,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         {
             "A client's settings file": "agents.client_config.discovery:DOCUMENT_BYTES_MAX",
             "A script that a hook runs": "agents.client_config.discovery:SCRIPT_BYTES_MAX",
-            "A tool's settings, such as `.npmrc`": "sandbox.host_settings:SETTINGS_BYTES_MAX",
+            "A tool's settings, such as `.npmrc`": "isolation.sandbox.host_settings:SETTINGS_BYTES_MAX",
             "A session file that has a run's usage": (
                 "agents.runs.session_files:SESSION_FILE_BYTES_MAX"
             ),
@@ -136,9 +136,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         ),
         {
             "Hosts in `.waggle.toml`": "workqueue.settings.policy:HOSTS_MAX",
-            "Denied hosts of one run": "sandbox.network.gateway:DENIED_HOSTS_MAX",
-            "Connections of one agent": "sandbox.network.server:CONNECTIONS_MAX",
-            "The header of a request or response": "sandbox.network.proxy:HEADER_BYTES_MAX",
+            "Denied hosts of one run": "isolation.sandbox.network.gateway:DENIED_HOSTS_MAX",
+            "Connections of one agent": "isolation.sandbox.network.server:CONNECTIONS_MAX",
+            "The header of a request or response": "isolation.sandbox.network.proxy:HEADER_BYTES_MAX",
         },
     ),
     "Requests to a model": (
@@ -158,12 +158,12 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     "Settings and shared files": (
         "",
         {
-            "`config.toml` and `effects.toml`": "store.config:CONFIG_BYTES_MAX",
+            "`config.toml` and `effects.toml`": "core.log.journal.config:CONFIG_BYTES_MAX",
             "`.waggle.toml`": "workqueue.settings.policy:POLICY_BYTES_MAX",
             "Ports in `.waggle.toml`": "workqueue.settings.policy:PORTS_MAX",
-            "A client's settings file that `init` edits": "onboarding.installer:FILE_BYTES_MAX",
+            "A client's settings file that `init` edits": "isolation.onboarding.installer:FILE_BYTES_MAX",
             "Nesting in any of these": _NESTING,
-            "A shared file": "shared_files.merged_text:TEXT_BYTES_MAX",
+            "A shared file": "core.files.merged_text:TEXT_BYTES_MAX",
         },
     ),
     "Project files": (
@@ -183,19 +183,19 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     "Messages": (
         "A line from an agent that exceeds a limit is skipped, and the agent continues.",
         {
-            "An MCP message": "mcp.limits:MESSAGE_BYTES_MAX",
-            "Nesting in an MCP message": "mcp.limits:MESSAGE_DEPTH_MAX",
-            "Values in an MCP message": "mcp.limits:MESSAGE_VALUES_MAX",
-            "Values in the arguments of an MCP tool": "mcp.dispatch:VALUES_MAX",
-            "A line from a client": "clients.output.transcript_parser:LINE_BYTES_MAX",
+            "An MCP message": "interfaces.mcp.limits:MESSAGE_BYTES_MAX",
+            "Nesting in an MCP message": "interfaces.mcp.limits:MESSAGE_DEPTH_MAX",
+            "Values in an MCP message": "interfaces.mcp.limits:MESSAGE_VALUES_MAX",
+            "Values in the arguments of an MCP tool": "interfaces.mcp.dispatch:VALUES_MAX",
+            "A line from a client": "isolation.clients.output.transcript_parser:LINE_BYTES_MAX",
             "A line from an ACP agent": "agents.acp_client.protocol:LINE_BYTES_MAX",
             "Arrays and objects in either line": (
-                "clients.output.transcript_parser:LINE_CONTAINERS_MAX"
+                "isolation.clients.output.transcript_parser:LINE_CONTAINERS_MAX"
             ),
-            "A command from a sandboxed agent": "broker.client:REQUEST_BYTES_MAX",
-            "A form in the web UI": "web.app:FORM_BYTES_MAX",
-            "A message between sync daemons": "sync.wire:MESSAGE_BYTES_MAX",
-            "A response from etcd": "ledger.etcd_backend:RESPONSE_BYTES_MAX",
+            "A command from a sandboxed agent": "interfaces.broker.client:REQUEST_BYTES_MAX",
+            "A form in the web UI": "interfaces.web.app:FORM_BYTES_MAX",
+            "A message between sync daemons": "core.sync.wire:MESSAGE_BYTES_MAX",
+            "A response from etcd": "core.ledger.etcd_backend:RESPONSE_BYTES_MAX",
         },
     ),
     "The log": (
@@ -204,12 +204,12 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "the end of its output, and a full journal is committed to git."
         ),
         {
-            "One entry": "utils.clock:ENTRY_BYTES_MAX",
-            "Nesting in an entry": "log.chain:NESTING_MAX",
-            "The name of an agent, session, model or vendor": "utils.clock:NAME_CHARS_MAX",
-            "A timestamp's lead over the clock": "utils.clock:DRIFT_MS_MAX",
-            "The output that a check stores": "utils.clock:TAIL_BYTES_MAX",
-            "Uncommitted entries in the journal": "utils.clock:AUTO_COMMIT_ENTRIES",
+            "One entry": "base.utils.clock:ENTRY_BYTES_MAX",
+            "Nesting in an entry": "core.log.format.chain:NESTING_MAX",
+            "The name of an agent, session, model or vendor": "base.utils.clock:NAME_CHARS_MAX",
+            "A timestamp's lead over the clock": "base.utils.clock:DRIFT_MS_MAX",
+            "The output that a check stores": "base.utils.clock:TAIL_BYTES_MAX",
+            "Uncommitted entries in the journal": "base.utils.clock:AUTO_COMMIT_ENTRIES",
         },
     ),
 }

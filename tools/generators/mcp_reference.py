@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from tools.generators.markdown import format_table
 from tools.generators.mcp_schema import build_input_schema
 
-from waggle.commands.operation import Tool
-from waggle.commands.registry import LONG
-from waggle.mcp.tools import RESOURCES, TOOLS_TOKENS_MAX, load_all_tools
+from waggle.interfaces.commands.operation import Tool
+from waggle.interfaces.commands.registry import LONG
+from waggle.interfaces.mcp.tools import RESOURCES, TOOLS_TOKENS_MAX, load_all_tools
 
 _PAGE = """\
 # MCP server

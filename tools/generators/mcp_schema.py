@@ -14,9 +14,9 @@ from typing import Any, get_args
 import msgspec
 from msgspec import Struct
 
-from waggle.commands.operation import Tool, load_command
-from waggle.mcp.dispatch import build_arguments_type
-from waggle.mcp.tools import INSTRUCTIONS, load_all_tools
+from waggle.interfaces.commands.operation import Tool, load_command
+from waggle.interfaces.mcp.dispatch import build_arguments_type
+from waggle.interfaces.mcp.tools import INSTRUCTIONS, load_all_tools
 
 Schema = dict[str, Any]
 _KEPT_KEYWORDS = (

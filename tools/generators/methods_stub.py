@@ -8,9 +8,9 @@ from inspect import Parameter
 from textwrap import indent
 from typing import get_args
 
-from waggle.api.methods import METHODS, build_signature, to_python_name
-from waggle.api.space import Space
-from waggle.commands.operation import AnyOperation, load_command
+from waggle.interfaces.api.methods import METHODS, build_signature, to_python_name
+from waggle.interfaces.api.space import Space
+from waggle.interfaces.commands.operation import AnyOperation, load_command
 
 _HEADER = '''"""Written by `make generate` from the commands; do not edit."""
 
@@ -22,11 +22,11 @@ from typing import Literal, Protocol, TypedDict
 
 from msgspec import Struct
 
-from waggle.api.references import CandidateLike, TaskLike
-from waggle.log.entry import Agent
+from waggle.interfaces.api.references import CandidateLike, TaskLike
+from waggle.core.log.format.entry import Agent
 {imports}
-from waggle.commands.context import Context
-from waggle.commands.operation import AnyOperation
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import AnyOperation
 
 class ContextOpener(Protocol):
     def __call__(

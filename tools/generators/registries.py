@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
 
-from waggle.commands.operation import AnyOperation, Operation
-from waggle.commands.registry import OPERATIONS
-from waggle.view.view import Fold, hash_fold_schema
+from waggle.core.log.view.view import Fold, hash_fold_schema
+from waggle.interfaces.commands.operation import AnyOperation, Operation
+from waggle.interfaces.commands.registry import OPERATIONS
 
 SOURCE = Path(__file__).parents[2] / "src" / "waggle"
 _REGISTRY_TEMPLATE = '''\
@@ -39,7 +39,7 @@ imported only when an entry arrives whose kind starts with one of its prefixes. 
 and schema hash are listed here, so that a view's version can be checked without importing it.
 """
 
-from waggle.view.view import Fold, LazyFold
+from waggle.core.log.view.view import Fold, LazyFold
 
 FOLDS: tuple[Fold, ...] = (
 {folds})
@@ -49,7 +49,9 @@ FOLDS: tuple[Fold, ...] = (
 def _iter_module_members(*packages: str) -> Iterator[tuple[str, str, object]]:
     """Yield (module, name, value) for every attribute of every module in `packages`."""
     for package in packages:
-        for module_info in pkgutil.walk_packages([str(SOURCE / package)], f"waggle.{package}."):
+        for module_info in pkgutil.walk_packages(
+            [str(SOURCE.joinpath(*package.split(".")))], f"waggle.{package}."
+        ):
             for name, value in vars(import_module(module_info.name)).items():
                 yield module_info.name.removeprefix("waggle."), name, value
 
@@ -73,7 +75,9 @@ def generate_command_registry() -> str:
     """Return the source of the command registry."""
     commands: dict[str, AnyOperation] = {}
     locations = {}
-    for module, name, value in _iter_module_members("commands", "mcp", "web"):
+    for module, name, value in _iter_module_members(
+        "interfaces.commands", "interfaces.mcp", "interfaces.web"
+    ):
         if isinstance(value, Operation) and value.function.__module__ == f"waggle.{module}":
             commands[value.name], locations[value.name] = value, f"{module}:{name}"
     order = _order_commands(locations)
@@ -92,7 +96,9 @@ def generate_command_registry() -> str:
 def generate_fold_registry() -> str:
     """Return the source of the fold registry."""
     rows = []
-    for module, name, value in _iter_module_members("ranking", "state"):
+    for module, name, value in _iter_module_members(
+        "core.votes", "core.state", "agents.records", "workqueue.records"
+    ):
         if name.endswith("_FOLD"):
             fold: Fold = value  # type: ignore[assignment]
             prefixes = " ".join(sorted({kind.KIND.partition(".")[0] for kind in fold.kinds}))

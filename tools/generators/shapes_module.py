@@ -9,11 +9,11 @@ from typing import Any, get_args, get_type_hints, is_typeddict
 
 from msgspec import Struct
 
-from waggle.api.methods import METHODS
-from waggle.commands.operation import load_command
-from waggle.commands.race.output import RaceResult
-from waggle.log.entry import Body
-from waggle.state.registry import FOLDS
+from waggle.core.log.format.entry import Body
+from waggle.interfaces.api.methods import METHODS
+from waggle.interfaces.commands.operation import load_command
+from waggle.interfaces.commands.race.output import RaceResult
+from waggle.interfaces.registry import FOLDS
 
 _HEADER = '''\
 """Written by `make generate` from the commands and entry kinds; do not edit.

@@ -7,9 +7,9 @@ import re
 import sys
 from collections.abc import Sequence
 
-from waggle.clients import CLIENTS
-from waggle.clients.output import acp_events
-from waggle.clients.output.transcript_parser import OutputFormat
+from waggle.isolation.clients import CLIENTS
+from waggle.isolation.clients.output import acp_events
+from waggle.isolation.clients.output.transcript_parser import OutputFormat
 
 PREFIX = "acp:"
 """The prefix that marks a command as an ACP agent."""

@@ -23,14 +23,20 @@ from pathlib import PurePosixPath, PureWindowsPath
 import msgspec
 
 from waggle.agents import acp
-from waggle.clients import CLIENTS, CLIENTS_BY_NAME, allowed_commands, get_client, providers
-from waggle.clients.base import PROMPT_PLACEHOLDER, SESSION_PLACEHOLDER, Client
-from waggle.clients.endpoints import replies
-from waggle.clients.endpoints.spec import PROVIDERS, ModelEndpoint, parse_endpoint
-from waggle.clients.output.transcript_parser import OutputFormat
-from waggle.errors import InvalidError, WaggleError
-from waggle.utils.clock import NAME_CHARS_MAX
-from waggle.utils.process import INTERRUPT_FIRST_ENV, STOPS_CHILDREN_ENV
+from waggle.base.errors import InvalidError, WaggleError
+from waggle.base.utils.clock import NAME_CHARS_MAX
+from waggle.base.utils.process import INTERRUPT_FIRST_ENV, STOPS_CHILDREN_ENV
+from waggle.isolation.clients import (
+    CLIENTS,
+    CLIENTS_BY_NAME,
+    allowed_commands,
+    get_client,
+    providers,
+)
+from waggle.isolation.clients.base import PROMPT_PLACEHOLDER, SESSION_PLACEHOLDER, Client
+from waggle.isolation.clients.endpoints import replies
+from waggle.isolation.clients.endpoints.spec import PROVIDERS, ModelEndpoint, parse_endpoint
+from waggle.isolation.clients.output.transcript_parser import OutputFormat
 
 ARGUMENT_BYTES_MAX = 131_071
 """The longest argument that Linux accepts (MAX_ARG_STRLEN minus the terminating NUL)."""

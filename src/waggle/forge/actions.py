@@ -10,12 +10,12 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.core.log.format.entry import Body
 from waggle.forge.errors import ForgeError
 from waggle.forge.model import Comment, Issue, PullRequest
 from waggle.forge.round import Round, format_marker
-from waggle.log.entry import Body
-from waggle.utils.model import Model
 
 LABEL_COLOR = "#d93f0b"
 

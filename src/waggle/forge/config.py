@@ -7,9 +7,9 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.utils.user_files import read_user_file
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.user_files import read_user_file
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.work_settings import load_settings

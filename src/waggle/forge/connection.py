@@ -6,13 +6,13 @@ import os
 import time
 from typing import TYPE_CHECKING
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.project.checkout import Checkout
-from waggle.space import Runtime
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.core.log.space import Runtime
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import target
+from waggle.workqueue.project.checkout import Checkout
 from waggle.workqueue.settings.forge_settings import ForgeSettings
-from waggle.worktree.commits import open_common_git
 
 if TYPE_CHECKING:
     from waggle.forge.driver import ForgeDriver

@@ -10,15 +10,15 @@ from urllib.parse import quote, unquote, urlsplit
 
 import httpx
 
-from waggle.catalog.forges import FORGES, ForgeKind
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.process import run_process
+from waggle.base.utils.text import sanitize_line
 from waggle.forge.http import HttpOptions
 from waggle.forge.http_transport import HttpTransport, Response, TransportError
 from waggle.forge.model import ForgeLocation
 from waggle.forge.traits import ForgeTraits, load_traits
-from waggle.utils.model import Model
-from waggle.utils.process import run_process
-from waggle.utils.text import sanitize_line
+from waggle.isolation.catalog.forges import FORGES, ForgeKind
 
 SSH_TIMEOUT_S = 10
 _ALL_TRAITS = {traits.kind: traits for traits in map(load_traits, reversed([*FORGES]))}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias
 
-from waggle.catalog.forges import FORGES
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_epoch_ms
 from waggle.forge.model import ForgeLocation
-from waggle.utils.text import format_epoch_ms
+from waggle.isolation.catalog.forges import FORGES
 
 ForgeFailure: TypeAlias = Literal[
     "no_token", "bad_token", "missing_scope", "missing_repository", "missing_label", "not_found",

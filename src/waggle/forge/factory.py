@@ -12,7 +12,7 @@ from waggle.forge.http import HttpClient, HttpOptions
 from waggle.forge.model import ForgeLocation
 from waggle.forge.tokens import HOST_VARIABLE, find_token
 from waggle.forge.traits import load_driver_class
-from waggle.sandbox.network.hosts import is_loopback_host
+from waggle.isolation.sandbox.network.hosts import is_loopback_host
 
 
 def open_driver(location: ForgeLocation, remote_url: str, options: HttpOptions) -> ForgeDriver:

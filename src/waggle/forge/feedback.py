@@ -16,6 +16,8 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.agents.records.remarks import format_location
+from waggle.base.utils.text import format_count, format_truncated_list
 from waggle.forge.model import BOT_SUFFIX, CiCheck, Review
 from waggle.forge.pull_model import (
     BATCH_BRANCH,
@@ -33,7 +35,9 @@ from waggle.forge.pull_notices import (
     describe_unsent_comments,
 )
 from waggle.forge.untrusted_text import has_command
-from waggle.state.forge_entries import (
+from waggle.workqueue.integration.forge_state import iter_lineage
+from waggle.workqueue.integration.model import Attempt
+from waggle.workqueue.records.forge_entries import (
     COMMENTS_MAX,
     CiState,
     FeedbackComment,
@@ -41,10 +45,6 @@ from waggle.state.forge_entries import (
     ForgeFeedback,
     ReviewState,
 )
-from waggle.state.remarks import format_location
-from waggle.utils.text import format_count, format_truncated_list
-from waggle.workqueue.integration.forge_state import iter_lineage
-from waggle.workqueue.integration.model import Attempt
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 _RETRY_SEPARATOR = "~"

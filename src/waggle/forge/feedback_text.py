@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from waggle.base.secretscan.line_redaction import REDACTED, Scanner, redact_secrets
+from waggle.base.utils.text import sanitize_line
 from waggle.forge.driver import CHECK_LOG_BYTES_MAX
 from waggle.forge.log_excerpt import LINE_CHARS_MAX, select_lines
 from waggle.forge.untrusted_text import clean_text
-from waggle.secretscan.line_redaction import REDACTED, Scanner, redact_secrets
-from waggle.state.forge_entries import CI_LOG_CHARS_MAX, COMMENT_CHARS_MAX
-from waggle.utils.text import sanitize_line
+from waggle.workqueue.records.forge_entries import CI_LOG_CHARS_MAX, COMMENT_CHARS_MAX
 
 _CUT_NOTICE = "\n[waggle left out the rest: too long.]"
 _LOG_LINES_MAX = 200_000

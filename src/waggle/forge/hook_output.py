@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from functools import partial
 
+from waggle.base.secretscan.line_redaction import redact_secrets
 from waggle.forge.feedback_text import excerpt_log
 from waggle.forge.round import Round
-from waggle.secretscan.line_redaction import redact_secrets
 from waggle.workqueue.integration.model import QueueState
 
 HOOK_OUTPUT_CHARS_MAX = 3000

@@ -14,6 +14,11 @@ from urllib.parse import parse_qsl
 import httpx
 import msgspec
 
+from waggle.base.utils.debug import log_debug
+from waggle.base.utils.http_times import parse_http_date
+from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import decode_json
+from waggle.base.utils.text import sanitize_line
 from waggle.forge import errors, rate_limit
 from waggle.forge.driver import CHECK_LOG_BYTES_MAX
 from waggle.forge.errors import ForgeError
@@ -22,11 +27,6 @@ from waggle.forge.http_transport import HttpTransport, Response, TransportError
 from waggle.forge.model import ForgeLocation
 from waggle.forge.rate_limit import RateLimitState
 from waggle.forge.tokens import Token
-from waggle.utils.debug import log_debug
-from waggle.utils.http_times import parse_http_date
-from waggle.utils.model import Model
-from waggle.utils.parsing import decode_json
-from waggle.utils.text import sanitize_line
 
 PAGE_SIZE = 100
 PAGES_MAX = 200

@@ -10,8 +10,8 @@ from typing import TypeVar
 
 import msgspec
 
-from waggle.utils.files import prune_cache, read_cache_file, write_cache_file
-from waggle.utils.parsing import decode_json
+from waggle.base.utils.files import prune_cache, read_cache_file, write_cache_file
+from waggle.base.utils.parsing import decode_json
 
 CACHE_FILES_MAX = 4000
 

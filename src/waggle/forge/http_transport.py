@@ -8,9 +8,13 @@ from collections.abc import Callable, Mapping
 
 import httpx
 
-from waggle.git.subprocess_git import Git
-from waggle.sandbox.network.http_clients import CLIENT_HEADERS, create_tls_context, find_proxy
-from waggle.utils.model import Model
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.model import Model
+from waggle.isolation.sandbox.network.http_clients import (
+    CLIENT_HEADERS,
+    create_tls_context,
+    find_proxy,
+)
 
 CONNECT_TIMEOUT_S = 10
 READ_TIMEOUT_S = 30

@@ -5,6 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf
 
+from waggle.agents.records.agent_questions import (
+    ANSWER_CHARS_MAX,
+    QUESTION_CHARS_MAX,
+    AgentQuestion,
+    RunAnswer,
+)
+from waggle.base.utils.markdown import escape_markdown
+from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.forge.actions import Action, AppendEntries
 from waggle.forge.issue_facts import (
     IssueFacts,
@@ -19,14 +27,6 @@ from waggle.forge.issue_text import PROMPT_BYTES_MAX
 from waggle.forge.pull_model import Notice
 from waggle.forge.round import format_marker
 from waggle.forge.untrusted_text import format_quote
-from waggle.state.agent_questions import (
-    ANSWER_CHARS_MAX,
-    QUESTION_CHARS_MAX,
-    AgentQuestion,
-    RunAnswer,
-)
-from waggle.utils.markdown import escape_markdown
-from waggle.utils.text import format_truncated_list, shorten_id
 
 FAILURE_CHARS_MAX = 1000
 AWAITED_SHOWN_MAX = 20

@@ -7,9 +7,9 @@ from typing import Literal
 
 from msgspec import Struct
 
+from waggle.agents.records.agent_questions import AgentQuestion
 from waggle.forge.model import Issue, IssueLink
-from waggle.state import forge
-from waggle.state.agent_questions import AgentQuestion
+from waggle.workqueue.records import forge
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
 
 TaskStatus = Literal["active", "finished", "withdrawn", "dismissed"]

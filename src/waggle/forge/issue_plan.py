@@ -6,6 +6,10 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from waggle.base.utils.text import format_truncated_list, sanitize_line
+from waggle.core.log.format.entry import Body
+from waggle.core.state.cycles import find_shortest_cycle
+from waggle.core.state.task_entries import DEPENDS_MAX, SUPERSEDED_MAX, TaskEdit
 from waggle.forge.actions import Action, AppendEntries, Plan, PostComment
 from waggle.forge.issue_comments import list_notices, plan_answers
 from waggle.forge.issue_facts import (
@@ -18,11 +22,12 @@ from waggle.forge.issue_facts import (
 )
 from waggle.forge.model import IssueLink
 from waggle.forge.round import format_marker
-from waggle.log.entry import Body
-from waggle.state.cycles import find_shortest_cycle
-from waggle.state.forge_entries import REASON_CHARS_MAX, URL_CHARS_MAX, ForgeLink, ForgeTask
-from waggle.state.task_entries import DEPENDS_MAX, SUPERSEDED_MAX, TaskEdit
-from waggle.utils.text import format_truncated_list, sanitize_line
+from waggle.workqueue.records.forge_entries import (
+    REASON_CHARS_MAX,
+    URL_CHARS_MAX,
+    ForgeLink,
+    ForgeTask,
+)
 
 BLOCKERS_SHOWN_MAX = 5
 

@@ -8,7 +8,12 @@ from functools import partial
 from msgspec.structs import replace
 
 from waggle.agents.runs.task_text import find_outdated_candidates
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.ids import get_writer_name, get_writer_replica
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.view.pools import is_enrolled
+from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.forge.actions import Plan, RoundFailure, is_fatal
 from waggle.forge.hook_output import quote_last_rejection
 from waggle.forge.issue_facts import (
@@ -38,13 +43,8 @@ from waggle.forge.model import Issue, LabelEvent, PullRequest
 from waggle.forge.pull_model import format_issue_branch
 from waggle.forge.round import FORGE_AGENT, Round, find_marker
 from waggle.forge.untrusted_text import clean_text, has_command
-from waggle.state import forge
-from waggle.state.forge_entries import ForgePull
-from waggle.state.tasks import list_tasks_by_id, read_task_fields
-from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.ids import get_writer_name, get_writer_replica
-from waggle.utils.text import shorten_id
-from waggle.view.pools import is_enrolled
+from waggle.workqueue.records import forge
+from waggle.workqueue.records.forge_entries import ForgePull
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
 from waggle.workqueue.scheduling.snapshot import Snapshot
 

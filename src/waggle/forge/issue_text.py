@@ -6,7 +6,8 @@ import re
 from collections.abc import Collection, Sequence
 from hashlib import blake2b
 
-from waggle.agents.runs.text_versions import hash_text
+from waggle.base.utils.text import format_count, remove_invisible, sanitize_line
+from waggle.core.winners.text_versions import hash_text
 from waggle.forge.issue_facts import (
     ApprovedText,
     IssueDiscussion,
@@ -16,8 +17,7 @@ from waggle.forge.issue_facts import (
 )
 from waggle.forge.model import Issue, LabelEvent
 from waggle.forge.untrusted_text import clean_text
-from waggle.state.forge import TaskIssueLink
-from waggle.utils.text import format_count, remove_invisible, sanitize_line
+from waggle.workqueue.records.forge import TaskIssueLink
 
 PROMPT_BYTES_MAX = 28_000
 """The size of an issue's text and comments. It fits one log entry even if JSON doubles it."""

@@ -6,13 +6,13 @@ effects, it holds nothing that must survive, so it is repaired without asking.
 
 from __future__ import annotations
 
-from waggle.errors import BusyError, WaggleError
+from waggle.base.errors import BusyError, WaggleError
+from waggle.base.git.remote import Remote, get_remote_url
+from waggle.core.ledger.git_backend import GitLedger
+from waggle.core.ledger.locks import Lock
+from waggle.core.log.space import LocalSpace
+from waggle.core.sync.rate_limit import compute_sync_interval_s
 from waggle.forge.round import FORGE_AGENT
-from waggle.git.remote import Remote, get_remote_url
-from waggle.ledger.git_backend import GitLedger
-from waggle.ledger.locks import Lock
-from waggle.space import LocalSpace
-from waggle.sync.rate_limit import compute_sync_interval_s
 
 LEASE_S = 120
 """Other devices also allow for clock skew before they take over an expired lease."""

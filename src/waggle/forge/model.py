@@ -9,9 +9,9 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Literal, TypeAlias
 
-from waggle.catalog.forges import ForgeKind
+from waggle.base.utils.model import Model
 from waggle.forge.traits import ForgeTraits, load_traits
-from waggle.utils.model import Model
+from waggle.isolation.catalog.forges import ForgeKind
 
 CheckState: TypeAlias = Literal["pending", "success", "failure"]
 BOT_SUFFIX = "[bot]"

@@ -8,7 +8,11 @@ from contextlib import contextmanager
 
 import msgspec
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.inert_markdown import render_inert_markdown
+from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.core.votes.candidates import read_summary
 from waggle.forge import pull_notices
 from waggle.forge.actions import Action, PostComment
 from waggle.forge.errors import ForgeError
@@ -19,13 +23,9 @@ from waggle.forge.pull_commits import PullCommits, PushRefusedError
 from waggle.forge.pull_description import describe_offer
 from waggle.forge.pull_model import BranchChange, BranchHead, Notice, Offer
 from waggle.forge.round import Round
-from waggle.merge.tree_merge import MergeConflict
-from waggle.ranking.candidates import read_summary
-from waggle.state.forge_entries import ForgePull
-from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.utils.inert_markdown import render_inert_markdown
-from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.isolation.merge.tree_merge import MergeConflict
 from waggle.workqueue.landing.landing import HookRejectedError
+from waggle.workqueue.records.forge_entries import ForgePull
 from waggle.workqueue.workers.branch_gate import record_hook_rejection
 
 _REFUSED_FILE = "forge-refused-branches.json"

@@ -16,10 +16,13 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.git.transport import classify_push_failure
+from waggle.base.utils.markdown import disarm_plain_text
+from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
 from waggle.forge.pull_model import BRANCH_PREFIX, BranchChange, BranchHead, Offer
-from waggle.git.transport import classify_push_failure
-from waggle.merge.tree_merge import (
+from waggle.isolation.merge.tree_merge import (
     MemoryTree,
     MergeCache,
     MergeConflict,
@@ -27,9 +30,7 @@ from waggle.merge.tree_merge import (
     WrittenCommit,
     write_commits,
 )
-from waggle.space import LocalSpace
-from waggle.utils.markdown import disarm_plain_text
-from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.isolation.worktree import commits, lfs
 from waggle.workqueue.integration import push_errors
 from waggle.workqueue.integration.branch import build_candidate_commit, parse_landed_candidates
 from waggle.workqueue.integration.commit_message import (
@@ -41,7 +42,6 @@ from waggle.workqueue.integration.forge_state import iter_lineage
 from waggle.workqueue.integration.remote_branches import run_transfer
 from waggle.workqueue.integration.target import find_separate_push_url, push_refs
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.worktree import commits, lfs
 
 _REVERTED_CANDIDATE = re.compile(rf"^{REVERT_TRAILER}: ([0-9a-f]{{64}})$", re.MULTILINE)
 _INSPECTED_COMMITS_MAX = 1000

@@ -6,13 +6,13 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from waggle.base.secretscan.line_redaction import Scanner
+from waggle.base.utils.text import sanitize_line
 from waggle.forge.feedback_text import clean_comment
 from waggle.forge.model import Review
 from waggle.forge.pull_model import ObservedPull
 from waggle.forge.round import Round, find_marker
-from waggle.secretscan.line_redaction import Scanner
-from waggle.state.forge_entries import PATH_CHARS_MAX
-from waggle.utils.text import sanitize_line
+from waggle.workqueue.records.forge_entries import PATH_CHARS_MAX
 
 
 def read_conversation(round_: Round, observed: ObservedPull) -> ObservedPull:

@@ -12,12 +12,12 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
+from waggle.base.utils.markdown import disarm_plain_text
+from waggle.base.utils.text import format_count, shorten_id, truncate_at_word
+from waggle.core.log.space import LocalSpace
 from waggle.forge.model import PullRequest
 from waggle.forge.pull_model import BATCH_BRANCH, Offer, OutdatedOffer
 from waggle.forge.round import Round
-from waggle.space import LocalSpace
-from waggle.utils.markdown import disarm_plain_text
-from waggle.utils.text import format_count, shorten_id, truncate_at_word
 from waggle.workqueue.integration.commit_message import SUBJECT_CHARS_MAX, format_subject
 from waggle.workqueue.landing.pull_request_text import (
     DescribedChange,

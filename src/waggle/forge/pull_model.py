@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from msgspec import Struct
 
 from waggle.forge.model import CiCheck, CommitStatus, PullRequest, Review
-from waggle.state.forge_entries import ForgeFeedback, ForgePull
+from waggle.workqueue.records.forge_entries import ForgeFeedback, ForgePull
 
 BRANCH_PREFIX = "waggle/"
 BATCH_BRANCH = f"{BRANCH_PREFIX}batch"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from waggle.base.utils.markdown import escape_markdown
+from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.forge.pull_model import Notice
-from waggle.utils.markdown import escape_markdown
-from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL
 
 

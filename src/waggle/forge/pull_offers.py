@@ -6,14 +6,14 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
+from waggle.base.utils.text import format_count, sanitize_line
 from waggle.forge import pull_notices
 from waggle.forge.model import STATUS_DESCRIPTION_CHARS_MAX, CheckState, CommitStatus
 from waggle.forge.pull_commits import PullCommits
 from waggle.forge.pull_model import STATUS_NAME, BranchChange, Lane, Notice, Offer
-from waggle.state.forge import TaskIssueLink
-from waggle.utils.text import format_count, sanitize_line
 from waggle.workqueue.integration.merge_order import list_prerequisites
 from waggle.workqueue.integration.model import QueuedCandidate
+from waggle.workqueue.records.forge import TaskIssueLink
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.ci_files import filter_ci_paths
 

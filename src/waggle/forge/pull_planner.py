@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from waggle.base.utils.text import format_count
 from waggle.forge import feedback, pull_notices
 from waggle.forge.actions import (
     Action,
@@ -44,9 +45,8 @@ from waggle.forge.pull_model import (
 )
 from waggle.forge.pull_offers import OUTDATED_STATUS
 from waggle.forge.round import format_marker
-from waggle.state.forge import CI_LABELS, format_review_label
-from waggle.state.forge_entries import ForgeFeedback, ForgePull
-from waggle.utils.text import format_count
+from waggle.workqueue.records.forge import CI_LABELS, format_review_label
+from waggle.workqueue.records.forge_entries import ForgeFeedback, ForgePull
 from waggle.workqueue.scheduling.retries import CLOSED_PULLS_MAX
 from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL, ForgeSettings
 

@@ -9,7 +9,9 @@ from functools import cached_property, partial
 import msgspec
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.forge import feedback, feedback_text, pull_offers, pull_planner
 from waggle.forge.actions import Plan, RoundFailure, is_fatal
 from waggle.forge.errors import ForgeError
@@ -40,16 +42,14 @@ from waggle.forge.pull_model import (
 from waggle.forge.repository_stage import split_pull_records
 from waggle.forge.round import Round
 from waggle.forge.untrusted_text import format_quote
-from waggle.merge.tree_merge import MergeConflict
-from waggle.state.branch import Blame
-from waggle.state.forge import TaskIssueLink, list_feedback
-from waggle.state.forge_entries import COMMENT_CHARS_MAX, ForgePull
-from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.utils.text import sanitize_line, shorten_id
+from waggle.isolation.merge.tree_merge import MergeConflict
 from waggle.workqueue.integration.forge_state import (
     explain_failed_revision,
     group_attempts_by_feedback,
 )
+from waggle.workqueue.records.branch import Blame
+from waggle.workqueue.records.forge import TaskIssueLink, list_feedback
+from waggle.workqueue.records.forge_entries import COMMENT_CHARS_MAX, ForgePull
 
 FAILING_LOGS_MAX = 3
 """The logs of at most this many failing checks are read."""

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from waggle.base.utils.http_times import measure_wait_ms, parse_seconds_as_ms, read_retry_after_ms
+from waggle.base.utils.model import Model
 from waggle.forge.traits import ForgeTraits
-from waggle.utils.http_times import measure_wait_ms, parse_seconds_as_ms, read_retry_after_ms
-from waggle.utils.model import Model
 
 HOUR_MS = 3_600_000
 BACKOFF_MS_MIN = 60_000

@@ -12,7 +12,13 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.git.remote import Remote
+from waggle.base.git.transport import Transport
+from waggle.base.utils.model import Model
+from waggle.core.log.space import LocalSpace
+from waggle.core.sync.git_sync import GitSync
+from waggle.core.sync.withheld_commits import publish_withheld_commits
 from waggle.forge.actions import Action, Plan, RoundFailure, StagePlanner, is_fatal
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.issue_stage import plan_issues
@@ -20,13 +26,7 @@ from waggle.forge.lease import ForgeLease, LeaseLostError
 from waggle.forge.pull_stage import plan_pull_requests
 from waggle.forge.repository_stage import plan_repository_change
 from waggle.forge.round import CommitRewriter, Round
-from waggle.git.remote import Remote
-from waggle.git.transport import Transport
-from waggle.space import LocalSpace
-from waggle.sync.git_sync import GitSync
-from waggle.sync.lfs_upload import upload_candidate_content
-from waggle.sync.withheld_commits import publish_withheld_commits
-from waggle.utils.model import Model
+from waggle.isolation.worktree.lfs_upload import upload_candidate_content
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 STAGES: tuple[StagePlanner, ...] = (plan_repository_change, plan_issues, plan_pull_requests)

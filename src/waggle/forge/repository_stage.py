@@ -10,13 +10,13 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from waggle.base.utils.text import sanitize_line
+from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskEdit
+from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.forge.actions import Action, AppendEntries, Plan
 from waggle.forge.round import Round
-from waggle.state.forge import TaskIssueLink, list_pulls, read_issue_links
-from waggle.state.forge_entries import ForgeLink, ForgePull
-from waggle.state.task_entries import SUPERSEDED_MAX, TaskEdit
-from waggle.state.tasks import list_tasks_by_id, read_task_fields
-from waggle.utils.text import sanitize_line
+from waggle.workqueue.records.forge import TaskIssueLink, list_pulls, read_issue_links
+from waggle.workqueue.records.forge_entries import ForgeLink, ForgePull
 
 
 def plan_repository_change(round_: Round) -> Plan:

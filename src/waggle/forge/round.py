@@ -7,16 +7,16 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from hashlib import blake2b
 
+from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.journal.journal import Written
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.errors import ForgeError
 from waggle.forge.model import BOT_SUFFIX, Comment
-from waggle.log.entry import Agent, Body
-from waggle.merge.tree_merge import MergeCache
-from waggle.space import Draft, LocalSpace
-from waggle.state.forge import TaskIssueLink, list_accounts, read_issue_links
-from waggle.state.forge_entries import ForgeAccount, ForgePull
-from waggle.store.journal import Written
-from waggle.view.trust import get_trusted_replicas
+from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.workqueue.records.forge import TaskIssueLink, list_accounts, read_issue_links
+from waggle.workqueue.records.forge_entries import ForgeAccount, ForgePull
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.settings.forge_settings import ForgeSettings, is_repository_name
 

@@ -9,16 +9,16 @@ from typing import Any
 
 from msgspec import Struct
 
-from waggle.project.checkout import Checkout
-from waggle.space import LocalSpace
+from waggle.base.utils.user_dirs import create_worktrees_dir
+from waggle.core.log.space import LocalSpace
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
-from waggle.utils.user_dirs import create_worktrees_dir
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing.landing import (
     announce_skipped_push_hook,
     rewrite_with_hooks_and_signing,
 )
+from waggle.workqueue.project.checkout import Checkout
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 from waggle.workqueue.workers import untrusted_tasks
 

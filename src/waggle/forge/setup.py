@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from waggle.errors import WaggleError
-from waggle.project.settings_file import SettingsTable, edit_settings
+from waggle.base.errors import WaggleError
+from waggle.workqueue.project.settings_file import SettingsTable, edit_settings
 from waggle.workqueue.settings.forge_settings import (
     NEEDS_HUMAN_LABEL,
     REQUIRED_SETTINGS,

@@ -7,15 +7,15 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cache, partial
 from urllib.parse import urlsplit
 
+from waggle.base.utils.process import run_process
 from waggle.forge.errors import ForgeError
 from waggle.forge.model import ForgeLocation
-from waggle.sandbox.forge_tokens import (
+from waggle.isolation.sandbox.forge_tokens import (
     COMMAND_VARIABLE,
     FILE_VARIABLE,
     OWN_TOKEN_VARIABLE,
     TOKEN_VARIABLES,
 )
-from waggle.utils.process import run_process
 
 TOKEN_VARIABLE = OWN_TOKEN_VARIABLE
 HOST_VARIABLE = "WAGGLE_FORGE_HOST"

@@ -9,8 +9,8 @@ from urllib.parse import quote
 
 from msgspec import Struct
 
-from waggle.catalog.forges import FORGES, ForgeKind
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.isolation.catalog.forges import FORGES, ForgeKind
 
 
 class ForgeTraits(Struct, frozen=True, kw_only=True):

@@ -12,8 +12,8 @@ from markdown_it import MarkdownIt
 from markdown_it.rules_block import table
 from markdown_it.token import Token
 
-from waggle.utils.inert_markdown import render_inert_markdown
-from waggle.utils.text import remove_invisible, truncate_at_word
+from waggle.base.utils.inert_markdown import render_inert_markdown
+from waggle.base.utils.text import remove_invisible, truncate_at_word
 
 # Without `text_join`, escapes and entities keep their spelling.
 _MARKDOWN = MarkdownIt("commonmark", {"store_labels": True}).disable("text_join")

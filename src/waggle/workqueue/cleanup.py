@@ -6,14 +6,14 @@ from collections.abc import Callable
 from pathlib import Path
 
 from waggle.agents.races import disk_usage
-from waggle.space import LocalSpace
-from waggle.state.fields import WORKER_NAME_PREFIX
-from waggle.state.tasks import Task
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.state.tasks import Task
+from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES
 from waggle.testrunner.suites import note_cache
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.status_cache import is_worker_running
-from waggle.worktree.run_dirs import remove_run_dir
 
 
 def build_queue_check(space: LocalSpace) -> Callable[[Task], bool]:

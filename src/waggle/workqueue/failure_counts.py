@@ -6,20 +6,20 @@ import sqlite3
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
-from waggle.errors import WaggleError
-from waggle.ledger import effects, factory
-from waggle.log.entry import Entry
-from waggle.ranking import rulings
-from waggle.ranking.candidates import Candidate
-from waggle.space import LocalSpace
-from waggle.state import branch
-from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.state.effects import EffectEnd
-from waggle.state.facts import FACTS
-from waggle.state.fields import count_concurrent_edits
-from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.parsing import decode_json
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.parsing import decode_json
+from waggle.core.ledger import effects, factory
+from waggle.core.log.format.entry import Entry
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.core.state.effects import EffectEnd
+from waggle.core.state.facts import FACTS
+from waggle.core.state.fields import count_concurrent_edits
+from waggle.core.votes import rulings
+from waggle.core.votes.candidates import Candidate
+from waggle.workqueue.records import branch
 
 _KINDS = {event.KIND: event for event in (TaskClaim, TaskRenew, TaskRelease, Candidate, EffectEnd)}
 

@@ -7,19 +7,20 @@ from collections.abc import Sequence
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from waggle.agents.runs import prompts, task_text
-from waggle.agents.runs.chosen_answers import AnswerReader
-from waggle.agents.runs.text_versions import hash_text
-from waggle.errors import WaggleError
-from waggle.space import LocalSpace
-from waggle.state import claims
-from waggle.state.fields import get_task_state_candidate
-from waggle.state.runs import list_runs
-from waggle.state.task_entries import SUPERSEDED_MAX, TaskEdit
-from waggle.state.tasks import Task, find_task, read_task_fields
-from waggle.utils.ids import get_writer_replica
-from waggle.utils.text import shorten_id
-from waggle.workqueue.scheduling import leaderboard, status_cache
+from waggle.agents.records.runs import list_runs
+from waggle.agents.runs import task_text
+from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import claims, prompts
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskEdit
+from waggle.core.state.tasks import Task, find_task, read_task_fields
+from waggle.core.winners import leaderboard
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.text_versions import hash_text
+from waggle.workqueue.scheduling import status_cache
 
 
 def keep_results(space: LocalSpace, task: Task, edit: TaskEdit, prompt: str = "") -> TaskEdit:

@@ -17,7 +17,7 @@ from tests.e2e.daemon.test_up import (
 )
 from tests.support.race.workspace import run_json_in_process
 
-from waggle.state.presence import INTERVALS_MIN
+from waggle.core.state.presence import INTERVALS_MIN
 
 __all__ = ["clones"]  # a fixture
 

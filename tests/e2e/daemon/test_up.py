@@ -20,8 +20,8 @@ from tests.conftest import git
 from tests.support.race.workspace import run_json_in_process
 
 import waggle
-from waggle.errors import WaggleError
-from waggle.log.entry import Entry
+from waggle.base.errors import WaggleError
+from waggle.core.log.format.entry import Entry
 from waggle.shapes import TaskAdd
 
 TIMEOUT_S = 90

@@ -92,7 +92,7 @@ def test_broken_links_and_missing_paths_are_detected(tmp_path: Path) -> None:
         "[a](#use-waggle-up-twice) [b](page.md#gone) ![c](gone.png) `[d](code)` [e](https://x.y)\n"
     )
     assert list(find_broken_links(page)) == ["page.md#gone", "gone.png"]
-    text = "docs/README.md, docs/gone.md, src/waggle/errors.py and `waggle/gone.py`"
+    text = "docs/README.md, docs/gone.md, src/waggle/base/errors.py and `waggle/gone.py`"
     assert find_missing_paths(text) == ["docs/gone.md", "gone.py"]
 
 

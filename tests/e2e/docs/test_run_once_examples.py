@@ -18,10 +18,10 @@ from examples.once.service import Service
 from tests.conftest import ANN, World, git
 
 import waggle
-from waggle.errors import WaggleError
-from waggle.ledger import factory, requests
-from waggle.ledger.once import PROBE_GRACE_MS, EffectDirectory, OnceRequest
-from waggle.state.effects import EffectOutcome
+from waggle.base.errors import WaggleError
+from waggle.core.ledger import factory, requests
+from waggle.core.ledger.once import PROBE_GRACE_MS, EffectDirectory, OnceRequest
+from waggle.core.state.effects import EffectOutcome
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = ROOT / "docs" / "how-to" / "run-once.md"

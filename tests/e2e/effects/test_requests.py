@@ -10,17 +10,17 @@ import msgspec
 import pytest
 from tests.conftest import ANN, World
 
-from waggle import system
-from waggle.errors import WaggleError
-from waggle.ledger import requests
-from waggle.ledger.requests import BACKOFF_MS, Coordinator, OfferedEffect, build_command
-from waggle.log.sshsig import sign_message
-from waggle.log.statements import sign_statement
-from waggle.space import Draft
-from waggle.state.effects import EffectApproval, EffectRequest, find_rejection_reason
-from waggle.state.pauses import WorkPause
-from waggle.store import config, operator_key
-from waggle.sync.session_wait import get_view_token
+from waggle.base.errors import WaggleError
+from waggle.core.ledger import requests
+from waggle.core.ledger.requests import BACKOFF_MS, Coordinator, OfferedEffect, build_command
+from waggle.core.log.format.sshsig import sign_message
+from waggle.core.log.format.statements import sign_statement
+from waggle.core.log.journal import config, operator_key
+from waggle.core.log.space import Draft
+from waggle.core.state.effects import EffectApproval, EffectRequest, find_rejection_reason
+from waggle.core.state.pauses import WorkPause
+from waggle.core.sync.session_wait import get_view_token
+from waggle.interfaces import system
 
 OFFERS = """
 [count]

@@ -17,11 +17,12 @@ from examples.once.service import Service
 from tests.conftest import git
 
 import waggle
-from waggle import NothingHappenedError, Space, WaggleError, system
-from waggle.git.locate import find_repository
-from waggle.ledger import effects, factory
-from waggle.space import LocalSpace
-from waggle.state.registry import FOLDS
+from waggle import NothingHappenedError, Space, WaggleError
+from waggle.base.git.locate import find_repository
+from waggle.core.ledger import effects, factory
+from waggle.core.log.space import LocalSpace
+from waggle.interfaces import system
+from waggle.interfaces.registry import FOLDS
 
 TRIP = Path(__file__).parents[3] / "examples" / "once" / "trip.py"
 TIMEOUT_S = 90

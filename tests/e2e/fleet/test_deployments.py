@@ -15,7 +15,7 @@ import pytest
 import yaml
 from tests.conftest import git
 
-from waggle.cli.click_app import try_parse_command
+from waggle.interfaces.cli.click_app import try_parse_command
 from waggle.workqueue.monitoring.metrics_server import parse_listen_address
 
 ROOT = Path(__file__).parents[3]

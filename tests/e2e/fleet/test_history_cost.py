@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from bench.fleet.retired import create_fleet
 
-from waggle.cli.main import main
-from waggle.state import overview
-from waggle.view.updater import ViewUpdater
+from waggle.core.log.view.updater import ViewUpdater
+from waggle.interfaces.cli.main import main
+from waggle.interfaces.commands.status import overview
 
 FEW, MANY = 20, 27
 

@@ -11,7 +11,7 @@ from tests.support.race.workspace import Workspace
 
 from waggle.forge.model import ReviewComment
 from waggle.forge.tokens import HOST_VARIABLE
-from waggle.sandbox.forge_tokens import TOKEN_VARIABLES
+from waggle.isolation.sandbox.forge_tokens import TOKEN_VARIABLES
 
 AGENT = """
 import sys

@@ -15,7 +15,7 @@ import pytest
 from tests.support.forge.gitea import GiteaWorld
 from tests.support.forge.project import ForgeProject
 
-from waggle.errors import EXIT_PARTIAL
+from waggle.base.errors import EXIT_PARTIAL
 
 
 class Relay(socketserver.ThreadingTCPServer):

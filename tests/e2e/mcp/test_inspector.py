@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from tests.support.race.workspace import Workspace
 
-from waggle.commands.registry import TOOLS
-from waggle.mcp.tools import RESOURCES
+from waggle.interfaces.commands.registry import TOOLS
+from waggle.interfaces.mcp.tools import RESOURCES
 
 PACKAGES = Path(__file__).parents[2] / "support/mcp/inspector/node_modules"
 INSPECTOR = PACKAGES / "@modelcontextprotocol/inspector-cli/build/index.js"

@@ -12,7 +12,7 @@ from tests.support.race.timeouts import expire_timeout_after_output
 from tests.support.race.workspace import InProcessWorkspace
 
 from waggle.agents.reviews import reviewer
-from waggle.errors import EXIT_FAILED
+from waggle.base.errors import EXIT_FAILED
 from waggle.workqueue.scheduling import usage_limits
 
 __all__ = ["queue_project"]

@@ -49,7 +49,9 @@ def test_a_tool_call_that_pushes_the_log_first_says_so(
     queue_project: QueueProject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # A message is pushed only if there is another device.
-    monkeypatch.setattr("waggle.commands.race.message.get_trusted_replicas", lambda *_: {"a", "b"})
+    monkeypatch.setattr(
+        "waggle.interfaces.commands.race.message.get_trusted_replicas", lambda *_: {"a", "b"}
+    )
     queue_project.clone()
     task = queue_project.task("pass")
     with closing(LocalServer(queue_project)) as server:

@@ -6,8 +6,8 @@ import sys
 import pytest
 
 from waggle.agents import call_function
-from waggle.errors import EXIT_FAILED, EXIT_PARTIAL
-from waggle.state.claims import FENCE_NAME
+from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL
+from waggle.core.state.claims import FENCE_NAME
 
 TOKEN = "ghp_" + "a1B2c3D4e5F6g7H8i9J0k1L2m3N4o5P6q7R8"
 COPIER = "copier=sh -c 'cat > received.txt'"

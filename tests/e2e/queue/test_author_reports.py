@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from tests.support.race.workspace import InProcessWorkspace
 
+from waggle.core.winners.leaderboard import load_briefing
 from waggle.workqueue.scheduling import retries
-from waggle.workqueue.scheduling.leaderboard import load_briefing
 
 
 class ReportProject(InProcessWorkspace):

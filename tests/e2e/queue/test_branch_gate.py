@@ -9,13 +9,13 @@ import pytest
 from tests.e2e.queue.test_gate import TEST, Project, project, write_test
 from tests.e2e.queue.test_work import AGENT
 
-from waggle import system
 from waggle.agents.runs.submission import DeliveryResult, Submission
-from waggle.errors import EXIT_FAILED
-from waggle.state.branch import TreeCheck
+from waggle.base.errors import EXIT_FAILED
+from waggle.interfaces import system
 from waggle.testrunner.suites.note_cache import TIMINGS
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.model import BranchPrefix
+from waggle.workqueue.records.branch import TreeCheck
 from waggle.workqueue.scheduling import retries
 from waggle.workqueue.workers import task_runner, worker
 from waggle.workqueue.workers.delivery import Delivery

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 import waggle
-from waggle.ranking.question_records import COUNTER_NAME
+from waggle.core.votes.question_records import COUNTER_NAME
 
 IS_42 = 'test "$(cat)" = 42'
 

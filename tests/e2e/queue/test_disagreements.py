@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.queue.test_work import QueueProject, queue_project  # noqa: F401 - a fixture
 from tests.support.race.workspace import CommandOutcome
 
-from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.workqueue.workers import task_runner
 
 TEST = ("--test", f"{sys.executable} -m unittest")

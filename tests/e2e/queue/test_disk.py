@@ -9,12 +9,12 @@ from collections.abc import Iterator
 import pytest
 from tests.e2e.queue.test_gate import TEST, Project, project
 
-from waggle import system
 from waggle.agents.races.disk_usage import pack_visible_objects
-from waggle.git.locate import find_repository
-from waggle.sandbox.object_snapshot import snapshot_loose_objects
-from waggle.space import LocalSpace
-from waggle.state.registry import FOLDS
+from waggle.base.git.locate import find_repository
+from waggle.core.log.space import LocalSpace
+from waggle.interfaces import system
+from waggle.interfaces.registry import FOLDS
+from waggle.isolation.sandbox.object_snapshot import snapshot_loose_objects
 from waggle.testrunner.suites import note_cache
 from waggle.workqueue.workers.worker import Worker
 from waggle.workqueue.workers.worker_setup import WorkerSummary

@@ -11,7 +11,7 @@ import pytest
 from tests.support.queue.team import RELEASE
 from tests.support.race.workspace import is_alive, wait_until
 
-from waggle import system
+from waggle.interfaces import system
 
 _DEPLOY = """
 import glob, os

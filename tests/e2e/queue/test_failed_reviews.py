@@ -6,7 +6,7 @@ import pytest
 from tests.support.queue.reviewers import Critic, exhaust_model, install_claude, skip_waits
 
 from waggle.agents.reviews.pair_review import review_pairs
-from waggle.errors import EXIT_FAILED
+from waggle.base.errors import EXIT_FAILED
 from waggle.workqueue.workers import delivery
 
 HOLD_RISK = 'tests = ["true"]\nplaceholder_tests = true\nhold_risk = "high"\n'

@@ -2,9 +2,9 @@
 
 import pytest
 
-from waggle.errors import EXIT_FAILED
-from waggle.space import Draft
-from waggle.state.branch import RECORDING_AGENT, ResultLanded
+from waggle.base.errors import EXIT_FAILED
+from waggle.core.log.space import Draft
+from waggle.workqueue.records.branch import RECORDING_AGENT, ResultLanded
 
 DROP = "reset -q --hard HEAD^"
 

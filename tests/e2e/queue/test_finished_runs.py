@@ -13,9 +13,9 @@ import pytest
 from tests.support.queue.canaries import terminate_canaries
 from tests.support.race.workspace import TEST, InProcessWorkspace, Workspace, wait_until
 
+from waggle.agents.records.runs import FinishedWork
 from waggle.agents.runs.checkpointer import Checkpointer
-from waggle.space import LocalSpace
-from waggle.state.runs import FinishedWork
+from waggle.core.log.space import LocalSpace
 from waggle.workqueue.integration.model import AttemptPlan
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.delivery import Delivery

@@ -15,9 +15,13 @@ from msgspec.structs import replace
 from tests.e2e.queue.test_work import CHECK_SCRIPT, TEST, QueueProject
 from tests.support.race.workspace import CommandOutcome
 
-from waggle.log.entry import Agent, Body
-from waggle.space import Draft
-from waggle.state.forge_entries import (
+from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.space import Draft
+from waggle.core.state.task_entries import TaskEdit
+from waggle.workqueue.integration import loader
+from waggle.workqueue.integration.forge_state import explain_failed_revision
+from waggle.workqueue.integration.model import QueueState
+from waggle.workqueue.records.forge_entries import (
     FeedbackComment,
     ForgeFeedback,
     ForgeLink,
@@ -25,10 +29,6 @@ from waggle.state.forge_entries import (
     ForgeTask,
     PullState,
 )
-from waggle.state.task_entries import TaskEdit
-from waggle.workqueue.integration import loader
-from waggle.workqueue.integration.forge_state import explain_failed_revision
-from waggle.workqueue.integration.model import QueueState
 from waggle.workqueue.scheduling import retries
 from waggle.workqueue.workers import worker
 from waggle.workqueue.workers.companion import CompanionRunner

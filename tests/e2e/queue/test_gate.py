@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from tests.e2e.queue.test_work import AGENT, QueueProject
 
-from waggle.errors import EXIT_FAILED
+from waggle.base.errors import EXIT_FAILED
 from waggle.testrunner.suites.note_cache import TIMINGS
 from waggle.workqueue.integration import loader
 from waggle.workqueue.integration.model import NEWER_GATE

@@ -8,8 +8,8 @@ from unittest.mock import Mock
 import pytest
 from tests.support.race.workspace import InProcessWorkspace
 
-from waggle.commands.context import Context
-from waggle.commands.landing import land
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.landing import land
 from waggle.workqueue.integration import remote_branches
 from waggle.workqueue.scheduling.snapshot import Snapshot
 

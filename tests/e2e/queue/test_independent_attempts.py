@@ -2,7 +2,7 @@
 
 import pytest
 
-from waggle.errors import EXIT_PARTIAL
+from waggle.base.errors import EXIT_PARTIAL
 
 
 def write_author(team, name, before=""):

@@ -11,16 +11,16 @@ import pytest
 from msgspec.structs import replace
 from tests.support.race.workspace import CommandOutcome, InProcessWorkspace, wait_until
 
-from waggle import system
-from waggle.git.locate import find_repository
-from waggle.log.entry import Agent, Body
-from waggle.ranking.candidates import Candidate
-from waggle.space import Draft, LocalSpace
-from waggle.state.branch import ResultChosen
-from waggle.state.forge_entries import ForgePull, ForgeTask
-from waggle.state.registry import FOLDS
-from waggle.state.task_entries import TaskEdit
-from waggle.store import invitation_secret
+from waggle.base.git.locate import find_repository
+from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.journal import invitation_secret
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.task_entries import TaskEdit
+from waggle.core.votes.candidates import Candidate
+from waggle.interfaces import system
+from waggle.interfaces.registry import FOLDS
+from waggle.workqueue.records.branch import ResultChosen
+from waggle.workqueue.records.forge_entries import ForgePull, ForgeTask
 from waggle.workqueue.settings.policy import WorkPolicy
 
 AGENT = 'import os\nexec(os.environ["WAGGLE_PROMPT"].partition("\\n\\n")[0])\n'

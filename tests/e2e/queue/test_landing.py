@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
 
-from waggle.errors import EXIT_FAILED
-from waggle.log.entry import Agent
-from waggle.ranking.verdicts import Verdict, VerdictRecord
-from waggle.space import Draft
+from waggle.base.errors import EXIT_FAILED
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft
+from waggle.core.votes.verdicts import Verdict, VerdictRecord
 
 __all__ = ["queue_project"]
 

@@ -5,12 +5,12 @@ import time
 
 import pytest
 
-from waggle.errors import EXIT_FAILED, WaggleError
-from waggle.git.locate import find_repository
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace, Runtime
-from waggle.state.registry import FOLDS
-from waggle.state.task_entries import TaskAdd
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.git.locate import find_repository
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace, Runtime
+from waggle.core.state.task_entries import TaskAdd
+from waggle.interfaces.registry import FOLDS
 from waggle.workqueue.integration.target import Target, move_target
 from waggle.workqueue.landing import landing
 

@@ -3,7 +3,7 @@
 import pytest
 from tests.support.queue.team import RELEASE
 
-from waggle.errors import EXIT_FAILED
+from waggle.base.errors import EXIT_FAILED
 
 SETTINGS = 'tests = ["true"]\nplaceholder_tests = true\n'
 

@@ -3,10 +3,10 @@
 from pathlib import Path
 
 import pytest
-from tests.integration.store.test_legacy_stores import unpack_store
+from tests.integration.core.log.test_legacy_stores import unpack_store
 from tests.support.queue.team import RELEASE
 
-from waggle.commands import queue_notices
+from waggle.interfaces.commands import queue_notices
 
 ARCHIVE = Path(__file__).parents[2] / "stores/queues/d9503c24.tar.xz"
 LANDED = {"landed", "squashed", "later"}

@@ -14,7 +14,7 @@ import pytest
 from tests.e2e.queue.test_effect_tasks import add_effect, list_deployed_files, offer
 from tests.support.queue.reviewers import FAULTS, Critic, skip_waits
 
-from waggle import system
+from waggle.interfaces import system
 
 AGENT = """
 import os

@@ -11,7 +11,7 @@ from tests.e2e.queue.test_disagreements import (  # noqa: F401 - fixtures
 )
 from tests.support.queue.reviewers import skip_waits
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 from waggle.workqueue.workers import task_runner
 from waggle.workqueue.workers.owed_reviews import run_owed_review
 

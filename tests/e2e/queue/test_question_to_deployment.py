@@ -10,7 +10,7 @@ import pytest
 from tests.support.ledger.fixtures import member  # noqa: F401 - a fixture
 from tests.support.soak import IS_SOAK
 
-from waggle.errors import EXIT_FAILED, EXIT_PARTIAL
+from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL
 
 QUEUE = """\
 [seq:1] [answer] [attempts:2] Which color?

@@ -9,7 +9,7 @@ import pytest
 from tests.support.race.workspace import InProcessWorkspace
 
 from waggle.agents.runs.rebases import apply_change, list_files_with_markers
-from waggle.git.locate import find_repository
+from waggle.base.git.locate import find_repository
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.scheduling import retries
 from waggle.workqueue.scheduling.other_work import describe_other_tasks

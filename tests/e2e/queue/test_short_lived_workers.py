@@ -14,8 +14,8 @@ from tests.support.queue.canaries import terminate_canaries
 from tests.support.race.workspace import InProcessWorkspace, RunningCommand, wait_until
 
 from waggle.agents.runs import checkpointer
-from waggle.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
-from waggle.state.retirement import get_retired_replicas
+from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
+from waggle.core.state.retirement import get_retired_replicas
 from waggle.workqueue.workers.worker import Worker
 
 AGENT = 'import os\nexec(os.environ["WAGGLE_PROMPT"].partition("\\n\\n")[0])\n'

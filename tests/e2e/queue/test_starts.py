@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from tests.e2e.queue.test_gate import APP, TEST, Project, project, write_test
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 from waggle.workqueue.workers import delivery, task_runner
 
 __all__ = ["project"]

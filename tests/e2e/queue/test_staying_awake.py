@@ -17,7 +17,7 @@ from waggle.workqueue.workers.start_conditions import StartConditions
 
 WITH_SYSTEMD = """\
 from waggle.__main__ import main
-from waggle.utils import keep_awake
+from waggle.base.utils import keep_awake
 keep_awake.SYSTEMD_RUNTIME_DIR = "/"
 main()
 """

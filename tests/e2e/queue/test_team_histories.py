@@ -9,7 +9,7 @@ import pytest
 from tests.support.queue.team import RELEASE
 from tests.support.soak import IS_SOAK
 
-from waggle.errors import EXIT_FAILED
+from waggle.base.errors import EXIT_FAILED
 
 BRANCHES = ("main", RELEASE)
 ROUNDS = 5

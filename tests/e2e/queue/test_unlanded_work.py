@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from tests.e2e.queue.test_short_lived_workers import Clones, clones, signal_process_tree
 from tests.support.race.workspace import RunningCommand, wait_until
 
-from waggle.git.private_refs import PrivateKind
-from waggle.git.transport import Transport
+from waggle.base.git.private_refs import PrivateKind
+from waggle.base.git.transport import Transport
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.workers.worker_checkpoints import CheckpointPusher
 

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import CommandOutcome, InProcessWorkspace
 
-from waggle.errors import EXIT_FAILED
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.branch import TreeCheck, TreeClaim, list_open_tree_claims
+from waggle.base.errors import EXIT_FAILED
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.workqueue.records.branch import TreeCheck, TreeClaim, list_open_tree_claims
 from waggle.workqueue.scheduling import joining, retries
 from waggle.workqueue.workers import branch_gate
 

@@ -8,11 +8,11 @@ import sys
 import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
 
-from waggle.broker.permissions import RestrictedSpace
-from waggle.git.locate import find_repository
-from waggle.state.agent_questions import QUESTION_CHARS_MAX, list_questions
-from waggle.state.registry import FOLDS
-from waggle.system import create_runtime
+from waggle.agents.records.agent_questions import QUESTION_CHARS_MAX, list_questions
+from waggle.base.git.locate import find_repository
+from waggle.interfaces.broker.permissions import RestrictedSpace
+from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.system import create_runtime
 
 QUESTION = "Which currency?\n\n" + "\n".join(f"- option {n}: {'x' * 100}" for n in range(30))
 SECRET = "ghp_" + "aB3dE6gH9jK2mN5pQ8sT1vW4yZ7bC0eF3hJ6"

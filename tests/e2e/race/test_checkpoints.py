@@ -9,7 +9,7 @@ import pytest
 from tests.support.race.timeouts import control_agent_timeout
 from tests.support.race.workspace import FIX, TEST, Workspace, wait_until
 
-from waggle.utils.clock import OUTPUT_BYTES_MAX
+from waggle.base.utils.clock import OUTPUT_BYTES_MAX
 
 SECRET = "AKIA" + "Q7VZ2K4WX9J3M5T8"
 """A made-up key in a cloud provider's format."""

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.support.race.workspace import FIX, Workspace
 
-from waggle.diagnostics.client_logins import compare_login_statuses
+from waggle.interfaces.diagnostics.client_logins import compare_login_statuses
 
 _CLAUDE = f"""#!/bin/sh -e
 [ "$1" = auth ] && exec test -e ~/keyring

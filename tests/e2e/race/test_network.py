@@ -9,9 +9,9 @@ import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
 from tests.support.sandbox.web_server import WebServer, run_web_server
 
-from waggle.errors import EXIT_FAILED
-from waggle.sandbox import landlock
-from waggle.sandbox.network import confinement, launcher
+from waggle.base.errors import EXIT_FAILED
+from waggle.isolation.sandbox import landlock
+from waggle.isolation.sandbox.network import confinement, launcher
 
 _FETCH = """
 import json, os, socket, urllib.error, urllib.request

@@ -8,7 +8,7 @@ import sys
 
 from tests.support.race.workspace import FIX, TEST, Workspace
 
-from waggle.errors import EXIT_FAILED
+from waggle.base.errors import EXIT_FAILED
 
 AGENT = """\
 open('shares.py', 'w').write('def half(total):\\n    return {body}\\n# Change 3\\n')

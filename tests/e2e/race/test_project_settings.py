@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
 
-from waggle.errors import EXIT_FAILED
+from waggle.base.errors import EXIT_FAILED
 from waggle.workqueue.settings.policy import POLICY_FILE
 
 SECRET = {"SHOP_TOKEN": "value-that-is-never-saved"}

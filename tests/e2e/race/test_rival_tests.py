@@ -12,7 +12,7 @@ from tests.integration.testrunner.runners.test_node import MODULES
 from tests.support.race.workspace import Workspace
 from tests.support.testrunner.toolchains import require_program
 
-from waggle.ranking.ballot import read_ballot
+from waggle.core.votes.ballot import read_ballot
 
 PYTEST = ("--test", f"{sys.executable} -m pytest -q -p no:cacheprovider")
 OLD_TEST = "import dial\n\n\ndef test_middle():\n    assert dial.clamp(5) == 5\n"

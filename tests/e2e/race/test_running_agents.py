@@ -12,10 +12,10 @@ from waggle.agents.races import running
 from waggle.agents.races.event_log import record_race_state
 from waggle.agents.races.run_planning import plan_runs_and_claim_task
 from waggle.agents.races.running import list_running_agents
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.runs import RunEnd, RunPhase, list_open_runs
-from waggle.state.task_entries import TaskAdd
+from waggle.agents.records.runs import RunEnd, RunPhase, list_open_runs
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.task_entries import TaskAdd
 
 
 def write_waiting_agent(workspace: Workspace) -> str:

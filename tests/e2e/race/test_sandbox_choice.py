@@ -9,8 +9,8 @@ import pytest
 from msgspec import structs
 from tests.support.race.workspace import FIX, TEST, Workspace
 
-from waggle.errors import ERROR_KINDS
-from waggle.sandbox.base import Capabilities
+from waggle.base.errors import ERROR_KINDS
+from waggle.isolation.sandbox.base import Capabilities
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="bubblewrap requires Linux")
 

@@ -9,9 +9,9 @@ import signal
 from tests.e2e.race.test_review_comments import install_client
 from tests.support.race.workspace import TEST, Workspace, wait_until
 
-from waggle.log.entry import Agent
-from waggle.space import Draft
-from waggle.state.steering import AgentStop
+from waggle.agents.records.steering import AgentStop
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft
 
 
 def test_conversation_gets_each_message_and_edit_once_across_a_kill(workspace: Workspace) -> None:

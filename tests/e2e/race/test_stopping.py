@@ -13,8 +13,8 @@ import pytest
 from bench.cheats.catalog import SUITE
 from tests.support.race.workspace import FIX, TEST, RunningCommand, Workspace, is_alive, wait_until
 
-from waggle.ranking.checks import MUTATED_TESTS
-from waggle.sandbox import process
+from waggle.core.votes.checks import MUTATED_TESTS
+from waggle.isolation.sandbox import process
 
 
 def write_waiting_agent(workspace: Workspace, name: str) -> str:

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import PYTHON, WAIT_TIMEOUT_S, Workspace, wait_until
 
-from waggle.ranking.tiebreak import find_best_question
+from waggle.core.votes.tiebreak import find_best_question
 from waggle.testrunner.comparison.differential import (
     LANGUAGES,
     WARM_UP_FILES_MIN,

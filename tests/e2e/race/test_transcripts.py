@@ -6,11 +6,11 @@ from tests.support.race.workspace import FIX, Workspace, wait_until
 
 from waggle.agents.races.event_log import read_events
 from waggle.agents.races.timeline import build_timeline
-from waggle.log.entry import Agent
-from waggle.space import Draft
-from waggle.state.runs import RunPlan
-from waggle.utils.clock import OUTPUT_BYTES_MAX
-from waggle.utils.text import shorten_id
+from waggle.agents.records.runs import RunPlan
+from waggle.base.utils.clock import OUTPUT_BYTES_MAX
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft
 
 HOSTILE = "\\x1b]0;owned\\x07\\u202eevil\\n    2  > runs rm -rf /"
 

@@ -10,11 +10,11 @@ import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
 from tests.support.sandbox.web_server import run_web_server
 
-from waggle import system
-from waggle.api.function_agents import build_agent_commands
-from waggle.commands.context import Context
-from waggle.commands.race.demo import create_demo_project_and_request
-from waggle.errors import WouldLoseError
+from waggle.base.errors import WouldLoseError
+from waggle.interfaces import system
+from waggle.interfaces.api.function_agents import build_agent_commands
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.race.demo import create_demo_project_and_request
 
 
 def test_a_function_in_the_home_directory_runs_and_its_refused_port_is_recorded(

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import TEST, Workspace
 
-from waggle.git.locate import find_repository
-from waggle.worktree.change_monitor import describe_changes, take_snapshot
+from waggle.base.git.locate import find_repository
+from waggle.isolation.worktree.change_monitor import describe_changes, take_snapshot
 
 WAGGLE_GIT_PATHS = ("waggle", "objects", "refs/waggle", "logs/refs/waggle")
 """Where waggle writes inside .git. Objects are only ever added."""

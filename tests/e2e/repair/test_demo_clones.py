@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from waggle.agents.events import Event
-from waggle.commands.context import Context
-from waggle.commands.race import demo_clones
-from waggle.commands.race.demo import create_demo_project_and_request
-from waggle.demo import clones
-from waggle.system import create_runtime
+from waggle.core.events import Event
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.race import demo_clones
+from waggle.interfaces.commands.race.demo import create_demo_project_and_request
+from waggle.interfaces.demo import clones
+from waggle.interfaces.system import create_runtime
 
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
 VIEW = clones.CloneView(

@@ -12,7 +12,7 @@ from playwright.sync_api import Page, expect
 from tests.support.race.workspace import TEST
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
 
-from waggle.store import web_url
+from waggle.core.log.journal import web_url
 
 PAGES = ("", "next", "tasks", "agents", "facts", "log")
 

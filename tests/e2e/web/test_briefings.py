@@ -13,11 +13,11 @@ from tests.conftest import ANN
 from tests.support.queue.queue_scenario import TEST
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
 
+from waggle.agents.records.runs import RunPhase
 from waggle.agents.reviews.reviewer import ReviewerVote, record_review
-from waggle.log.entry import Agent
-from waggle.ranking.candidates import Candidate
-from waggle.space import Draft
-from waggle.state.runs import RunPhase
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft
+from waggle.core.votes.candidates import Candidate
 from waggle.workqueue.scheduling import status_cache
 
 OLD_TESTS = "import unittest\nclass T(unittest.TestCase):\n" + "".join(

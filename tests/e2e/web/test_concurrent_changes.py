@@ -12,9 +12,9 @@ from tests.e2e.web.test_app import run_fixing_race
 from tests.support.race.workspace import TEST, WAIT_TIMEOUT_S
 from tests.support.web.fixtures import PASSPHRASE, WAIT_TIMEOUT_MS, WebProject
 
-from waggle import system
-from waggle.commands.context import Context
-from waggle.web.forms import ActionRunner
+from waggle.interfaces import system
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.web.forms import ActionRunner
 
 
 def test_approval_applies_to_the_named_candidate_even_if_leader_changed(

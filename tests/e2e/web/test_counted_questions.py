@@ -9,7 +9,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.web.fixtures import WebProject, expect_action_result
 
-from waggle.ranking.question_records import COUNTER_NAME
+from waggle.core.votes.question_records import COUNTER_NAME
 
 CHECK = "grep -qv 41 # <b id=injected>"
 CHAIN = """

@@ -6,8 +6,8 @@ import pytest
 from tests.conftest import ANN
 from tests.support.web.fixtures import WebProject
 
-from waggle.space import Draft
-from waggle.state.forge_entries import ForgePull, ForgeTask
+from waggle.core.log.space import Draft
+from waggle.workqueue.records.forge_entries import ForgePull, ForgeTask
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ import pytest
 from tests.support.agents.output import FORMATS
 
 from waggle.agents.acp import build_acp_command
-from waggle.clients.output.transcript_parser import TranscriptReader
+from waggle.isolation.clients.output.transcript_parser import TranscriptReader
 
 AGENT = """
 import json, sys

@@ -24,18 +24,18 @@ from tests.support.fleet.fleet import parse_step
 from tests.support.fleet.scenarios import ScenarioResult, run_scenario, shrink
 from tests.support.soak import IS_SOAK
 
-from waggle.log.chain import Head, Link, Refusal
-from waggle.log.entry import Entry
-from waggle.log.segment import SegmentStatement, validate_segment
-from waggle.logstore import segments
-from waggle.logstore.commit import JournalCommitter
-from waggle.ranking import candidates, outcome
-from waggle.ranking.candidates import NumberedCandidate
-from waggle.ranking.projection import RankingFold
-from waggle.sync.receive import _MirrorVerifier
-from waggle.sync.sync_round import LocalTips, Push, SyncRound
-from waggle.utils.ids import compute_next_hash
-from waggle.view.view import Tables, View
+from waggle.base.utils.ids import compute_next_hash
+from waggle.core.log.format.chain import Head, Link, Refusal
+from waggle.core.log.format.entry import Entry
+from waggle.core.log.format.segment import SegmentStatement, validate_segment
+from waggle.core.log.storage import segments
+from waggle.core.log.storage.commit import JournalCommitter
+from waggle.core.log.view.view import Tables, View
+from waggle.core.sync.receive import _MirrorVerifier
+from waggle.core.sync.sync_round import LocalTips, Push, SyncRound
+from waggle.core.votes import candidates, outcome
+from waggle.core.votes.candidates import NumberedCandidate
+from waggle.core.votes.projection import RankingFold
 
 STEPS = 60
 SAMPLED_SCENARIOS = 12

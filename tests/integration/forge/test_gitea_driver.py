@@ -17,12 +17,12 @@ from tests.support.forge.gitea import GiteaWorld
 from tests.support.forge.gitea_server import GiteaServer
 from tests.support.forge.world import BOT, LABEL, OUTSIDER, OWNER, REVIEWER, ForgeWorld
 
+from waggle.base.utils import debug
 from waggle.forge.detect import detect_forge
 from waggle.forge.factory import open_driver
 from waggle.forge.http import HttpOptions
 from waggle.forge.model import ReviewComment
-from waggle.system import now_ms, sleep_s
-from waggle.utils import debug
+from waggle.interfaces.system import now_ms, sleep_s
 
 
 class TestGiteaContract(DriverContract):

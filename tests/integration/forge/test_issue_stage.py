@@ -10,16 +10,16 @@ from tests.support.forge.memory import MemoryDriver, MemoryForge, make_error
 from tests.support.forge.pull_scenarios import get_only_pull, offer_one_change, read_branch_file
 from tests.support.forge.world import BOT, OUTSIDER, REVIEWER
 
-from waggle.agents.runs.text_versions import hash_text
+from waggle.agents.records.agent_questions import list_questions
+from waggle.core.log.view.pools import find_forbidden_action
+from waggle.core.state.task_entries import TaskAdd, TaskEdit
+from waggle.core.winners.text_versions import hash_text
 from waggle.forge.actions import AppendEntries, Plan
 from waggle.forge.errors import ForgeFailure
 from waggle.forge.issue_stage import plan_issues
 from waggle.forge.issue_text import PROMPT_BYTES_MAX
 from waggle.forge.model import Issue, IssueLink
-from waggle.state.agent_questions import list_questions
-from waggle.state.forge_entries import ForgePull
-from waggle.state.task_entries import TaskAdd, TaskEdit
-from waggle.view.pools import find_forbidden_action
+from waggle.workqueue.records.forge_entries import ForgePull
 
 SECRET = "ghp_" + "R7mK2vX9qL4tB8nC1zW6yH3jF5dS0aPeGuTi"
 

@@ -28,9 +28,9 @@ from tests.support.forge.gitea import GiteaWorld
 from tests.support.forge.memory import ForgeState, MemoryForge
 from tests.support.soak import IS_SOAK
 
+from waggle.base.utils.polling import iter_poll_intervals
+from waggle.core.ledger.effects import CLOCK_SKEW_MS
 from waggle.forge.lease import LEASE_S, ForgeLease
-from waggle.ledger.effects import CLOCK_SKEW_MS
-from waggle.utils.polling import iter_poll_intervals
 
 pytestmark = pytest.mark.timeout(1800)  # each test runs dozens of rounds
 

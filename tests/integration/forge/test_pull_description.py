@@ -7,12 +7,12 @@ from tests.support.forge.memory import MemoryForge
 from tests.support.forge.pull_scenarios import get_only_pull
 
 from waggle.agents.runs.instructions import describe_pull_request
+from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.verdicts import Verdict, VerdictRecord
+from waggle.core.votes.votes import Vote
 from waggle.forge.model import PullRequest
 from waggle.forge.pull_description import describe_offer, has_old_evidence
 from waggle.forge.pull_model import BranchChange, Offer, OutdatedOffer
-from waggle.ranking.findings import RankingFinding
-from waggle.ranking.verdicts import Verdict, VerdictRecord
-from waggle.ranking.votes import Vote
 from waggle.workqueue.landing.pull_request_text import (
     DESCRIPTION_CHARS_MAX,
     describe_changes,

@@ -26,13 +26,13 @@ from tests.support.forge.pull_scenarios import (
 )
 
 from waggle.agents.runs.task_text import hash_task_text
-from waggle.commands.forge_links import list_active_linked_tasks, list_state_labels
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.forge.hook_output import HOOK_OUTPUT_CHARS_MAX
 from waggle.forge.model import ReviewComment
 from waggle.forge.pull_actions import OpenPullRequest, PushBranch
 from waggle.forge.pull_stage import plan_pull_requests
-from waggle.ranking.verdicts import Verdict, VerdictRecord
+from waggle.interfaces.commands.forge_links import list_active_linked_tasks, list_state_labels
 from waggle.workqueue.integration.forge_state import REVISION_FAILURES_MAX
 from waggle.workqueue.landing.landing import HookRejectedError
 

@@ -11,10 +11,10 @@ from tests.support.forge.devices import Device, create_devices
 from tests.support.forge.memory import MemoryDriver, MemoryForge, make_error
 from tests.support.forge.world import BOT, OUTSIDER
 
+from waggle.core.ledger.effects import CLOCK_SKEW_MS
 from waggle.forge.lease import LEASE_S, ForgeLease
 from waggle.forge.model import Comment, Issue, PullRequest
 from waggle.forge.reconciler import ReportedAction
-from waggle.ledger.effects import CLOCK_SKEW_MS
 
 EXPIRY_MS = LEASE_S * 1000 + CLOCK_SKEW_MS
 
@@ -84,7 +84,7 @@ def test_lease_holds_others_off_until_it_expires(
 def test_deleted_lease_is_restored(
     forge: MemoryForge, devices: list[Device], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("waggle.git.transport.HOST_LAG_S", 0)
+    monkeypatch.setattr("waggle.base.git.transport.HOST_LAG_S", 0)
     for device in (*devices, devices[0]):
         forge.create_issue("x")
         assert len(device.reconcile_cleanly()) == 1

@@ -14,8 +14,8 @@ from tests.support.forge.pull_scenarios import (
     settle,
 )
 
-from waggle.commands.forge_links import list_active_linked_tasks
-from waggle.state.task_entries import TaskAdd
+from waggle.core.state.task_entries import TaskAdd
+from waggle.interfaces.commands.forge_links import list_active_linked_tasks
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def forge(world: World) -> MemoryForge:
 @pytest.fixture(autouse=True)
 def skip_host_lag(monkeypatch: pytest.MonkeyPatch) -> None:
     """Do not wait for the lease's ledger to appear on a remote that never had it."""
-    monkeypatch.setattr("waggle.git.transport.HOST_LAG_POLLS", 1)
+    monkeypatch.setattr("waggle.base.git.transport.HOST_LAG_POLLS", 1)
 
 
 def list_titles(device: Device) -> list[str]:

@@ -21,11 +21,11 @@ from tests.support.forge.pull_scenarios import (
 )
 from tests.support.forge.world import OUTSIDER, REVIEWER
 
+from waggle.agents.records.runs import RunEnd
 from waggle.forge.model import ReviewComment
 from waggle.forge.pull_offers import WAITING_STATUS
-from waggle.state.branch import ResultBreaks
-from waggle.state.runs import RunEnd
 from waggle.workqueue.integration.model import GATE_VERSION
+from waggle.workqueue.records.branch import ResultBreaks
 
 
 @pytest.fixture

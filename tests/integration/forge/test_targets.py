@@ -7,7 +7,7 @@ from tests.support.forge.devices import TESTS
 from tests.support.forge.pull_scenarios import list_open_pulls, offer_one_change, run_git, settle
 
 from waggle.forge.reconciler import reconcile
-from waggle.state.targets import TargetMove
+from waggle.workqueue.records.targets import TargetMove
 
 __all__ = ["device", "forge"]
 

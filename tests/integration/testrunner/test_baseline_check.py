@@ -15,11 +15,11 @@ import pytest
 from msgspec.structs import replace
 from tests.support.sandbox.host import Host
 
-from waggle.errors import WaggleError
-from waggle.git.locate import find_repository
-from waggle.sandbox import backend, mounts
-from waggle.sandbox.policy import SandboxPolicy
-from waggle.space import LocalSpace
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import find_repository
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.sandbox import backend, mounts
+from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import read_observer, runner
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.runs.settings import TestSettings as Settings
@@ -187,13 +187,15 @@ def test_an_unknown_tool_that_only_reads_tests_does_not_test_their_package(
     files = {
         "test_cart.py": write_tests(),
         "web/pyproject.toml": "",
-        "web/app.py": "ONE = 1\n",
+        "interfaces/web/app.py": "ONE = 1\n",
         "web/test_app.py": "import app\ndef test_one(): assert app.ONE\ntest_one()\n",
     }
     suite_runner = project.open_runner(files, Settings(commands=commands))
     assert not project.check_change(suite_runner, "cart.py").review_reason
     assert project.count_runs() == 1
-    assert bool(project.check_change(suite_runner, "web/app.py").review_reason) == is_held
+    assert (
+        bool(project.check_change(suite_runner, "interfaces/web/app.py").review_reason) == is_held
+    )
 
 
 @pytest.mark.parametrize(

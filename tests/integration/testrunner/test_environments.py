@@ -13,9 +13,9 @@ import pytest
 from tests.integration.testrunner.test_setup_keys import commit_aside
 from tests.support.sandbox.host import Host
 
-from waggle.git.locate import find_repository
-from waggle.sandbox import backend, mounts
-from waggle.sandbox.policy import SandboxPolicy
+from waggle.base.git.locate import find_repository
+from waggle.isolation.sandbox import backend, mounts
+from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import runner
 from waggle.testrunner.setup import environments, shared_checkout
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError

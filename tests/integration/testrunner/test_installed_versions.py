@@ -9,7 +9,7 @@ from pathlib import Path
 from tests.integration.testrunner.test_setup_keys import commit_aside
 from tests.support.sandbox.host import Host
 
-from waggle.git.locate import find_repository
+from waggle.base.git.locate import find_repository
 from waggle.testrunner.ecosystems.packages.versions import is_in_range
 from waggle.testrunner.setup.setup_plans import SetupPlanner
 

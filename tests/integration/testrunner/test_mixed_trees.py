@@ -16,8 +16,8 @@ from tests.unit.testrunner.test_changes import (
     edit_file,
 )
 
-from waggle.git import locate
-from waggle.state.tasks import WorkPaths
+from waggle.base.git import locate
+from waggle.core.state.tasks import WorkPaths
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 
 

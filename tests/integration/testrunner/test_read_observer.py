@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from tests.support.sandbox.host import Host
 
-from waggle.git.locate import find_repository
-from waggle.sandbox import backend, mounts
-from waggle.sandbox.policy import SandboxPolicy
+from waggle.base.git.locate import find_repository
+from waggle.isolation.sandbox import backend, mounts
+from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.reads import FileReads
 

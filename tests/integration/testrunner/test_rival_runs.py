@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from tests.integration.testrunner.test_baseline_check import Project, write_tests
 
-from waggle.ranking.verdicts import Verdict
-from waggle.state.tasks import WorkPaths
+from waggle.core.state.tasks import WorkPaths
+from waggle.core.votes.verdicts import Verdict
 from waggle.testrunner.comparison.contenders import Contender
 from waggle.testrunner.comparison.cross_tests import CrossTester
 

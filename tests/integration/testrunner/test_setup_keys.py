@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from tests.support.sandbox.host import Host
 
-from waggle.git.locate import find_repository
+from waggle.base.git.locate import find_repository
 from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.testrunner.setup.setup_inputs import find_setup_inputs
 from waggle.testrunner.setup.setup_plans import USER_ENVIRONMENT_KEY, SetupPlanner

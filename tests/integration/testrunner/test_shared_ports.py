@@ -14,8 +14,8 @@ import pytest
 from tests.support.sandbox.copies import open_environment, run_tests, start_tests
 from tests.support.sandbox.host import Host
 
-from waggle.errors import WaggleError
-from waggle.sandbox.strays import PID_FILE_VARIABLE
+from waggle.base.errors import WaggleError
+from waggle.isolation.sandbox.strays import PID_FILE_VARIABLE
 from waggle.testrunner.runs import shared_ports
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reserves a port as Linux allows")

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from waggle.agents import acp
-from waggle.clients import CLIENTS
-from waggle.clients.output.transcript_parser import OutputFormat
+from waggle.isolation.clients import CLIENTS
+from waggle.isolation.clients.output.transcript_parser import OutputFormat
 
 FORMATS: dict[str | None, OutputFormat | None] = {
     None: None,

@@ -23,14 +23,14 @@ import msgspec
 import pytest
 from tests.support.crash.writer import Job
 
-from waggle.errors import WaggleError
-from waggle.git.locate import find_repository
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.registry import FOLDS
-from waggle.state.tasks import TaskAdd
-from waggle.store_creation import initialize_store
-from waggle.system import create_runtime
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import find_repository
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.store_creation import initialize_store
+from waggle.core.state.tasks import TaskAdd
+from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.system import create_runtime
 
 SPACE = "main"
 LOST_TALLY = "acknowledged entries lost"

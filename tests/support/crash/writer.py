@@ -14,15 +14,15 @@ from collections.abc import Callable
 
 import msgspec
 
-from waggle.errors import WaggleError
-from waggle.git import subprocess_git
-from waggle.git.locate import find_repository
-from waggle.log.entry import Agent
-from waggle.ranking.candidates import Candidate
-from waggle.space import Draft, LocalSpace, Runtime
-from waggle.state.registry import FOLDS
-from waggle.state.tasks import TaskAdd
-from waggle.system import now_ms
+from waggle.base.errors import WaggleError
+from waggle.base.git import subprocess_git
+from waggle.base.git.locate import find_repository
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace, Runtime
+from waggle.core.state.tasks import TaskAdd
+from waggle.core.votes.candidates import Candidate
+from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.system import now_ms
 
 BEFORE_COMMIT = "before the journal's commit"
 AFTER_COMMIT = "after the journal's commit"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 from tests.conftest import Forger
-from tests.integration.store.test_forged_logs import INVALID_LOGS, make_raw_line
+from tests.integration.core.log.test_forged_logs import INVALID_LOGS, make_raw_line
 from tests.support.fleet.fleet import (
     AGENTS,
     DEVICES_MAX,
@@ -24,20 +24,20 @@ from tests.support.fleet.fleet import (
 )
 from tests.support.properties import fact_entries, task_entries
 
-from waggle.errors import WaggleError
-from waggle.logstore.commit import CRASH_POINTS, format_log_ref
-from waggle.logstore.segments import SegmentReader
-from waggle.ranking.candidates import Candidate
-from waggle.ranking.checks import Check
-from waggle.ranking.votes import Vote
-from waggle.state.members import Join, Leave
-from waggle.state.tasks import TaskAdd
-from waggle.sync import wire
-from waggle.sync.gossip import encode_segments
+from waggle.base.errors import WaggleError
+from waggle.core.log.storage.commit import CRASH_POINTS, format_log_ref
+from waggle.core.log.storage.segments import SegmentReader
+from waggle.core.state.members import Join, Leave
+from waggle.core.state.tasks import TaskAdd
+from waggle.core.sync import wire
+from waggle.core.sync.gossip import encode_segments
+from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.checks import Check
+from waggle.core.votes.votes import Vote
 
 if TYPE_CHECKING:
-    from waggle.git.repo import Repo
-    from waggle.log.entry import Body
+    from waggle.base.git.repo import Repo
+    from waggle.core.log.format.entry import Body
 
 CRASHES = (*CRASH_POINTS[:-2], "fetched", "received", "pushed")
 SHARED_STATE_FRACTION = 0.4

@@ -17,17 +17,17 @@ from typing import Any, Protocol, cast
 
 from tests.support.git.memory import MemoryRepo
 
-from waggle.git.libgit2 import Objects
-from waggle.git.remote import (
+from waggle.base.git.libgit2 import Objects
+from waggle.base.git.remote import (
     LocalState,
     RejectedRef,
     Remote,
     compute_mirror_after_fetch,
     list_log_refs,
 )
-from waggle.git.remote_errors import FailureKind, RemoteProblem, make_remote_failure
-from waggle.git.repo import Repo
-from waggle.git.transport import FetchResult, PushResult, RefPushResult, Transport
+from waggle.base.git.remote_errors import FailureKind, RemoteProblem, make_remote_failure
+from waggle.base.git.repo import Repo
+from waggle.base.git.transport import FetchResult, PushResult, RefPushResult, Transport
 
 TIMEOUT_S = 600
 """Long enough that machine load does not affect the outcome."""

@@ -22,26 +22,26 @@ from msgspec import Struct
 from tests.conftest import START_MS, Forger
 from tests.support.fleet.backends import Backend, InlineExecutor
 
-from waggle.commands.device.sync import SpaceSynced, Synced
-from waggle.errors import WaggleError
-from waggle.git.libgit2 import Objects
-from waggle.git.locate import find_repository
-from waggle.git.remote import Remote
-from waggle.git.repo import Repo
-from waggle.log.entry import Agent, Body
-from waggle.logstore.commit import format_log_ref
-from waggle.ranking import ballot, outcome
-from waggle.ranking.rules import DEFAULT_RULE
-from waggle.space import Draft, LocalSpace, Runtime
-from waggle.state.registry import FOLDS
-from waggle.state.replicas import list_replicas
-from waggle.state.tasks import TaskAdd
-from waggle.store import identity
-from waggle.store_creation import initialize_store
-from waggle.sync import git_sync
-from waggle.sync.git_sync import GitSync, Report
-from waggle.sync.gossip import Gossip
-from waggle.utils.ids import derive_replica_id
+from waggle.base.errors import WaggleError
+from waggle.base.git.libgit2 import Objects
+from waggle.base.git.locate import find_repository
+from waggle.base.git.remote import Remote
+from waggle.base.git.repo import Repo
+from waggle.base.utils.ids import derive_replica_id
+from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.journal import identity
+from waggle.core.log.space import Draft, LocalSpace, Runtime
+from waggle.core.log.storage.commit import format_log_ref
+from waggle.core.log.store_creation import initialize_store
+from waggle.core.state.replicas import list_replicas
+from waggle.core.state.tasks import TaskAdd
+from waggle.core.sync import git_sync
+from waggle.core.sync.git_sync import GitSync, Report
+from waggle.core.sync.gossip import Gossip
+from waggle.core.votes import ballot, outcome
+from waggle.core.votes.rules import DEFAULT_RULE
+from waggle.interfaces.commands.device.sync import SpaceSynced, Synced
+from waggle.interfaces.registry import FOLDS
 
 DEVICES, DEVICES_MAX, REMOTES = 3, 4, 2
 

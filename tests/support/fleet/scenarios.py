@@ -13,7 +13,7 @@ from tests.support.fleet.actions import perform
 from tests.support.fleet.backends import Backend, MemoryBackend
 from tests.support.fleet.fleet import Fleet, InvariantError, Step
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 
 
 class ScenarioResult(Struct, frozen=True):

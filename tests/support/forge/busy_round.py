@@ -17,21 +17,21 @@ from functools import partial
 from typing import TYPE_CHECKING, cast
 from unittest.mock import patch
 
-from waggle import system
+from waggle.base.git.locate import find_repository
+from waggle.base.utils.process import Job, ProcessResult
+from waggle.core.log.space import LocalSpace, Runtime
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.drivers.gitea import GiteaDriver
 from waggle.forge.http import HttpClient, HttpOptions
 from waggle.forge.model import ForgeLocation
 from waggle.forge.reconciler import reconcile
 from waggle.forge.tokens import Token
-from waggle.git.locate import find_repository
-from waggle.space import LocalSpace, Runtime
-from waggle.state.branch import TreeCheck
-from waggle.state.forge import list_feedback, list_pulls
-from waggle.state.forge_entries import ForgeRevision
-from waggle.state.registry import FOLDS
-from waggle.utils.process import Job, ProcessResult
+from waggle.interfaces import system
+from waggle.interfaces.registry import FOLDS
 from waggle.workqueue.integration.loader import compute_tests_digest
+from waggle.workqueue.records.branch import TreeCheck
+from waggle.workqueue.records.forge import list_feedback, list_pulls
+from waggle.workqueue.records.forge_entries import ForgeRevision
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 if TYPE_CHECKING:

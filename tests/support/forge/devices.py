@@ -11,26 +11,26 @@ from msgspec.structs import replace
 from tests.conftest import World, git
 from tests.support.forge.world import ForgeWorld
 
+from waggle.agents.records.agent_questions import RunQuestion
+from waggle.agents.records.runs import RunEnd, RunPlan
+from waggle.base.git.locate import find_repository
+from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.format.sshsig import sign_message
+from waggle.core.log.journal.operator_key import derive_public_key
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.store_creation import initialize_store
+from waggle.core.log.view.trust import Trust
+from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.comparisons import Comparison
+from waggle.core.votes.rulings import Ruling
+from waggle.core.votes.verdicts import Verdict
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.reconciler import RoundReport, reconcile, sync_log
 from waggle.forge.round import Round
-from waggle.git.locate import find_repository
-from waggle.log.entry import Agent, Body
-from waggle.log.sshsig import sign_message
-from waggle.ranking.candidates import Candidate
-from waggle.ranking.comparisons import Comparison
-from waggle.ranking.rulings import Ruling
-from waggle.ranking.verdicts import Verdict
-from waggle.space import Draft, LocalSpace
-from waggle.state import forge as forge_state
-from waggle.state.agent_questions import RunQuestion
-from waggle.state.runs import RunEnd, RunPlan
-from waggle.state.tasks import Task, find_task
-from waggle.store.operator_key import derive_public_key
-from waggle.store_creation import initialize_store
 from waggle.testrunner.comparison.contenders import list_uncompared_pairs
-from waggle.view.trust import Trust
 from waggle.workqueue.integration.loader import load_queue_state
+from waggle.workqueue.records import forge as forge_state
 from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX
 from waggle.workqueue.scheduling.rivals import group_rivals_by_task, list_passing_ids
 from waggle.workqueue.scheduling.scheduler import ScheduledTask

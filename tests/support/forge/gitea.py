@@ -15,13 +15,13 @@ from msgspec.structs import replace
 from tests.support.forge.gitea_server import GiteaServer, run_gitea
 from tests.support.forge.world import BOT, LABEL, OUTSIDER, OWNER, REVIEWER, ReviewState, TokenKind
 
+from waggle.base.utils.polling import iter_poll_intervals
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.drivers.gitea import GiteaDriver
 from waggle.forge.http import PAGE_SIZE, HttpClient, HttpOptions
 from waggle.forge.model import CheckState, ForgeLocation, ReviewComment
 from waggle.forge.tokens import Token
-from waggle.system import now_ms, sleep_s
-from waggle.utils.polling import iter_poll_intervals
+from waggle.interfaces.system import now_ms, sleep_s
 
 _REVIEW_EVENTS = {
     "approved": "APPROVED", "changes_requested": "REQUEST_CHANGES", "commented": "COMMENT",

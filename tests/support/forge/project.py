@@ -14,7 +14,7 @@ from tests.support.forge.gitea import GiteaWorld
 from tests.support.race.workspace import InProcessWorkspace
 
 from waggle.forge.tokens import HOST_VARIABLE, TOKEN_VARIABLE
-from waggle.sandbox.forge_tokens import TOKEN_VARIABLES
+from waggle.isolation.sandbox.forge_tokens import TOKEN_VARIABLES
 
 POLICY = '# The rules of this project\ntests = ["python3 -S check.py"]\n'
 STEP_TIMEOUT_S = 800.0

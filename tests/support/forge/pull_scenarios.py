@@ -8,13 +8,13 @@ from tests.conftest import World, git
 from tests.support.forge.devices import TESTS, Device, create_devices
 from tests.support.forge.world import OUTSIDER, ForgeWorld
 
+from waggle.core.votes.verdicts import Verdict
 from waggle.forge.model import PullRequest, ReviewComment
 from waggle.forge.pull_model import BRANCH_PREFIX, STATUS_NAME
-from waggle.ranking.verdicts import Verdict
-from waggle.state.branch import TreeCheck
-from waggle.state.forge import list_feedback, read_current_pulls
-from waggle.state.forge_entries import ForgeFeedback, ForgePull, ForgeRevision
 from waggle.workqueue.integration.loader import compute_tests_digest
+from waggle.workqueue.records.branch import TreeCheck
+from waggle.workqueue.records.forge import list_feedback, read_current_pulls
+from waggle.workqueue.records.forge_entries import ForgeFeedback, ForgePull, ForgeRevision
 
 
 def list_open_pulls(forge: ForgeWorld) -> list[PullRequest]:

@@ -25,10 +25,10 @@ from waggle.forge.pull_model import (
 )
 from waggle.forge.pull_planner import plan_pulls
 from waggle.forge.round import format_marker
-from waggle.state.forge import StoredPull
-from waggle.state.forge_entries import ForgeFeedback, ForgePull
 from waggle.workqueue.integration import forge_state
 from waggle.workqueue.integration.model import Attempt, QueuedCandidate
+from waggle.workqueue.records.forge import StoredPull
+from waggle.workqueue.records.forge_entries import ForgeFeedback, ForgePull
 from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL, ForgeSettings
 
 ISSUES = range(1, 4)

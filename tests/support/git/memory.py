@@ -6,11 +6,18 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from graphlib import TopologicalSorter
 from hashlib import sha1
 
-from waggle.errors import WaggleError
-from waggle.git.locate import LOG_REF_PREFIX
-from waggle.git.repo import PUBLISHED_REF_PREFIXES, ObjectType, Refs, RefUpdate, Repo, parse_tree
-from waggle.git.subprocess_git import GitFailedError, MissingObjectError, TooLargeError
-from waggle.logstore.segments import parse_commit_parents
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import LOG_REF_PREFIX
+from waggle.base.git.repo import (
+    PUBLISHED_REF_PREFIXES,
+    ObjectType,
+    Refs,
+    RefUpdate,
+    Repo,
+    parse_tree,
+)
+from waggle.base.git.subprocess_git import GitFailedError, MissingObjectError, TooLargeError
+from waggle.core.log.storage.segments import parse_commit_parents
 
 
 class MemoryRefs(Refs):

@@ -14,8 +14,8 @@ import threading
 
 import msgspec
 
-from waggle.sync.peer import Peer, make_loop_waker
-from waggle.sync.zenoh import LiveSettings
+from waggle.core.sync.peer import Peer, make_loop_waker
+from waggle.core.sync.zenoh import LiveSettings
 
 SPACE = "main"
 PROJECT = "ab" * 16

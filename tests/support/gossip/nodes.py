@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from waggle.sync.zenoh import LiveSettings
+from waggle.core.sync.zenoh import LiveSettings
 
 _NODE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "node.py")
 TIMEOUT_S = 90

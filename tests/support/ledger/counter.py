@@ -12,13 +12,13 @@ import signal
 import sys
 import time
 
-from waggle.errors import WaggleError
-from waggle.git.locate import find_repository
-from waggle.ledger import factory
-from waggle.ledger.base import Ledger, WriteConflictError
-from waggle.space import LocalSpace
-from waggle.state.registry import FOLDS
-from waggle.system import create_runtime
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import find_repository
+from waggle.core.ledger import factory
+from waggle.core.ledger.base import Ledger, WriteConflictError
+from waggle.core.log.space import LocalSpace
+from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.system import create_runtime
 
 KEY = "counter"
 

@@ -17,10 +17,10 @@ import time
 
 from tests.support.ledger import faulty_runner
 
-from waggle.errors import WaggleError
-from waggle.ledger import command
-from waggle.ledger.once import OnceRequest, compute_command_digest
-from waggle.log.entry import Agent
+from waggle.base.errors import WaggleError
+from waggle.core.ledger import command
+from waggle.core.ledger.once import OnceRequest, compute_command_digest
+from waggle.core.log.format.entry import Agent
 
 HAPPEN = 'echo "$WAGGLE_KEY" >> "$0"'
 DIE = '{ kill -KILL $PPID; echo "runners killed" >> "$0.events"; }'

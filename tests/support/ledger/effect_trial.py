@@ -16,12 +16,12 @@ from typing import Literal
 
 from tests.support.ledger.servers import find_free_port, run_etcd
 
-from waggle.git.locate import find_repository
-from waggle.ledger import effects, factory
-from waggle.space import LocalSpace
-from waggle.state.registry import FOLDS
-from waggle.store_creation import initialize_store
-from waggle.system import create_runtime
+from waggle.base.git.locate import find_repository
+from waggle.core.ledger import effects, factory
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.store_creation import initialize_store
+from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.system import create_runtime
 
 Engine = Literal["git", "etcd"]
 ENGINES: tuple[Engine, ...] = ("git", "etcd")

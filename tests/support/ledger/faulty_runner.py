@@ -7,10 +7,10 @@ import random
 import signal
 import time
 
-from waggle.cli.effect_runner import open_job_space
-from waggle.ledger.base import Ledger
-from waggle.ledger.command import CommandJob, serve_job
-from waggle.space import LocalSpace
+from waggle.core.ledger.base import Ledger
+from waggle.core.ledger.command import CommandJob, serve_job
+from waggle.core.log.space import LocalSpace
+from waggle.interfaces.cli.effect_runner import open_job_space
 
 SIGNAL_EVENTS = {signal.SIGKILL: "runners killed", signal.SIGSTOP: "runners stopped"}
 FAULT_WITHIN_S, STOPPED_S = 0.8, 0.5

@@ -9,8 +9,8 @@ from tests.support.ledger import ledger_hosts
 from tests.support.ledger.ledger_hosts import Device, create_hub
 from tests.support.ledger.servers import has_etcd, run_etcd
 
-from waggle.ledger import factory
-from waggle.system import now_ms
+from waggle.core.ledger import factory
+from waggle.interfaces.system import now_ms
 
 
 @pytest.fixture(scope="session")

@@ -11,13 +11,13 @@ from pathlib import Path
 from tests.conftest import git
 from tests.support.ledger.servers import find_free_port, run_server
 
-from waggle.git.locate import find_repository
-from waggle.ledger import factory
-from waggle.ledger.base import Ledger
-from waggle.space import LocalSpace, Runtime
-from waggle.state.registry import FOLDS
-from waggle.store_creation import initialize_store
-from waggle.system import now_ms
+from waggle.base.git.locate import find_repository
+from waggle.core.ledger import factory
+from waggle.core.ledger.base import Ledger
+from waggle.core.log.space import LocalSpace, Runtime
+from waggle.core.log.store_creation import initialize_store
+from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.system import now_ms
 
 SSH = '#!/bin/sh\nexec sh -c "$2"\n'
 """A stand-in for ssh that runs the command on this machine."""

@@ -9,9 +9,9 @@ from threading import Barrier
 
 from tests.support.ledger.effect_trial import open_space
 
-from waggle.errors import WaggleError
-from waggle.ledger import factory
-from waggle.ledger.locks import Lock
+from waggle.base.errors import WaggleError
+from waggle.core.ledger import factory
+from waggle.core.ledger.locks import Lock
 
 LEASE_S = 600
 

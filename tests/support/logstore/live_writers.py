@@ -6,16 +6,16 @@ from typing import TYPE_CHECKING
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from waggle.log.line import encode_body, prepend_timestamp
-from waggle.log.signed_lines import SignedLines, Signer, sign_lines
-from waggle.logstore.segments import SegmentReader
-from waggle.utils.clock import make_timestamp
-from waggle.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
+from waggle.base.utils.clock import make_timestamp
+from waggle.base.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
+from waggle.core.log.format.line import encode_body, prepend_timestamp
+from waggle.core.log.format.signed_lines import SignedLines, Signer, sign_lines
+from waggle.core.log.storage.segments import SegmentReader
 
 if TYPE_CHECKING:
     from tests.conftest import World
 
-    from waggle.space import LocalSpace
+    from waggle.core.log.space import LocalSpace
 
 START_MS = 1_767_225_600_000
 

@@ -7,9 +7,9 @@ from typing import Any
 
 from tests.support.race.workspace import Workspace
 
-from waggle import system
-from waggle.commands.context import Context
-from waggle.mcp.dispatch import ANONYMOUS, Caller, Dispatcher, ToolResult
+from waggle.interfaces import system
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.mcp.dispatch import ANONYMOUS, Caller, Dispatcher, ToolResult
 
 
 class LocalServer:

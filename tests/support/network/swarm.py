@@ -21,7 +21,7 @@ import msgspec
 from tests.conftest import git
 from tests.support.network.hosts import Host, Network
 
-from waggle.store import config
+from waggle.core.log.journal import config
 
 TIMEOUT_S = 90
 """The timeout for anything that is certain to happen, on a loaded machine and a lossy link."""

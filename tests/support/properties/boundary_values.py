@@ -9,7 +9,7 @@ import msgspec
 from msgspec import inspect
 from tests.support.properties.worlds import GENERATORS, EntryGenerator
 
-from waggle.log.entry import Body
+from waggle.core.log.format.entry import Body
 
 WRONG_TYPES: tuple[object, ...] = (None, True, -1, 1.5, "", "x", [], [[]], {}, {"x": 2**64})
 """A value of each JSON type, for fields that expect another type."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 from typing import Protocol
 
-from waggle.state.facts import FactAssert, FactRetract
+from waggle.core.state.facts import FactAssert, FactRetract
 
 UNKNOWN_ID = "ef" * 32
 ENTITIES = ("db", "web server")

@@ -8,8 +8,8 @@ from random import Random
 from tests.conftest import Forger, World
 from tests.support.properties.worlds import Log, public
 
-from waggle.log.sshsig import format_public_key
-from waggle.store import config
+from waggle.core.log.format.sshsig import format_public_key
+from waggle.core.log.journal import config
 
 OPERATORS = tuple(format_public_key(public(number)) for number in (10, 11))
 SETTINGS = config.Config(operators=OPERATORS)

@@ -14,16 +14,16 @@ from tests.support.git.memory import MemoryRepo
 from waggle.agents import command_lines
 from waggle.agents.reviews.answer_jury import AnswerJury, Judges
 from waggle.agents.runs.query import ClientAnswer
-from waggle.api.space import Space
-from waggle.clients.output.transcript_parser import TranscriptSummary
-from waggle.git.locate import find_repository
-from waggle.log.entry import Agent, Body, Entry
-from waggle.logstore.commit import format_log_ref
-from waggle.sandbox.process import ProcessEnd
-from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import Task, list_tasks_by_id
-from waggle.store import config
-from waggle.store.journal import Written
+from waggle.base.git.locate import find_repository
+from waggle.core.log.format.entry import Agent, Body, Entry
+from waggle.core.log.journal import config
+from waggle.core.log.journal.journal import Written
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.storage.commit import format_log_ref
+from waggle.core.state.tasks import Task, list_tasks_by_id
+from waggle.interfaces.api.space import Space
+from waggle.isolation.clients.output.transcript_parser import TranscriptSummary
+from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.testrunner.setup.environments import EnvironmentCache
 
 PERSON = Agent(name="pat")

@@ -10,13 +10,13 @@ from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
 
-from waggle.log.entry import Entry
-from waggle.ranking.checks import Check
-from waggle.ranking.question_records import BallotRequest
-from waggle.ranking.rulings import Rejection, Ruling
-from waggle.ranking.votes import Vote
-from waggle.state.branch import ResultChosen
-from waggle.state.task_entries import TaskAdd
+from waggle.core.log.format.entry import Entry
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.votes.checks import Check
+from waggle.core.votes.question_records import BallotRequest
+from waggle.core.votes.rulings import Rejection, Ruling
+from waggle.core.votes.votes import Vote
+from waggle.workqueue.records.branch import ResultChosen
 
 Wording = tuple[str, ...]
 """A question's prompt, followed by the conclusions of the questions before it."""

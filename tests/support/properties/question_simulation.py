@@ -29,30 +29,30 @@ from waggle.agents.reviews import answer_vote
 from waggle.agents.reviews.answer_check import ConclusionChecker
 from waggle.agents.reviews.answer_jury import Judges, QuestionStalledError
 from waggle.agents.runs import samples
-from waggle.agents.runs.answer_states import (
+from waggle.agents.runs.query import ClientAnswer
+from waggle.base.errors import WaggleError
+from waggle.core.log.format.entry import Agent, Entry
+from waggle.core.log.format.sshsig import format_public_key
+from waggle.core.log.format.statements import sign_statement
+from waggle.core.log.view.trust import Distrust, Trust
+from waggle.core.state.fields import read_write_ids
+from waggle.core.state.question_terms import apply_terms
+from waggle.core.state.task_entries import Field, TaskAdd, TaskEdit, TaskRemove
+from waggle.core.state.tasks import Task, read_task_fields
+from waggle.core.votes.answer_rule import QuestionAction
+from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.votes import Vote
+from waggle.core.winners.answer_states import (
     record_answer_states,
     record_choice,
     record_states_after_write,
 )
-from waggle.agents.runs.chosen_answers import AnswerReader
-from waggle.agents.runs.query import ClientAnswer
-from waggle.api.step_result import DecidedStep, OpenQuestionError
-from waggle.commands.context import Context
-from waggle.commands.tasks.places import let_rule_decide
-from waggle.decisions.rulings import build_reopen_edits, sign_rejection, sign_ruling
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent, Entry
-from waggle.log.sshsig import format_public_key
-from waggle.log.statements import sign_statement
-from waggle.ranking.answer_rule import QuestionAction
-from waggle.ranking.candidates import Candidate
-from waggle.ranking.votes import Vote
-from waggle.sandbox.process import ProcessEnd
-from waggle.state.fields import read_write_ids
-from waggle.state.question_terms import apply_terms
-from waggle.state.task_entries import Field, TaskAdd, TaskEdit, TaskRemove
-from waggle.state.tasks import Task, read_task_fields
-from waggle.view.trust import Distrust, Trust
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.tasks.places import let_rule_decide
+from waggle.isolation.sandbox.process import ProcessEnd
+from waggle.workqueue.decisions.rulings import build_reopen_edits, sign_rejection, sign_ruling
 
 OPERATOR_KEY = Ed25519PrivateKey.from_private_bytes(b"\x2a" * 32)
 OPERATOR = format_public_key(OPERATOR_KEY.public_key().public_bytes_raw())

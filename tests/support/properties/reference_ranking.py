@@ -10,16 +10,16 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import blake2b
 
-from waggle.log.entry import Entry
-from waggle.ranking.candidates import Candidate
-from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
-from waggle.ranking.comparisons import Comparison
-from waggle.ranking.families import get_agent_family
-from waggle.ranking.rulings import Rejection, Ruling
-from waggle.ranking.tiebreak import Answer, Value
-from waggle.ranking.verdicts import VerdictRecord
-from waggle.ranking.votes import Vote
-from waggle.view.trust import Admit, Distrust, Trust, TrustDecision
+from waggle.core.log.format.entry import Entry
+from waggle.core.log.view.trust import Admit, Distrust, Trust, TrustDecision
+from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.checks import MUTATED_TESTS, PEER_TESTS, Check
+from waggle.core.votes.comparisons import Comparison
+from waggle.core.votes.families import get_agent_family
+from waggle.core.votes.rulings import Rejection, Ruling
+from waggle.core.votes.tiebreak import Answer, Value
+from waggle.core.votes.verdicts import VerdictRecord
+from waggle.core.votes.votes import Vote
 
 Key = int | tuple[int, ...]
 

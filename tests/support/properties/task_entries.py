@@ -7,8 +7,8 @@ from typing import Protocol
 
 from msgspec import UNSET
 
-from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.state.task_entries import FIELDS, TaskAdd, TaskBound, TaskEdit, TaskRemove
+from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.core.state.task_entries import FIELDS, TaskAdd, TaskBound, TaskEdit, TaskRemove
 
 UNKNOWN_ID = "ef" * 32
 TITLES = ("make the parser accept comments", "the parser accepts no comments", "ship it")

@@ -18,21 +18,43 @@ from hypothesis import strategies as st
 from msgspec import Struct
 from tests.support.properties import fact_entries, task_entries
 
-from waggle.log.chain import make_initial_head, parse_lines_until_invalid
-from waggle.log.entry import Agent, Body, Entry, build_decoders, decode_envelope
-from waggle.log.line import encode_body, prepend_timestamp
-from waggle.log.sshsig import format_public_key, sign_message
-from waggle.ranking.candidates import AttachedCommits, Candidate
-from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
-from waggle.ranking.comparisons import Comparison, FailedTest
-from waggle.ranking.question_records import BallotRequest, JudgeAnnouncement
-from waggle.ranking.rulings import Rejection, Ruling
-from waggle.ranking.tiebreak import Answer, Value
-from waggle.ranking.verdicts import Verdict, VerdictRecord
-from waggle.ranking.votes import Vote
-from waggle.state.agent_questions import RunAnswer, RunQuestion
-from waggle.state.answers import AnswersUsed
-from waggle.state.branch import (
+from waggle.agents.records.agent_questions import RunAnswer, RunQuestion
+from waggle.agents.records.query_costs import AskEnd, ReviewFailure
+from waggle.agents.records.remarks import Remark
+from waggle.agents.records.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
+from waggle.agents.records.steering import AgentMessage, AgentStop, MessageReceipt
+from waggle.base.utils.ids import REPLICA_CHARS, derive_replica_id
+from waggle.core.log.format.chain import make_initial_head, parse_lines_until_invalid
+from waggle.core.log.format.entry import Agent, Body, Entry, build_decoders, decode_envelope
+from waggle.core.log.format.line import encode_body, prepend_timestamp
+from waggle.core.log.format.sshsig import format_public_key, sign_message
+from waggle.core.log.view.trust import (
+    DECISION_KINDS,
+    Admit,
+    AdoptOperator,
+    Distrust,
+    Trust,
+    TrustDecision,
+)
+from waggle.core.state.answers import AnswersUsed
+from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.core.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
+from waggle.core.state.facts import FactAssert, FactRetract
+from waggle.core.state.file_saves import FileOffer, FileSave
+from waggle.core.state.members import Join, Leave
+from waggle.core.state.pauses import WorkPause
+from waggle.core.state.retirement import DeviceFinish, DeviceRetire
+from waggle.core.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
+from waggle.core.votes.candidates import AttachedCommits, Candidate
+from waggle.core.votes.checks import MUTATED_TESTS, PEER_TESTS, Check
+from waggle.core.votes.comparisons import Comparison, FailedTest
+from waggle.core.votes.question_records import BallotRequest, JudgeAnnouncement
+from waggle.core.votes.rulings import Rejection, Ruling
+from waggle.core.votes.tiebreak import Answer, Value
+from waggle.core.votes.verdicts import Verdict, VerdictRecord
+from waggle.core.votes.votes import Vote
+from waggle.interfaces.registry import FOLDS
+from waggle.workqueue.records.branch import (
     LandingEntry,
     LandingRefused,
     LandingStarted,
@@ -43,11 +65,7 @@ from waggle.state.branch import (
     TreeCheck,
     TreeClaim,
 )
-from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
-from waggle.state.facts import FactAssert, FactRetract
-from waggle.state.file_saves import FileOffer, FileSave
-from waggle.state.forge_entries import (
+from waggle.workqueue.records.forge_entries import (
     FeedbackComment,
     ForgeAccount,
     ForgeFeedback,
@@ -56,18 +74,7 @@ from waggle.state.forge_entries import (
     ForgeRevision,
     ForgeTask,
 )
-from waggle.state.members import Join, Leave
-from waggle.state.pauses import WorkPause
-from waggle.state.query_costs import AskEnd, ReviewFailure
-from waggle.state.registry import FOLDS
-from waggle.state.remarks import Remark
-from waggle.state.retirement import DeviceFinish, DeviceRetire
-from waggle.state.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
-from waggle.state.steering import AgentMessage, AgentStop, MessageReceipt
-from waggle.state.targets import TargetAssign, TargetMove, TargetSeen
-from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
-from waggle.utils.ids import REPLICA_CHARS, derive_replica_id
-from waggle.view.trust import DECISION_KINDS, Admit, AdoptOperator, Distrust, Trust, TrustDecision
+from waggle.workqueue.records.targets import TargetAssign, TargetMove, TargetSeen
 
 START_MS = 1_767_225_600_000
 SPACE = "main"

@@ -8,19 +8,19 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from msgspec.structs import replace
 from tests.conftest import World
 
-from waggle.log.entry import Agent, Body
-from waggle.log.sshsig import sign_message
-from waggle.log.statements import SignedStatement
-from waggle.merge.tree_merge import MergeCache
-from waggle.ranking.candidates import Candidate
-from waggle.ranking.verdicts import Verdict
-from waggle.space import Draft
-from waggle.state.runs import RunEnd, RunPlan, list_runs
-from waggle.state.targets import TargetAssign
-from waggle.state.task_entries import TaskAdd, TaskEdit
-from waggle.state.tasks import read_task_fields
-from waggle.store.operator_key import derive_public_key
-from waggle.store_creation import initialize_store
+from waggle.agents.records.runs import RunEnd, RunPlan, list_runs
+from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.format.sshsig import sign_message
+from waggle.core.log.format.statements import SignedStatement
+from waggle.core.log.journal.operator_key import derive_public_key
+from waggle.core.log.space import Draft
+from waggle.core.log.store_creation import initialize_store
+from waggle.core.state.task_entries import TaskAdd, TaskEdit
+from waggle.core.state.tasks import read_task_fields
+from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.verdicts import Verdict
+from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.workqueue.records.targets import TargetAssign
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
 

@@ -16,10 +16,10 @@ import msgspec
 from msgspec import Struct
 from tests.conftest import git
 
-from waggle.git.locate import find_repository
-from waggle.git.pack import compute_object_id
-from waggle.merge.tree_diff import FileEntry
-from waggle.merge.tree_merge import MergeCache, NewCommit, PathChange, write_commits
+from waggle.base.git.locate import find_repository
+from waggle.base.git.pack import compute_object_id
+from waggle.isolation.merge.tree_diff import FileEntry
+from waggle.isolation.merge.tree_merge import MergeCache, NewCommit, PathChange, write_commits
 from waggle.workqueue.integration.bisection import (
     Culprit,
     TreeToTest,

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from waggle.sandbox import process
+from waggle.isolation.sandbox import process
 
 
 def control_agent_timeout(

@@ -18,12 +18,12 @@ from typing import Any
 import psutil
 import pytest
 
-from waggle import system
 from waggle.__main__ import main
-from waggle.cli.main import run_command_line
-from waggle.git.locate import find_repository
-from waggle.space import LocalSpace
-from waggle.state.registry import FOLDS
+from waggle.base.git.locate import find_repository
+from waggle.core.log.space import LocalSpace
+from waggle.interfaces import system
+from waggle.interfaces.cli.main import run_command_line
+from waggle.interfaces.registry import FOLDS
 from waggle.testrunner.suites import flaky
 
 WAIT_TIMEOUT_S = 90.0

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from tests.support.sandbox.host import Host
 
-from waggle.git.locate import find_repository
-from waggle.sandbox.fallback import CopyingSandbox, UnconfinedSandbox
-from waggle.sandbox.policy import SandboxPolicy
+from waggle.base.git.locate import find_repository
+from waggle.isolation.sandbox.fallback import CopyingSandbox, UnconfinedSandbox
+from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import runner
 
 

@@ -11,10 +11,10 @@ from typing import Any
 
 DRIVER = """
 import json, os, subprocess, sys
-from waggle.git.locate import find_repository
-from waggle.sandbox import backend
-from waggle.sandbox.policy import SandboxPolicy
-from waggle.worktree import capture, run_dirs
+from waggle.base.git.locate import find_repository
+from waggle.isolation.sandbox import backend
+from waggle.isolation.sandbox.policy import SandboxPolicy
+from waggle.isolation.worktree import capture, run_dirs
 
 options = json.loads(sys.argv[1])
 repository, base = find_repository(options["repo_root"], {}), options["base"]

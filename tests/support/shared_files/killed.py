@@ -4,10 +4,10 @@ import os
 import signal
 import sys
 
-from waggle.git.locate import find_repository
-from waggle.shared_files.watcher import open_synchronizer
-from waggle.space import LocalSpace, Runtime
-from waggle.state.registry import FOLDS
+from waggle.base.git.locate import find_repository
+from waggle.core.files.watcher import open_synchronizer
+from waggle.core.log.space import LocalSpace, Runtime
+from waggle.interfaces.registry import FOLDS
 
 top, phase, now = sys.argv[1], sys.argv[2], int(sys.argv[3])
 

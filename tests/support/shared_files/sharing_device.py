@@ -7,11 +7,11 @@ from collections.abc import Sequence
 
 from tests.conftest import World
 
-from waggle.shared_files.disk import SharedFiles
-from waggle.shared_files.known_versions import VersionStore
-from waggle.shared_files.merged_text import compute_merged_text
-from waggle.shared_files.reader import SharedFileReader
-from waggle.shared_files.synchronizer import FileSynchronizer
+from waggle.core.files.disk import SharedFiles
+from waggle.core.files.known_versions import VersionStore
+from waggle.core.files.merged_text import compute_merged_text
+from waggle.core.files.reader import SharedFileReader
+from waggle.core.files.synchronizer import FileSynchronizer
 
 
 class SharingDevice:

@@ -9,9 +9,9 @@ import re
 import unicodedata
 from collections.abc import Iterable
 
-from waggle.log.entry import Entry
-from waggle.state.facts import FactAssert, FactBody, FactRetract
-from waggle.state.registers import ALWAYS
+from waggle.core.log.format.entry import Entry
+from waggle.core.state.facts import FactAssert, FactBody, FactRetract
+from waggle.core.state.registers import ALWAYS
 
 Pair = tuple[str, str]
 

@@ -10,10 +10,10 @@ from collections.abc import Iterable
 
 from msgspec import UNSET
 
-from waggle.log.entry import Entry
-from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove
-from waggle.utils.clock import timestamp_to_millis
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.core.log.format.entry import Entry
+from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.core.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove
 
 
 def get_field_value(entry: Entry, field: str) -> object:

@@ -14,15 +14,15 @@ from random import Random
 
 import msgspec
 
-from waggle import system
-from waggle.commands.context import Context
-from waggle.commands.operation import load_command
-from waggle.commands.tasks.add import TaskAdded
-from waggle.commands.tasks.claims import Released, Taken
-from waggle.commands.tasks.edit import TaskWritten
-from waggle.commands.tasks.listing import TaskRows
-from waggle.commands.tasks.output import TaskRow
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.interfaces import system
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import load_command
+from waggle.interfaces.commands.tasks.add import TaskAdded
+from waggle.interfaces.commands.tasks.claims import Released, Taken
+from waggle.interfaces.commands.tasks.edit import TaskWritten
+from waggle.interfaces.commands.tasks.listing import TaskRows
+from waggle.interfaces.commands.tasks.output import TaskRow
 
 OPERATIONS = ("add", "edit", "edit", "edit", "edit", "take", "take", "release", "done", "remove")
 TITLES = ("name the bees", "name all bees", "count the bees", "feed the bees")

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from tests.conftest import git
 
-from waggle.git.remote import LocalState, Mirror, RejectedRef, Remote, select_refs_under
-from waggle.git.transport import Transport
+from waggle.base.git.remote import LocalState, Mirror, RejectedRef, Remote, select_refs_under
+from waggle.base.git.transport import Transport
 
 LOGS = "refs/waggle/main/"
 ENTRY_BYTES = 100_000

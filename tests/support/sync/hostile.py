@@ -16,29 +16,29 @@ from typing import Any
 import pytest
 from msgspec import Struct
 from tests.conftest import START_MS, Forger, World, git
-from tests.integration.store.test_forged_logs import (
+from tests.integration.core.log.test_forged_logs import (
     ENVELOPE,
     INVALID_LOGS,
     forge_with_lines,
     make_raw_line,
 )
-from tests.integration.sync.test_git_sync import make_remote, sync
+from tests.integration.core.sync.test_git_sync import make_remote, sync
 from tests.support.race.workspace import CommandOutcome
 
-from waggle.cli.main import main
-from waggle.git.libgit2 import Objects
-from waggle.git.repo import Repo
-from waggle.git.subprocess_git import EMPTY_TREE
-from waggle.log.segment import (
+from waggle.base.git.libgit2 import Objects
+from waggle.base.git.repo import Repo
+from waggle.base.git.subprocess_git import EMPTY_TREE
+from waggle.base.utils.clock import SEGMENT_ENTRIES_MAX
+from waggle.core.log.format.segment import (
     SegmentStatement,
     add_commit_signature,
     encode_commit,
     format_commit_identity,
     format_segment_message,
 )
-from waggle.log.sshsig import sign_message
-from waggle.space import LocalSpace
-from waggle.utils.clock import SEGMENT_ENTRIES_MAX
+from waggle.core.log.format.sshsig import sign_message
+from waggle.core.log.space import LocalSpace
+from waggle.interfaces.cli.main import main
 
 OTHER_SEED = b"\5" * 32
 """The seed of the attacker's second replica."""

@@ -14,8 +14,12 @@ from random import Random
 
 from msgspec import Struct, structs
 
-from waggle.textmerge.base_version import FileVersion, Reading, infer_changes_and_extend_history
-from waggle.textmerge.merge import Text, merge_text
+from waggle.core.files.textmerge.base_version import (
+    FileVersion,
+    Reading,
+    infer_changes_and_extend_history,
+)
+from waggle.core.files.textmerge.merge import Text, merge_text
 
 MARK = re.compile(r"\[k(\d+)\.(\d+)\]")
 _VOCABULARY_TEXT = (

@@ -23,9 +23,9 @@ from tests.support.race.workspace import (
     wait_until,
 )
 
-from waggle.log.entry import Agent
-from waggle.space import Draft
-from waggle.state.facts import FactAssert
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft
+from waggle.core.state.facts import FactAssert
 
 PASSPHRASE = "honey comb"  # noqa: S105 - only for tests
 """The operator's passphrase."""

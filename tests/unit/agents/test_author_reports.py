@@ -7,10 +7,10 @@ import pytest
 from waggle.agents.runs import author_reports
 from waggle.agents.runs.author_reports import add_report, inherit_report, quote_reports
 from waggle.agents.runs.publish import Claims, _shorten_report_to_fit
-from waggle.log.entry import Agent
-from waggle.ranking.candidate_entries import REPORT_CHARS_MAX
-from waggle.ranking.candidates import Candidate
-from waggle.space import Draft, LocalSpace
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.votes.candidate_entries import REPORT_CHARS_MAX
+from waggle.core.votes.candidates import Candidate
 
 SECRET = "ghp_" + "aB3dE6gH9jK2mN5pQ8sT1vW4yZ7cF0iL3oR6"
 WIDE = "\N{HONEYBEE}"

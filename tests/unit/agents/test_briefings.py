@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import os
 
+from waggle.agents.records.runs import RunPlan, list_runs
+from waggle.agents.records.steering import AgentMessage
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
 from waggle.agents.runs.steering import Steering
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.runs import RunPlan, list_runs
-from waggle.state.steering import AgentMessage
-from waggle.state.task_entries import TaskAdd
-from waggle.state.tasks import find_task
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.tasks import find_task
 
 ME = Agent(name="me")
 

@@ -20,10 +20,10 @@ from waggle.agents.command_lines import (
     build_launch,
     resolve_agent_spec,
 )
-from waggle.clients import CLIENTS, allowed_commands
-from waggle.clients.base import Client
-from waggle.errors import WaggleError
-from waggle.worktree.capture import is_only_client_line_added
+from waggle.base.errors import WaggleError
+from waggle.isolation.clients import CLIENTS, allowed_commands
+from waggle.isolation.clients.base import Client
+from waggle.isolation.worktree.capture import is_only_client_line_added
 
 FAKE = """\
 #!{python} -IS

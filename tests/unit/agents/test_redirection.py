@@ -7,14 +7,14 @@ import os
 import pytest
 
 from waggle.agents.races.run_planning import build_next_run_plan
-from waggle.agents.runs import prompts
+from waggle.agents.records.runs import list_runs
+from waggle.agents.records.steering import AgentMessage
 from waggle.agents.runs.steering import Steering
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.runs import list_runs
-from waggle.state.steering import AgentMessage
-from waggle.state.task_entries import TaskAdd, TaskEdit
-from waggle.state.tasks import find_task
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state import prompts
+from waggle.core.state.task_entries import TaskAdd, TaskEdit
+from waggle.core.state.tasks import find_task
 
 
 def test_message_is_marked_if_a_kill_may_have_repeated_it(space: LocalSpace) -> None:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from tests.unit.ranking.test_findings import compare, rank
-from tests.unit.ranking.test_outcome import FAILED
+from tests.unit.core.votes.test_findings import compare, rank
+from tests.unit.core.votes.test_outcome import FAILED
 
-from waggle.agents.runs.text_versions import hash_text
+from waggle.core.winners.text_versions import hash_text
 
 
 def test_hash_is_the_same_in_every_version() -> None:

@@ -10,13 +10,13 @@ import pytest
 from msgspec.structs import replace
 from tests.support.forge.scripted import Reply, run_scripted_server
 
-from waggle.catalog.forges import ForgeKind
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 from waggle.forge.detect import detect_forge
 from waggle.forge.factory import open_driver
 from waggle.forge.http import HttpOptions
 from waggle.forge.http_transport import HttpTransport
 from waggle.forge.model import ForgeLocation
+from waggle.isolation.catalog.forges import ForgeKind
 
 OPTIONS = HttpOptions(now_ms=lambda: 0, sleep_s=lambda _seconds: None)
 MISSING = Reply(status=404)

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from waggle.base.secretscan.line_redaction import REDACTED
+from waggle.base.secretscan.scanner import scan_text
 from waggle.forge.feedback_text import clean_comment, join_log_tails
 from waggle.forge.log_excerpt import GAP
-from waggle.secretscan.line_redaction import REDACTED
-from waggle.secretscan.scanner import scan_text
-from waggle.state.forge_entries import CI_LOG_CHARS_MAX, COMMENT_CHARS_MAX
+from waggle.workqueue.records.forge_entries import CI_LOG_CHARS_MAX, COMMENT_CHARS_MAX
 
 LEAKED = "q7Zp2Lx9Vb4Nc8Rt"
 TIME = "2026-01-02T03:04:05.678000Z"

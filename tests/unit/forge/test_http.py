@@ -17,8 +17,8 @@ from tests.conftest import START_MS, FakeClock, git
 from tests.support.forge.scripted import Reply, ScriptedServer, run_scripted_server
 from tests.support.sync.hosts import write_self_signed_certificate
 
-from waggle.catalog.forges import ForgeKind
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.git.subprocess_git import Git
 from waggle.forge import http, http_cache, http_transport, rate_limit
 from waggle.forge.driver import CHECK_LOG_BYTES_MAX
 from waggle.forge.drivers.github import GitHubDriver
@@ -26,8 +26,8 @@ from waggle.forge.errors import ForgeError
 from waggle.forge.http import HttpClient, HttpOptions
 from waggle.forge.model import ForgeLocation
 from waggle.forge.tokens import Token
-from waggle.git.subprocess_git import Git
-from waggle.sandbox.network import hosts, http_clients
+from waggle.isolation.catalog.forges import ForgeKind
+from waggle.isolation.sandbox.network import hosts, http_clients
 
 SECRET = "not-a-real-token"  # noqa: S105 - only the scripted server sees it
 FORGE_NOW_S = 1_000_000_000

@@ -19,7 +19,7 @@ from waggle.forge.pull_model import (
     PullsState,
 )
 from waggle.forge.pull_planner import plan_pulls
-from waggle.state.forge_entries import FeedbackSource, ForgeFeedback, ForgePull
+from waggle.workqueue.records.forge_entries import FeedbackSource, ForgeFeedback, ForgePull
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 SETTINGS = ForgeSettings(

@@ -9,17 +9,18 @@ from typing import cast, get_args
 import pytest
 
 import waggle
-from waggle.catalog.forges import FORGES, ForgeKind
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.traits import load_driver_class, load_traits
-from waggle.sandbox.forge_tokens import TOKEN_VARIABLES
+from waggle.isolation.catalog.forges import FORGES, ForgeKind
+from waggle.isolation.sandbox.forge_tokens import TOKEN_VARIABLES
 
 SOURCE = Path(waggle.__file__).parent
 ALLOWED = (
-    "forge/drivers/", "catalog/forges.py",
+    "forge/drivers/", "isolation/catalog/forges.py",
     # These read file formats that are named after a forge, whichever forge the project uses.
-    "taskfile/formats/", "taskfile/list_plan.py", "testrunner/discovery/ci_workflows.py",
+    "workqueue/taskfile/formats/", "workqueue/taskfile/list_plan.py",
+    "testrunner/discovery/ci_workflows.py",
 )  # fmt: skip
 
 

@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 from tests.support.forge.scripted import Reply, run_scripted_server
 
-from waggle.catalog.forges import ForgeKind
 from waggle.forge.errors import ForgeError
 from waggle.forge.factory import open_driver
 from waggle.forge.http import HttpClient, HttpOptions
 from waggle.forge.model import ForgeLocation
 from waggle.forge.tokens import Token, find_token
-from waggle.sandbox.forge_tokens import (
+from waggle.isolation.catalog.forges import ForgeKind
+from waggle.isolation.sandbox.forge_tokens import (
     COMMAND_VARIABLE,
     FILE_VARIABLE,
     list_token_paths,

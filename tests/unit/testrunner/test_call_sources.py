@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from waggle.git.locate import Repository, find_repository
+from waggle.base.git.locate import Repository, find_repository
 from waggle.testrunner.changes.checkout import read_tree_entries
 from waggle.testrunner.comparison import call_sources
 from waggle.testrunner.comparison.differential import LANGUAGES

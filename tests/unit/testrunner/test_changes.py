@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from waggle.state.tasks import WorkPaths
+from waggle.core.state.tasks import WorkPaths
 from waggle.testrunner.changes.checkout import TreeEntry
 from waggle.testrunner.changes.file_tree import FileTree
 from waggle.testrunner.changes.summary import ChangeSummary, TreeChange

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from waggle.state.tasks import WorkPaths
+from waggle.core.state.tasks import WorkPaths
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.checkout import TreeEntry
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 from waggle.testrunner.runs.command_paths import expand_home_in_command, make_command_portable
 
 ROOT, HOME = "/home/ann/proj", "/home/ann"

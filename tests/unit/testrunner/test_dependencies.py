@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.support.sandbox.host import Host
 
-from waggle.git.locate import find_repository
+from waggle.base.git.locate import find_repository
 from waggle.testrunner.changes.dependencies import list_added_packages
 from waggle.testrunner.ecosystems.packages.formats import FILE_BYTES_MAX, read_dependencies
 

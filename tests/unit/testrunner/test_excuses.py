@@ -8,7 +8,7 @@ import tomllib
 import msgspec
 import pytest
 
-from waggle.ranking.verdicts import Names
+from waggle.core.votes.verdicts import Names
 from waggle.testrunner.runs.results import build_results
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites import excuses

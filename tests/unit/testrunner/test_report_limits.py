@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from waggle.base.utils.parsing import InputLimitError
 from waggle.testrunner.ecosystems.reporter_env import (
     REPORT_BYTES_MAX,
     REPORT_LINE_BYTES_MAX,
@@ -20,7 +21,6 @@ from waggle.testrunner.runs.results import TestResults
 from waggle.testrunner.runs.runner import _parse_output_summary
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.suite_run import CommandResult, build_suite_run, find_new_failures
-from waggle.utils.parsing import InputLimitError
 
 EXCESSIVE_REPORTS = {
     "tests": (b"<s>", b"<testcase/>", REPORTED_TESTS_MAX + 1),

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 from tests.support.testrunner.sample_projects import write_project
 
-from waggle.commands.context import Context
-from waggle.project.checkout import Checkout
-from waggle.project.detection import propose_test_settings
-from waggle.project.service_detection import propose_services
-from waggle.sandbox.service_spec import Service, TrySettings
-from waggle.system import create_runtime
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.system import create_runtime
+from waggle.isolation.sandbox.service_spec import Service, TrySettings
+from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.project.detection import propose_test_settings
+from waggle.workqueue.project.service_detection import propose_services
 from waggle.workqueue.settings.policy import WorkPolicy, parse_policy
 
 HIDDEN = "hunter2"

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from waggle.ranking.verdicts import Verdict
+from waggle.core.votes.verdicts import Verdict
 from waggle.testrunner.changes.stray_files import may_ask_for_script
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.ecosystems.reporter_env import TestOutcome

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.merge.tree_merge import NewCommit
-from waggle.ranking.verdicts import NAMES_MAX, Verdict
-from waggle.state.branch import Blame, TreeTestResult
+from waggle.core.votes.verdicts import NAMES_MAX, Verdict
+from waggle.isolation.merge.tree_merge import NewCommit
 from waggle.workqueue.integration.blame import list_unreviewed_skips
 from waggle.workqueue.integration.branch import Branch, BranchCommit
 from waggle.workqueue.integration.loader import resolve_disagreements
 from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask, QueueState
 from waggle.workqueue.integration.target import Target
+from waggle.workqueue.records.branch import Blame, TreeTestResult
 from waggle.workqueue.scheduling.scheduler import compute_task_states
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_order import are_tasks_entangled

@@ -7,17 +7,16 @@ from itertools import permutations
 
 import pytest
 from tests.support.properties.question_simulation import OPERATOR, OPERATOR_KEY
-from tests.unit.taskfile.test_importer import Device
+from tests.unit.workqueue.taskfile.test_importer import Device
 
-from waggle.commands.taskfile.import_tasks import import_queue_file
-from waggle.commands.tasks.edit import EditRequest, task_done, task_edit, task_remove
-from waggle.log.statements import sign_statement
-from waggle.space import Draft
-from waggle.state import tasks
-from waggle.state.effects import EffectReport
-from waggle.store.config import Config, save_config
-from waggle.taskfile.importer import ImportOptions
-from waggle.view.trust import Trust
+from waggle.core.log.format.statements import sign_statement
+from waggle.core.log.journal.config import Config, save_config
+from waggle.core.log.space import Draft
+from waggle.core.log.view.trust import Trust
+from waggle.core.state import tasks
+from waggle.core.state.effects import EffectReport
+from waggle.interfaces.commands.taskfile.import_tasks import import_queue_file
+from waggle.interfaces.commands.tasks.edit import EditRequest, task_done, task_edit, task_remove
 from waggle.workqueue.effects.dependency_holds import (
     build_dependency_link,
     explain_unclear_dependencies,
@@ -26,6 +25,7 @@ from waggle.workqueue.integration.duplicate_tasks import (
     find_duplicate_tasks,
     remove_duplicate_tasks,
 )
+from waggle.workqueue.taskfile.importer import ImportOptions
 
 NOTES = "- [seq:1] notes\n"
 MIGRATE = "- [seq:2] migrate\n"

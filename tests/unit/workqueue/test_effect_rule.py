@@ -7,8 +7,8 @@ from typing import get_args
 import pytest
 from msgspec.structs import replace
 
-from waggle.ledger.effects import Effect
-from waggle.state.start_gate import StartBlock
+from waggle.core.ledger.effects import Effect
+from waggle.core.state.start_gate import StartBlock
 from waggle.workqueue.effects.rule import (
     CommitRequest,
     Dependency,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from waggle.agents.client_config.cloud import CLOUDS
-from waggle.clients import CLIENTS, providers
+from waggle.isolation.clients import CLIENTS, providers
 
 _PATTERNS = (
     providers.KEY_PATTERN,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from waggle.clients import get_client, providers
-from waggle.clients.files import ClientConfig
+from waggle.isolation.clients import get_client, providers
+from waggle.isolation.clients.files import ClientConfig
 
 
 class Cloud(Struct, frozen=True, kw_only=True):

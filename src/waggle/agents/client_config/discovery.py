@@ -16,12 +16,12 @@ from msgspec import Struct
 
 from waggle.agents.client_config import cloud, references
 from waggle.agents.client_config.homes import resolve_user_path
-from waggle.clients import CLIENTS, get_client
-from waggle.clients.files import ClientConfig
-from waggle.sandbox import host_tools
-from waggle.sandbox.access_advice import Grant, advise_access
-from waggle.utils.files import read_first_bytes
-from waggle.utils.text import format_size
+from waggle.base.utils.files import read_first_bytes
+from waggle.base.utils.text import format_size
+from waggle.isolation.clients import CLIENTS, get_client
+from waggle.isolation.clients.files import ClientConfig
+from waggle.isolation.sandbox import host_tools
+from waggle.isolation.sandbox.access_advice import Grant, advise_access
 
 DOCUMENT_BYTES_MAX = 64 * 1024 * 1024
 """A larger settings file is passed on, but not searched for references."""

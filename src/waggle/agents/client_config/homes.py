@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 
-from waggle.clients import CLIENTS
+from waggle.isolation.clients import CLIENTS
 
 _CLIENT_OVERRIDES = dict(item for client in CLIENTS for item in client.files.relocations.items())
 _LOCATION_OVERRIDES: Mapping[str, tuple[str, str]] = {

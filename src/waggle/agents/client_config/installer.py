@@ -9,9 +9,9 @@ from __future__ import annotations
 import os
 import stat
 
-from waggle.clients.base import Client
-from waggle.clients.files import ClientConfig
-from waggle.worktree import agent_home
+from waggle.isolation.clients.base import Client
+from waggle.isolation.clients.files import ClientConfig
+from waggle.isolation.worktree import agent_home
 
 COPIED_BYTES_MAX = 2 * 1024 * 1024
 """A larger part of a settings directory, such as a plugin cache, is linked instead of copied."""

@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from waggle.agents.client_config import cloud
-from waggle.clients import get_client, providers
-from waggle.clients.files import ClientConfig
-from waggle.sandbox.network import hosts
-from waggle.sandbox.network.hosts import AllowList, HostRule
+from waggle.isolation.clients import get_client, providers
+from waggle.isolation.clients.files import ClientConfig
+from waggle.isolation.sandbox.network import hosts
+from waggle.isolation.sandbox.network.hosts import AllowList, HostRule
 
 _PLACE_VARIABLE = re.compile(r"\w+_REGION(?:_\w+)?|\w+_LOCATION|\w+_RESOURCE(?:_NAME)?")
 _DEFAULT_PLACES = ("us-east-1", "us-east5")

@@ -28,12 +28,12 @@ from msgspec import Struct
 from waggle.agents.client_config.homes import resolve_user_path
 from waggle.agents.logins import login_files, login_refresh
 from waggle.agents.logins.keychain import Keychain
-from waggle.clients import get_client
-from waggle.clients.files import KeyringLogin, Login
-from waggle.utils.files import fsync_descriptor, read_file
-from waggle.utils.process import try_run_process
-from waggle.utils.waiting import wait_at_most
-from waggle.worktree import agent_home
+from waggle.base.utils.files import fsync_descriptor, read_file
+from waggle.base.utils.process import try_run_process
+from waggle.base.utils.waiting import wait_at_most
+from waggle.isolation.clients import get_client
+from waggle.isolation.clients.files import KeyringLogin, Login
+from waggle.isolation.worktree import agent_home
 
 KEYRING_TIMEOUT_S = 20.0
 """The time limit for a keyring lookup or a credential helper, which may prompt for a password."""

@@ -13,8 +13,8 @@ import unicodedata
 from collections.abc import Callable, Mapping
 
 from waggle.agents.logins import login_files
-from waggle.clients.files import Login
-from waggle.utils.process import try_run_process
+from waggle.base.utils.process import try_run_process
+from waggle.isolation.clients.files import Login
 
 LOOKUP_TIMEOUT_S = 60.0
 """The time limit for a lookup, which may ask the user for permission."""

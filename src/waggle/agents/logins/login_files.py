@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
-from waggle.clients.files import Login
-from waggle.utils.parsing import get_nested
+from waggle.base.utils.parsing import get_nested
+from waggle.isolation.clients.files import Login
 
 
 def strip_refresh_tokens(data: bytes) -> bytes:

@@ -8,9 +8,9 @@ import subprocess
 import tempfile
 from collections.abc import Mapping
 
-from waggle.clients.files import Refresher
-from waggle.utils.files import try_lock
-from waggle.utils.process import signal_process_group
+from waggle.base.utils.files import try_lock
+from waggle.base.utils.process import signal_process_group
+from waggle.isolation.clients.files import Refresher
 
 REFRESH_TIMEOUT_S = 60.0
 """How long a client may take to refresh its login."""

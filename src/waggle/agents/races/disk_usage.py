@@ -15,23 +15,23 @@ from pathlib import Path
 from msgspec import Struct
 
 from waggle.agents.races.race_status import lock_race
+from waggle.agents.records.runs import Run, filter_worker_tasks, list_latest_checkpoints, list_runs
 from waggle.agents.runs import uncaptured_files
 from waggle.agents.settings_files import SETTINGS_FILES
-from waggle.errors import BusyError, WaggleError
-from waggle.git.loose_objects import pack_loose_objects
-from waggle.sandbox.file_trees import list_tree
-from waggle.sandbox.object_snapshot import SNAPSHOT_DIR
-from waggle.space import LocalSpace
-from waggle.state.claims import find_winning_claim
-from waggle.state.fields import WORKER_NAME_PREFIX
-from waggle.state.runs import Run, filter_worker_tasks, list_latest_checkpoints, list_runs
-from waggle.state.tasks import Task, find_task, is_removed
-from waggle.utils.files import list_dir_if_present
-from waggle.utils.text import shorten_id
-from waggle.worktree import run_dirs
-from waggle.worktree.capture import capture_tree, find_changed_submodules
-from waggle.worktree.commits import get_tree_id, open_common_git
-from waggle.worktree.run_dirs import Worktree
+from waggle.base.errors import BusyError, WaggleError
+from waggle.base.git.loose_objects import pack_loose_objects
+from waggle.base.utils.files import list_dir_if_present
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.claims import find_winning_claim
+from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.state.tasks import Task, find_task, is_removed
+from waggle.isolation.sandbox.file_trees import list_tree
+from waggle.isolation.sandbox.object_snapshot import SNAPSHOT_DIR
+from waggle.isolation.worktree import run_dirs
+from waggle.isolation.worktree.capture import capture_tree, find_changed_submodules
+from waggle.isolation.worktree.commits import get_tree_id, open_common_git
+from waggle.isolation.worktree.run_dirs import Worktree
 
 SNAPSHOT_AGE_S_MAX = 7 * 24 * 60 * 60
 """An open task's snapshot of the loose objects keeps newer ones from being packed for this long."""

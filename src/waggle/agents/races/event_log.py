@@ -13,13 +13,13 @@ from typing import Literal
 
 import msgspec
 
-from waggle.agents.events import PHASE_BY_EVENT, Event
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.runs import RunPhase, list_open_runs
-from waggle.utils.files import write_private_file
-from waggle.utils.text import sanitize_line
+from waggle.agents.records.runs import RunPhase, list_open_runs
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import write_private_file
+from waggle.base.utils.text import sanitize_line
+from waggle.core.events import PHASE_BY_EVENT, Event
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
 
 EVENTS_FILE = "events.jsonl"
 EVENT_LOG_BYTES_MAX = 1024 * 1024

@@ -13,20 +13,21 @@ from msgspec.structs import replace
 from waggle.agents import command_lines
 from waggle.agents.races import resume
 from waggle.agents.races.run_planning import build_next_run_plan
-from waggle.agents.runs import author_reports, prompts, task_text
+from waggle.agents.records import remarks
+from waggle.agents.records.remarks import StoredRemark, format_location
+from waggle.agents.records.runs import Run, list_runs
+from waggle.agents.runs import author_reports, task_text
 from waggle.agents.runs.instructions import build_race_instructions
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
-from waggle.git.locate import Repository
-from waggle.log.entry import Agent
-from waggle.ranking import candidates
-from waggle.space import Draft, LocalSpace
-from waggle.state import remarks
-from waggle.state.forge_entries import FeedbackComment, ForgeFeedback
-from waggle.state.remarks import StoredRemark, format_location
-from waggle.state.runs import Run, list_runs
-from waggle.state.tasks import Task, find_task
-from waggle.worktree import commits
-from waggle.worktree.diff import format_diff_for_prompt
+from waggle.base.git.locate import Repository
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state import prompts
+from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes import candidates
+from waggle.isolation.worktree import commits
+from waggle.isolation.worktree.diff import format_diff_for_prompt
+from waggle.workqueue.records.forge_entries import FeedbackComment, ForgeFeedback
 
 LINE_CHARS_MAX = 200
 _PREVIOUS_ATTEMPT_PROMPT = """\

@@ -13,10 +13,10 @@ from waggle.agents.races.race_status import select_runs
 from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.pair_review import PairReviewer
 from waggle.agents.runs.task_text import list_answer_files
-from waggle.ranking.ballot import BallotCandidate
-from waggle.ranking.outcome import Outcome
-from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import Task
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.outcome import Outcome
 
 
 def describe_open_choice(outcome: Outcome) -> str:

@@ -6,13 +6,18 @@ from collections.abc import Sequence
 
 from waggle.agents.races import resume
 from waggle.agents.races.undecided import filter_race_questions
-from waggle.errors import WaggleError
-from waggle.space import LocalSpace
-from waggle.state.agent_questions import ANSWER_CHARS_MAX, AgentQuestion, RunAnswer, list_questions
-from waggle.state.runs import list_runs
-from waggle.state.tasks import Task
-from waggle.utils.text import format_truncated_list, shorten_id
-from waggle.view.trust import get_trusted_replicas
+from waggle.agents.records.agent_questions import (
+    ANSWER_CHARS_MAX,
+    AgentQuestion,
+    RunAnswer,
+    list_questions,
+)
+from waggle.agents.records.runs import list_runs
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import Task
 
 
 def validate_answer_text(text: str) -> None:

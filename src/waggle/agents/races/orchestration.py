@@ -7,13 +7,13 @@ import os
 from collections.abc import Callable, Collection, Coroutine
 from typing import Any
 
-from waggle.agents.events import Event
 from waggle.agents.races.race import Race
 from waggle.agents.races.race_status import select_runs
-from waggle.errors import WaggleError
-from waggle.space import LocalSpace
-from waggle.state.tasks import Task
-from waggle.utils.text import shorten_id
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import shorten_id
+from waggle.core.events import Event
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task
 
 DEFAULT_JOBS_MAX = 8
 """The most runs that execute concurrently unless the user asks for more."""

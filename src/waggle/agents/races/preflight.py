@@ -12,12 +12,12 @@ from msgspec import Struct
 
 from waggle.agents import command_lines
 from waggle.agents.runs import client_sandbox
-from waggle.clients import CLIENTS
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository, find_repository
-from waggle.sandbox.symlinks import is_package_environment
-from waggle.state.tasks import Task
-from waggle.worktree import commits
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository, find_repository
+from waggle.core.state.tasks import Task
+from waggle.isolation.clients import CLIENTS
+from waggle.isolation.sandbox.symlinks import is_package_environment
+from waggle.isolation.worktree import commits
 
 
 class ProgramSearch(Struct, frozen=True, kw_only=True):

@@ -13,7 +13,6 @@ import os
 from collections.abc import Callable, Collection
 
 from waggle.agents import command_lines
-from waggle.agents.events import Event, EventName
 from waggle.agents.races import feedback, stop_requests
 from waggle.agents.races.race_status import (
     IN_PROGRESS_MARKER,
@@ -22,6 +21,8 @@ from waggle.agents.races.race_status import (
     was_race_interrupted,
 )
 from waggle.agents.races.sampling import Sampler
+from waggle.agents.records.runs import Run
+from waggle.agents.records.steering import list_stops
 from waggle.agents.reviews import judging
 from waggle.agents.reviews.answer_jury import (
     AnswerJury,
@@ -37,16 +38,20 @@ from waggle.agents.runs.client_sandbox import create_login_manager
 from waggle.agents.runs.endpoint_attempt import EndpointAttempt, get_attempt_class
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions
 from waggle.agents.runs.steering import is_run_stopped
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.log.entry import Agent
-from waggle.ranking import candidates
-from waggle.ranking.answer_rule import QuestionAction
-from waggle.sandbox import process, withheld
-from waggle.space import LocalSpace
-from waggle.state.runs import Run
-from waggle.state.steering import list_stops
-from waggle.state.tasks import Task, find_task
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.model import Model
+from waggle.base.utils.process import read_last_lines
+from waggle.base.utils.text import format_test_names, shorten_id
+from waggle.core.events import Event, EventName
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes import candidates
+from waggle.core.votes.answer_rule import QuestionAction
+from waggle.isolation.sandbox import process, withheld
+from waggle.isolation.worktree import change_monitor, legacy_layout, run_dirs
 from waggle.testrunner.comparison import differential
 from waggle.testrunner.comparison.cross_tests import DistinguishingTest
 from waggle.testrunner.runs import runner
@@ -57,11 +62,6 @@ from waggle.testrunner.suites import baselines
 from waggle.testrunner.suites.baseline_check import check_baseline
 from waggle.testrunner.suites.suite_runner import SuiteRunner, clean_up_killed_runs
 from waggle.testrunner.suites.untested import describe_untested_parts
-from waggle.utils.model import Model
-from waggle.utils.process import read_last_lines
-from waggle.utils.text import format_test_names, shorten_id
-from waggle.view.trust import get_trusted_replicas
-from waggle.worktree import change_monitor, legacy_layout, run_dirs
 
 Listener = Callable[[Event], None]
 _RACE_AGENT = Agent(name="waggle")

@@ -6,15 +6,15 @@ import contextlib
 import os
 from collections.abc import Collection, Iterator
 
-from waggle.errors import BusyError, WaggleError
-from waggle.ranking import candidates, checks
-from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS
-from waggle.ranking.verdicts import read_verdicts
-from waggle.space import LocalSpace
-from waggle.state.runs import Run, list_planned_tasks, list_runs
-from waggle.state.tasks import Task, is_removed, list_tasks_by_id
-from waggle.utils.sqlite import hold_lock
-from waggle.utils.text import shorten_id
+from waggle.agents.records.runs import Run, list_planned_tasks, list_runs
+from waggle.base.errors import BusyError, WaggleError
+from waggle.base.utils.sqlite import hold_lock
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task, is_removed, list_tasks_by_id
+from waggle.core.votes import candidates, checks
+from waggle.core.votes.checks import MUTATED_TESTS, PEER_TESTS
+from waggle.core.votes.verdicts import read_verdicts
 
 IN_PROGRESS_MARKER = "under-way"
 """A file that exists until a race completes, so that a killed race can be found and resumed."""

@@ -7,12 +7,12 @@ from collections.abc import Callable, Sequence
 
 from waggle.agents.races import race_status
 from waggle.agents.races.running import RunningAgent, list_running_agents
-from waggle.errors import WaggleError
-from waggle.space import LocalSpace
-from waggle.state.runs import Run, list_race_tasks, list_runs
-from waggle.state.steering import list_task_messages
-from waggle.state.tasks import Task, find_task
-from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.agents.records.runs import Run, list_race_tasks, list_runs
+from waggle.agents.records.steering import list_task_messages
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task, find_task
 
 RESPONSE_TIMEOUT_S = 20.0
 """How long a race or worker may take to respond. A suspended one (Ctrl-Z) never does."""

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from waggle.agents.runs.prompts import format_answers
-from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
-from waggle.space import LocalSpace
-from waggle.state.agent_questions import (
+from waggle.agents.records.agent_questions import (
     AgentQuestion,
     find_question_that_started_run,
     list_questions,
 )
-from waggle.state.runs import Run, list_runs
-from waggle.state.tasks import Task
-from waggle.view.trust import get_trusted_replicas
+from waggle.agents.records.runs import Run, list_runs
+from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.prompts import format_answers
+from waggle.core.state.tasks import Task
 
 _ANSWER = "The answer to your question:\n\n{answer}\n\nContinue with the task."
 _BASE_MOVED = (

@@ -7,17 +7,17 @@ import re
 
 from waggle.agents import command_lines
 from waggle.agents.races import feedback
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.log.entry import format_writer
-from waggle.ranking import candidates
-from waggle.ranking.candidates import CandidateOrigin
-from waggle.space import LocalSpace
-from waggle.state.tasks import Task
-from waggle.utils.ids import get_writer_replica
-from waggle.utils.text import sanitize_line, shorten_id
-from waggle.view.trust import get_trusted_replicas
-from waggle.worktree import commits
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.log.format.entry import format_writer
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import Task
+from waggle.core.votes import candidates
+from waggle.core.votes.candidates import CandidateOrigin
+from waggle.isolation.worktree import commits
 
 
 def require_revisable(

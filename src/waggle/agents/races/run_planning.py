@@ -13,21 +13,21 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
-from waggle.agents.runs import prompts
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.log.entry import Agent, format_writer
-from waggle.space import Draft, LocalSpace
-from waggle.state.claims import TaskClaim
-from waggle.state.fences import update_fences
-from waggle.state.runs import RunPlan, list_runs
-from waggle.state.task_entries import fill_unset_fields
-from waggle.state.tasks import Task, TaskAdd
-from waggle.utils.clock import NAME_CHARS_MAX
-from waggle.utils.ids import get_writer_replica
-from waggle.utils.text import shorten_id
-from waggle.view.trust import get_trusted_replicas
-from waggle.worktree import commits
+from waggle.agents.records.runs import RunPlan, list_runs
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.clock import NAME_CHARS_MAX
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.format.entry import Agent, format_writer
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import prompts
+from waggle.core.state.claims import TaskClaim
+from waggle.core.state.fences import update_fences
+from waggle.core.state.task_entries import fill_unset_fields
+from waggle.core.state.tasks import Task, TaskAdd
+from waggle.isolation.worktree import commits
 
 _SHELL_OPERATORS = frozenset({"|", "||", "&", "&&", ";", "<", ">", ">>", "2>", "2>&1", "&>"})
 """Tokens that only a shell can interpret."""

@@ -7,14 +7,15 @@ from functools import cache
 
 from waggle.agents.races.event_log import LoggedEvent, read_events
 from waggle.agents.races.race_status import is_race_running
-from waggle.log.entry import DEVICE_CHARS
-from waggle.space import LocalSpace
-from waggle.state import claims, runs
-from waggle.state.runs import OpenRun, WorkPhase
-from waggle.state.tasks import find_task
-from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.model import Model
-from waggle.utils.text import format_duration
+from waggle.agents.records import runs
+from waggle.agents.records.runs import OpenRun, WorkPhase
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_duration
+from waggle.core.log.format.entry import DEVICE_CHARS
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import claims
+from waggle.core.state.tasks import find_task
 
 PHASE_MS_MAX = 24 * 3600 * 1000
 """A run whose phase began longer ago is not looked at, so that history costs no time."""

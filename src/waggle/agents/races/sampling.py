@@ -8,12 +8,12 @@ from collections.abc import Iterable, Sequence
 from waggle.agents import command_lines
 from waggle.agents.races.race_status import select_runs
 from waggle.agents.races.run_planning import plan_runs_and_claim_task
-from waggle.log.entry import Agent
-from waggle.ranking import candidates
-from waggle.space import LocalSpace
-from waggle.state.runs import Run, list_runs
-from waggle.state.tasks import Task
-from waggle.utils.clock import SAMPLES_MAX
+from waggle.agents.records.runs import Run, list_runs
+from waggle.base.utils.clock import SAMPLES_MAX
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.core.votes import candidates
 
 
 def take_turns(agents: Sequence[str], earlier: Iterable[str], count: int) -> list[str]:

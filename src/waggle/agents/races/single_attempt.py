@@ -8,16 +8,16 @@ from __future__ import annotations
 import asyncio
 import os
 
-from waggle.agents.events import Event
 from waggle.agents.races import race_status, stop_requests
 from waggle.agents.races.race import explain_crash, remove_saved_run_dirs
+from waggle.agents.records.remarks import list_comments_for_run
+from waggle.agents.records.runs import Run, RunEnd, list_runs
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.run_context import build_agent_identity
-from waggle.errors import WaggleError
-from waggle.space import Draft, LocalSpace
-from waggle.state.remarks import list_comments_for_run
-from waggle.state.runs import Run, RunEnd, list_runs
-from waggle.state.tasks import Task
+from waggle.base.errors import WaggleError
+from waggle.core.events import Event
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import Task
 from waggle.testrunner.comparison.differential import rerun_answered_questions
 from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
 

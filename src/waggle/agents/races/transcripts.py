@@ -15,21 +15,21 @@ from waggle.agents.races.event_log import read_events
 from waggle.agents.races.race_status import is_race_running
 from waggle.agents.races.running import list_running_agents
 from waggle.agents.races.timeline import build_timeline
-from waggle.clients.output.transcript_parser import TranscriptReader
-from waggle.clients.output.transcript_render import (
+from waggle.agents.records.runs import Run, list_planned_tasks, list_runs, list_task_agents
+from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import get_writer_name
+from waggle.base.utils.text import format_size, shorten_id
+from waggle.core.log.format.entry import format_writer
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task, list_tasks_by_id
+from waggle.isolation.clients.output.transcript_parser import TranscriptReader
+from waggle.isolation.clients.output.transcript_render import (
     Passage,
     RawPassage,
     parse_passages,
     select_transcript_page,
 )
-from waggle.errors import WaggleError
-from waggle.log.entry import format_writer
-from waggle.sandbox import capped_log
-from waggle.space import LocalSpace
-from waggle.state.runs import Run, list_planned_tasks, list_runs, list_task_agents
-from waggle.state.tasks import Task, list_tasks_by_id
-from waggle.utils.ids import get_writer_name
-from waggle.utils.text import format_size, shorten_id
+from waggle.isolation.sandbox import capped_log
 
 END_BYTES_MAX = 1 << 20
 """How much of the end of a log is parsed, unless all of it is asked for."""

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from waggle.agents.races.race_status import is_race_running
-from waggle.ranking import candidates
-from waggle.space import LocalSpace
-from waggle.state import overview, runs, task_lists
-from waggle.state.agent_questions import AgentQuestion
-from waggle.state.fields import get_task_state_candidate
-from waggle.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.agents.records import runs
+from waggle.agents.records.agent_questions import AgentQuestion
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import task_lists
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.core.votes import candidates
+from waggle.interfaces.commands.status import overview
 
 MAX_TASKS_RANKED = 40
 """How many tasks with candidates are ranked."""

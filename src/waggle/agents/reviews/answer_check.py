@@ -10,21 +10,21 @@ import tempfile
 from msgspec import Struct
 
 from waggle.agents.reviews.check_errors import record_check_error
-from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.agents.runs.samples import format_conclusion
 from waggle.agents.runs.submission import format_exit_status
-from waggle.errors import WaggleError
-from waggle.ranking.ballot import BallotCandidate
-from waggle.ranking.checks import CONCLUSION, Check
-from waggle.sandbox.process import ProcessEnd
-from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import Task
+from waggle.base.errors import WaggleError
+from waggle.base.utils.process import read_last_lines
+from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.checks import CONCLUSION, Check
+from waggle.core.winners.chosen_answers import read_answer_text
+from waggle.isolation.sandbox.process import ProcessEnd
+from waggle.isolation.worktree import run_dirs
 from waggle.testrunner.runs import runner
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.testrunner.suites.recording import CHECKER
-from waggle.utils.process import read_last_lines
-from waggle.utils.text import sanitize_line, shorten_id
-from waggle.worktree import run_dirs
 
 _SHELL_COULD_NOT_START = frozenset({126, 127})
 _SIGNAL_STATUSES = range(129, 193)

@@ -11,28 +11,28 @@ from collections.abc import Callable, Sequence
 from msgspec import Struct
 
 from waggle.agents import command_lines
-from waggle.agents.events import EventName
 from waggle.agents.reviews.answer_check import ConclusionChecker
 from waggle.agents.reviews.answer_vote import BallotCollector, JudgeFailure
-from waggle.agents.runs.answer_states import choose_answer, record_state_after_evidence
-from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.ranking.answer_rule import QuestionAction, RuleProposal
-from waggle.ranking.answer_tally import JUDGE_SUFFIX
-from waggle.ranking.question_records import (
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import NAME_CHARS_MAX
+from waggle.base.utils.text import shorten_id
+from waggle.core.events import EventName
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.question_terms import is_counted
+from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.answer_rule import QuestionAction, RuleProposal
+from waggle.core.votes.answer_tally import JUDGE_SUFFIX
+from waggle.core.votes.question_records import (
     BALLOT_ANSWERS_MAX,
     JUDGES_MAX,
     BallotRequest,
     JudgeAnnouncement,
 )
-from waggle.ranking.votes import identify_voter
-from waggle.space import Draft, LocalSpace
-from waggle.state.question_terms import is_counted
-from waggle.state.tasks import Task, find_task
+from waggle.core.votes.votes import identify_voter
+from waggle.core.winners.answer_states import choose_answer, record_state_after_evidence
+from waggle.core.winners.chosen_answers import AnswerDecision, AnswerReader
 from waggle.testrunner.setup.environments import EnvironmentCache
-from waggle.utils.clock import NAME_CHARS_MAX
-from waggle.utils.text import shorten_id
 
 
 class QuestionStalledError(WaggleError):

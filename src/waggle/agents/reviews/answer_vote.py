@@ -11,23 +11,23 @@ from hashlib import blake2b
 from msgspec import Struct
 
 from waggle.agents import command_lines
-from waggle.agents.events import EventName
 from waggle.agents.reviews import reviewer
 from waggle.agents.reviews.judge_material import load_judge_material
-from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
 from waggle.agents.runs.run_context import prepare_for_agents
 from waggle.agents.runs.submission import format_exit_status
-from waggle.clients.output.answer_text import AnswerVote, find_vote_mark, parse_votes
-from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.ranking import votes
-from waggle.ranking.answer_tally import Conclusion
-from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import find_task
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.core.events import EventName
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import find_task
+from waggle.core.votes import votes
+from waggle.core.votes.answer_tally import Conclusion
+from waggle.core.winners.chosen_answers import read_answer_text
+from waggle.isolation.clients.output.answer_text import AnswerVote, find_vote_mark, parse_votes
+from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.testrunner.setup.environments import EnvironmentCache
-from waggle.utils.text import format_count, sanitize_line, shorten_id
 
 APPROVAL, ABSTENTION, REJECTION = 100, 50, 0
 _INCONSISTENT_REASON = "its votes changed with the order of the answers"

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import msgspec
 
-from waggle.errors import WaggleError
-from waggle.ranking.answer_choice import AnswerDecision
-from waggle.ranking.answer_rule import QuestionAction
-from waggle.space import LocalSpace
-from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.core.log.space import LocalSpace
+from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.answer_rule import QuestionAction
 
 
 def record_check_error(space: LocalSpace, task: str, answer: str, error: WaggleError) -> None:

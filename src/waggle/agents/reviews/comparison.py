@@ -13,20 +13,20 @@ from collections.abc import Callable, Collection, Iterator
 
 from msgspec.structs import replace
 
-from waggle.agents.runs.prompts import load_prompt_with_note
-from waggle.errors import WaggleError
-from waggle.ranking import comparisons
-from waggle.ranking.comparisons import Comparison, FailedTest
-from waggle.ranking.outcome import Outcome
-from waggle.ranking.review_order import list_owed_comparisons
-from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import Task, read_allowed_and_denied_globs
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import WITHHELD_TEXT
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.prompts import load_prompt_with_note
+from waggle.core.state.tasks import Task, read_allowed_and_denied_globs
+from waggle.core.votes import comparisons
+from waggle.core.votes.comparisons import Comparison, FailedTest
+from waggle.core.votes.outcome import Outcome
+from waggle.core.votes.review_order import list_owed_comparisons
 from waggle.testrunner.comparison import agreement
 from waggle.testrunner.comparison.contenders import Contender, list_uncompared_pairs
 from waggle.testrunner.comparison.cross_tests import CrossResult, CrossTester, DistinguishingTest
 from waggle.testrunner.suites.recording import CHECKER
 from waggle.testrunner.suites.suite_runner import SuiteRunner
-from waggle.utils.text import WITHHELD_TEXT
 
 
 async def compare_candidates(

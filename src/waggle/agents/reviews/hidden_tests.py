@@ -9,16 +9,16 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents.settings_files import HIDDEN_TESTS_FILE
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.ranking import candidates, checks
-from waggle.ranking.checks import HIDDEN_TEST_LABEL
-from waggle.space import LocalSpace
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import read_saved_file, write_private_file
+from waggle.base.utils.ids import get_writer_replica
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.votes import candidates, checks
+from waggle.core.votes.checks import HIDDEN_TEST_LABEL
+from waggle.isolation.worktree import commits
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.utils.files import read_saved_file, write_private_file
-from waggle.utils.ids import get_writer_replica
-from waggle.view.trust import get_trusted_replicas
-from waggle.worktree import commits
 
 
 class HiddenTests(Struct, frozen=True, kw_only=True):

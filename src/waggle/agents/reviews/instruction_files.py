@@ -6,12 +6,12 @@ import posixpath
 import re
 from collections.abc import Iterator, Sequence
 
-from waggle.clients import CLIENTS
-from waggle.git.locate import Repository
+from waggle.base.git.locate import Repository
+from waggle.base.utils.globs import filter_protected_paths
+from waggle.isolation.clients import CLIENTS
+from waggle.isolation.worktree import commits
+from waggle.isolation.worktree.diff import SENSITIVE_FILE_KINDS
 from waggle.testrunner.changes.checkout import read_tree_entries
-from waggle.utils.globs import filter_protected_paths
-from waggle.worktree import commits
-from waggle.worktree.diff import SENSITIVE_FILE_KINDS
 
 _GLOBS = (
     *(

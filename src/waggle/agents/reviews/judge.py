@@ -13,13 +13,13 @@ from msgspec import Struct
 
 from waggle.agents.reviews.reviewer import describe_output
 from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
-from waggle.clients.output import reply
-from waggle.clients.output.final_message import truncate_middle
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.ranking.tiebreak import Question
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import escape_invisible
+from waggle.core.log.format.entry import Agent
+from waggle.core.votes.tiebreak import Question
+from waggle.isolation.clients.output import reply
+from waggle.isolation.clients.output.final_message import truncate_middle
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.utils.text import escape_invisible
 
 JUDGE_TIMEOUT_S = 600.0
 EXPLANATION_CHARS_MAX = 1000

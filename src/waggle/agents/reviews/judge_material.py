@@ -9,8 +9,8 @@ from msgspec import Struct
 from waggle.agents.reviews import reviewer
 from waggle.agents.runs import answer_budget, task_text
 from waggle.agents.runs.answer_budget import ShownAnswer
-from waggle.space import LocalSpace
-from waggle.state.tasks import Task
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task
 
 
 class JudgeMaterial(Struct, frozen=True, kw_only=True):

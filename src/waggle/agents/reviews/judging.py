@@ -13,18 +13,20 @@ from collections.abc import Callable
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.agents.records.agent_questions import find_question
+from waggle.agents.records.runs import list_runs
 from waggle.agents.reviews import hidden_tests
 from waggle.agents.runs.rebases import add_unresolved_conflicts
 from waggle.agents.runs.submission import format_unfinished_reason
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.ranking.checks import HIDDEN_TEST_LABEL, MUTATED_TESTS
-from waggle.ranking.verdicts import Verdict, read_verdicts
-from waggle.space import LocalSpace
-from waggle.state.agent_questions import find_question
-from waggle.state.runs import list_runs
-from waggle.state.tasks import Task, read_allowed_and_denied_globs
-from waggle.store.journal import Written
+from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import get_writer_replica
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.journal import Written
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import Task, read_allowed_and_denied_globs
+from waggle.core.votes.checks import HIDDEN_TEST_LABEL, MUTATED_TESTS
+from waggle.core.votes.verdicts import Verdict, read_verdicts
 from waggle.testrunner.changes.stray_files import load_stray_files, may_ask_for_script
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites import baselines, recording
@@ -39,8 +41,6 @@ from waggle.testrunner.verdicts.gate import (
 )
 from waggle.testrunner.verdicts.skipped_commands import list_skipped_commands
 from waggle.testrunner.verdicts.verdict import Evidence
-from waggle.utils.ids import get_writer_replica
-from waggle.view.trust import get_trusted_replicas
 
 HIDDEN_TESTS_FAIL = "hidden tests fail"
 ENVIRONMENTS_DIR = "set-up-environments"

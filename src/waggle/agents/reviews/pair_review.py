@@ -20,18 +20,18 @@ from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, load_prompt_diff
 from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
 from waggle.agents.runs.task_text import list_answer_files
-from waggle.clients.output import reply
-from waggle.git.locate import Repository
-from waggle.log.entry import Agent
-from waggle.ranking.comparisons import ASSERTION_CHARS_MAX, Comparison
-from waggle.ranking.outcome import Outcome
-from waggle.ranking.review_order import Pair, find_pair_to_review
-from waggle.ranking.rivals import get_side
-from waggle.ranking.verdicts import format_verdict, iter_evidence_lines
-from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import Task
+from waggle.base.git.locate import Repository
+from waggle.base.utils.text import sanitize_line
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.core.votes.comparisons import ASSERTION_CHARS_MAX, Comparison
+from waggle.core.votes.outcome import Outcome
+from waggle.core.votes.review_order import Pair, find_pair_to_review
+from waggle.core.votes.rivals import get_side
+from waggle.core.votes.verdicts import format_verdict, iter_evidence_lines
+from waggle.isolation.clients.output import reply
 from waggle.testrunner.setup.environments import EnvironmentCache
-from waggle.utils.text import sanitize_line
 
 PAIRS_MAX = 4
 """The most pairs that one call reviews, which is enough for a tie of five. Each takes 2 queries."""

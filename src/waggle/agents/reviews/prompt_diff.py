@@ -6,11 +6,11 @@ import enum
 import re
 from collections.abc import Collection, Sequence
 
-from waggle.git.locate import Repository
+from waggle.base.git.locate import Repository
+from waggle.base.utils.text import format_truncated_list
+from waggle.isolation.worktree.diff import build_patch, split_patch_by_file
 from waggle.testrunner.changes.generated_files import list_generated_files
 from waggle.testrunner.changes.path_classifier import is_test_path
-from waggle.utils.text import format_truncated_list
-from waggle.worktree.diff import build_patch, split_patch_by_file
 
 DIFF_CHARS_MAX = 60_000
 """A longer diff is truncated, so that the prompt still fits in a command-line argument."""

@@ -6,12 +6,12 @@ import os
 from collections.abc import Callable, Sequence
 
 from waggle.agents.reviews import judging
-from waggle.log.entry import Agent
-from waggle.ranking import candidates
-from waggle.ranking.ballot import BallotCandidate
-from waggle.ranking.verdicts import Verdict
-from waggle.state.tasks import Task
-from waggle.store.journal import Written
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.journal import Written
+from waggle.core.state.tasks import Task
+from waggle.core.votes import candidates
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.verdicts import Verdict
 from waggle.testrunner.comparison import differential
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites import recording

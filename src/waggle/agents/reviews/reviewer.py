@@ -9,33 +9,42 @@ from collections.abc import Callable, Sequence
 from msgspec import Struct
 
 from waggle.agents import command_lines
+from waggle.agents.records.agent_questions import list_questions
+from waggle.agents.records.steering import list_task_messages
 from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.reviews.prompt_diff import load_prompt_diff
-from waggle.agents.runs import prompts
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX
 from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
 from waggle.agents.runs.rebases import apply_change
 from waggle.agents.runs.submission import format_exit_status
 from waggle.agents.runs.task_text import load_prompt_with_answers
-from waggle.clients.output import reply
-from waggle.clients.output.final_message import split_follow_ups, truncate_middle
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.log.entry import Agent
-from waggle.ranking.briefings import Risk, parse_risk
-from waggle.ranking.candidate_entries import FOLLOW_UP_CHARS_MAX, FOLLOW_UPS_MAX, REPORT_CHARS_MAX
-from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict, iter_evidence_lines
-from waggle.ranking.votes import Vote
-from waggle.secretscan.scanner import scan_text
-from waggle.space import Draft, LocalSpace
-from waggle.state.agent_questions import list_questions
-from waggle.state.steering import list_task_messages
-from waggle.state.tasks import Task
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.secretscan.scanner import scan_text
+from waggle.base.utils.text import format_truncated_list, sanitize_line
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import prompts
+from waggle.core.state.tasks import Task
+from waggle.core.votes.briefings import Risk, parse_risk
+from waggle.core.votes.candidate_entries import (
+    FOLLOW_UP_CHARS_MAX,
+    FOLLOW_UPS_MAX,
+    REPORT_CHARS_MAX,
+)
+from waggle.core.votes.verdicts import (
+    REASON_CHARS_MAX,
+    Verdict,
+    format_verdict,
+    iter_evidence_lines,
+)
+from waggle.core.votes.votes import Vote
+from waggle.isolation.clients.output import reply
+from waggle.isolation.clients.output.final_message import split_follow_ups, truncate_middle
+from waggle.isolation.worktree import commits
+from waggle.isolation.worktree.diff import PROMPT_DIFF_CHARS_MAX
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.utils.text import format_truncated_list, sanitize_line
-from waggle.view.trust import get_trusted_replicas
-from waggle.worktree import commits
-from waggle.worktree.diff import PROMPT_DIFF_CHARS_MAX
 
 DROPPED_REASON = "(its reason may hold a secret and was dropped)"
 STDERR_REASON = "(its reason is on standard error, which stays in the log of its device)"

@@ -13,15 +13,15 @@ from collections.abc import Collection, Iterable
 
 from msgspec import Struct
 
-from waggle.git.locate import Repository
-from waggle.ranking import candidates
-from waggle.space import LocalSpace
-from waggle.state.task_lists import list_dependencies
-from waggle.state.tasks import Task
-from waggle.utils.files import write_file
-from waggle.worktree import commits
-from waggle.worktree.commits import ABSENT, open_common_git
-from waggle.worktree.undo_log import merge_three_way
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import write_file
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.task_lists import list_dependencies
+from waggle.core.state.tasks import Task
+from waggle.core.votes import candidates
+from waggle.isolation.worktree import commits
+from waggle.isolation.worktree.commits import ABSENT, open_common_git
+from waggle.isolation.worktree.undo_log import merge_three_way
 
 PUBLISHED_MAX = 20
 """The number of most recent candidates from this device that are considered."""

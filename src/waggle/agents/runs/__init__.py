@@ -19,14 +19,9 @@ streams           reads an agent's standard output and standard error
 client_sandbox    starts one in a sandbox with those settings
 denied_hosts      the hosts that the network allow-list denied to a run
 instructions      the instructions that clients get after the task
-prompts           stores prompts of any length
 task_text         the text that agents see, and the candidates made for another
 answer_budget     fits answers into a prompt, and passes the others as files
 answer_copies     gives an agent its copies of those files
-text_versions     the hashes of that text
-chosen_answers    reads which answer completes a task
-chosen_digests    spares it the questions earlier in a chain
-answer_states     records a choice, and the task's state
 samples           builds the entry for one answer
 steps             the tasks that devices have added for one call of `decide`
 reports           the claims, commit message or question that an agent reports
@@ -37,4 +32,5 @@ submission        what an agent submits at the end of its run
 publish           publishes work as a candidate
 change_warnings   the warnings that a candidate gets for what its change contains
 query             asks an agent a question and discards its changes
+agent_edits       what an agent changes in shared files
 """

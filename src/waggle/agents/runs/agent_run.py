@@ -9,8 +9,8 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from waggle.agents import command_lines
-from waggle.agents.events import Event, EventName
-from waggle.agents.runs import reports, schema_options, sessions
+from waggle.agents.records.runs import EndStatus, Run, RunEnd
+from waggle.agents.runs import agent_edits, reports, schema_options, sessions
 from waggle.agents.runs.checkpointer import Checkpointer
 from waggle.agents.runs.conversation import Conversation
 from waggle.agents.runs.denied_hosts import DeniedHosts
@@ -22,19 +22,18 @@ from waggle.agents.runs.submission import (
     NOTE_CHARS_MAX,
     Publish,
 )
-from waggle.sandbox import process
-from waggle.sandbox.base import ProgramStart
-from waggle.sandbox.network.gateway import NetworkGateway
-from waggle.sandbox.process import ProcessEnd
-from waggle.sandbox.services.run import ServiceRun
-from waggle.shared_files import agent_edits
-from waggle.space import Draft, LocalSpace
-from waggle.state.runs import EndStatus, Run, RunEnd
-from waggle.state.tasks import Task
-from waggle.utils.files import write_private_file
-from waggle.utils.waiting import finish_despite_cancellation
-from waggle.worktree import run_dirs
-from waggle.worktree.run_dirs import Worktree
+from waggle.base.utils.files import write_private_file
+from waggle.base.utils.waiting import finish_despite_cancellation
+from waggle.core.events import Event, EventName
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.isolation.sandbox import process
+from waggle.isolation.sandbox.base import ProgramStart
+from waggle.isolation.sandbox.network.gateway import NetworkGateway
+from waggle.isolation.sandbox.process import ProcessEnd
+from waggle.isolation.sandbox.services.run import ServiceRun
+from waggle.isolation.worktree import run_dirs
+from waggle.isolation.worktree.run_dirs import Worktree
 
 SUCCESS = ProcessEnd(exit=0, timed_out=False, duration_ms=0)
 _CONTEXT_EXCEEDED = (

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from waggle.utils.files import translate_write_errors, write_private_file
+from waggle.base.utils.files import translate_write_errors, write_private_file
 
 ANSWERS_CHARS_MAX = 300_000
 """The length of all answers in one prompt."""

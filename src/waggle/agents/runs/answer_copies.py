@@ -9,9 +9,9 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 
-from waggle.sandbox.base import Sandbox
-from waggle.utils.files import read_file, translate_write_errors
-from waggle.worktree import agent_home, run_dirs
+from waggle.base.utils.files import read_file, translate_write_errors
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.worktree import agent_home, run_dirs
 
 
 def copy_files_into_run(

@@ -6,7 +6,8 @@ import asyncio
 import glob
 import os
 
-from waggle.agents.runs import author_reports, reports, run_answers, uncaptured_files
+from waggle.agents.records.runs import EndStatus
+from waggle.agents.runs import agent_edits, author_reports, reports, run_answers, uncaptured_files
 from waggle.agents.runs.agent_run import SUCCESS, AgentRun
 from waggle.agents.runs.change_warnings import iter_change_warnings
 from waggle.agents.runs.checkpointer import NotSavedError
@@ -21,26 +22,24 @@ from waggle.agents.runs.submission import (
     format_exit_status,
     format_unfinished_reason,
 )
-from waggle.clients.output import answer_text, final_message
-from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS
-from waggle.clients.output.reply import ModelReply
-from waggle.clients.output.transcript_parser import MESSAGE_CHARS_MAX, sanitize_line
-from waggle.errors import WaggleError
-from waggle.git.subprocess_git import GitFailedError
-from waggle.ranking import candidates
-from waggle.sandbox import process, split_output
-from waggle.sandbox.process import ProcessEnd
-from waggle.sandbox.service_spec import ServiceError
-from waggle.shared_files import agent_edits
-from waggle.state.runs import EndStatus
-from waggle.utils.clock import OUTPUT_BYTES_MAX
-from waggle.utils.files import read_cache_file
-from waggle.utils.text import shorten_id
-from waggle.utils.waiting import finish_despite_cancellation
-from waggle.worktree import commits
-from waggle.worktree.commits import format_paths
-from waggle.worktree.messages import read_agent_message
-from waggle.worktree.run_dirs import Worktree
+from waggle.base.errors import WaggleError
+from waggle.base.git.subprocess_git import GitFailedError
+from waggle.base.utils.clock import OUTPUT_BYTES_MAX
+from waggle.base.utils.files import read_cache_file
+from waggle.base.utils.text import shorten_id
+from waggle.base.utils.waiting import finish_despite_cancellation
+from waggle.core.votes import candidates
+from waggle.isolation.clients.output import answer_text, final_message
+from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
+from waggle.isolation.clients.output.reply import ModelReply
+from waggle.isolation.clients.output.transcript_parser import MESSAGE_CHARS_MAX, sanitize_line
+from waggle.isolation.sandbox import process, split_output
+from waggle.isolation.sandbox.process import ProcessEnd
+from waggle.isolation.sandbox.service_spec import ServiceError
+from waggle.isolation.worktree import commits
+from waggle.isolation.worktree.commits import format_paths
+from waggle.isolation.worktree.messages import read_agent_message
+from waggle.isolation.worktree.run_dirs import Worktree
 
 
 class AttemptRunner(AgentRun):

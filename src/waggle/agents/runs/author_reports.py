@@ -8,16 +8,20 @@ import msgspec
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
-from waggle.agents.runs.prompts import format_blockquote
 from waggle.agents.runs.publish import Claims
-from waggle.clients.output.final_message import truncate_middle
-from waggle.ranking import candidates
-from waggle.ranking.briefings import Briefing, read_briefings
-from waggle.ranking.candidate_entries import FOLLOW_UP_CHARS_MAX, FOLLOW_UPS_MAX, REPORT_CHARS_MAX
-from waggle.space import LocalSpace
-from waggle.utils.ids import get_writer_replica
-from waggle.utils.text import format_count, remove_invisible, shorten_id
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import format_count, remove_invisible, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.prompts import format_blockquote
+from waggle.core.votes import candidates
+from waggle.core.votes.briefings import Briefing, read_briefings
+from waggle.core.votes.candidate_entries import (
+    FOLLOW_UP_CHARS_MAX,
+    FOLLOW_UPS_MAX,
+    REPORT_CHARS_MAX,
+)
+from waggle.isolation.clients.output.final_message import truncate_middle
 
 QUOTED_REPORTS_MAX = 12
 QUOTED_CHARS_MAX = 12_000

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from waggle.git.locate import Repository
-from waggle.state.tasks import Task
+from waggle.base.git.locate import Repository
+from waggle.base.utils.text import format_count
+from waggle.core.state.tasks import Task
+from waggle.isolation.worktree import capture
+from waggle.isolation.worktree.commits import format_paths
 from waggle.testrunner.changes.checkout import count_removed_test_files
 from waggle.testrunner.changes.stray_files import list_leftovers, load_stray_files
-from waggle.utils.text import format_count
-from waggle.worktree import capture
-from waggle.worktree.commits import format_paths
 
 
 def iter_change_warnings(

@@ -15,19 +15,19 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
+from waggle.agents.records.runs import Checkpoint, Run, get_checkpoint_ref, list_latest_checkpoints
 from waggle.agents.runs.side_commits import restore_newest_side_commit
-from waggle.errors import EnvironmentError, WaggleError  # noqa: A004
-from waggle.git.private_refs import delete_private_ref
-from waggle.log.entry import Agent
-from waggle.sandbox.base import Sandbox
-from waggle.space import Draft, LocalSpace
-from waggle.state.runs import Checkpoint, Run, get_checkpoint_ref, list_latest_checkpoints
-from waggle.state.tasks import Task
-from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.text import format_local_time
-from waggle.utils.waiting import wait_at_most
-from waggle.worktree import capture, commits, run_dirs
-from waggle.worktree.run_dirs import Worktree
+from waggle.base.errors import EnvironmentError, WaggleError  # noqa: A004
+from waggle.base.git.private_refs import delete_private_ref
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.text import format_local_time
+from waggle.base.utils.waiting import wait_at_most
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.worktree import capture, commits, run_dirs
+from waggle.isolation.worktree.run_dirs import Worktree
 
 FINAL_SAVE_ATTEMPTS = 6
 """How often the final checkpoint is tried. The delays double and add up to about 6 s."""

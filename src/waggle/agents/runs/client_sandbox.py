@@ -22,22 +22,22 @@ from waggle.agents.client_config.homes import redirect_config_dir_env_vars
 from waggle.agents.client_config.installer import HomeInstaller
 from waggle.agents.client_config.model_hosts import find_model_hosts
 from waggle.agents.logins.credentials import LoginManager
-from waggle.clients import get_client
-from waggle.clients.files import ClientConfig
-from waggle.git.locate import Repository
-from waggle.git.subprocess_git import Git
-from waggle.sandbox import forge_tokens, host_tools, mounts, scrubbing
-from waggle.sandbox.access_advice import Grant, advise_access
-from waggle.sandbox.base import ProgramStart, Sandbox
-from waggle.sandbox.network.gateway import NetworkGateway
-from waggle.sandbox.network.proxy_env import is_proxy_variable
-from waggle.sandbox.project_variables import add_variables
-from waggle.sandbox.services.run import ServiceRun
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.parsing import get_table
+from waggle.base.utils.text import sanitize_line
+from waggle.isolation.clients import get_client
+from waggle.isolation.clients.files import ClientConfig
+from waggle.isolation.sandbox import forge_tokens, host_tools, mounts, scrubbing
+from waggle.isolation.sandbox.access_advice import Grant, advise_access
+from waggle.isolation.sandbox.base import ProgramStart, Sandbox
+from waggle.isolation.sandbox.network.gateway import NetworkGateway
+from waggle.isolation.sandbox.network.proxy_env import is_proxy_variable
+from waggle.isolation.sandbox.project_variables import add_variables
+from waggle.isolation.sandbox.services.run import ServiceRun
+from waggle.isolation.worktree import agent_home, run_dirs
+from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.utils.parsing import get_table
-from waggle.utils.text import sanitize_line
-from waggle.worktree import agent_home, run_dirs
-from waggle.worktree.run_dirs import Worktree
 
 _GH_LOGINS = ".config/gh/hosts.yml"
 

@@ -11,23 +11,23 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from waggle.agents.command_lines import AgentCommand
+from waggle.agents.records.runs import Run, RunUsage
 from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.sessions import EarlierWork, subtract_billed
 from waggle.agents.runs.steering import RunBriefing
-from waggle.clients import get_client
-from waggle.clients.output.client_errors import ClientFailure
-from waggle.clients.output.transcript_parser import (
+from waggle.base.errors import WaggleError
+from waggle.base.utils.waiting import wait_at_most
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.isolation.clients import get_client
+from waggle.isolation.clients.output.client_errors import ClientFailure
+from waggle.isolation.clients.output.transcript_parser import (
     RESTART_LINE,
     TranscriptReader,
     TranscriptSummary,
 )
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.sandbox import capped_log, process
-from waggle.space import Draft, LocalSpace
-from waggle.state.runs import Run, RunUsage
-from waggle.utils.waiting import wait_at_most
-from waggle.worktree.run_dirs import Worktree
+from waggle.isolation.sandbox import capped_log, process
+from waggle.isolation.worktree.run_dirs import Worktree
 
 SILENCE_TIMEOUT_S = 300.0
 """By default, how long a client may wait for its model's first response, or keep retrying."""

@@ -8,10 +8,10 @@ from collections.abc import Callable
 
 import msgspec
 
-from waggle.sandbox.network.gateway import DENIED_HOSTS_MAX, NetworkGateway
-from waggle.sandbox.network.hosts import describe_denied_hosts
-from waggle.state.runs import Run
-from waggle.utils.files import read_cache_file, write_private_file
+from waggle.agents.records.runs import Run
+from waggle.base.utils.files import read_cache_file, write_private_file
+from waggle.isolation.sandbox.network.gateway import DENIED_HOSTS_MAX, NetworkGateway
+from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 
 
 class DeniedHosts:

@@ -6,15 +6,15 @@ import asyncio
 import os
 
 from waggle.agents import command_lines
+from waggle.agents.records.runs import EndStatus, Run
 from waggle.agents.runs import run_answers
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.instructions import build_endpoint_prompt
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.steering import RunBriefing, is_run_stopped
-from waggle.clients.endpoints.replies import EndpointFailure, EndpointReply
-from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS
-from waggle.sandbox.process import ProcessEnd
-from waggle.state.runs import EndStatus, Run
+from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
+from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
+from waggle.isolation.sandbox.process import ProcessEnd
 
 _DEVICE_DIGITS = 7
 """How much of a replica's id goes into the seeds of its samples."""

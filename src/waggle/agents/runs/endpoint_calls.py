@@ -11,13 +11,17 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.clients.endpoints import replies, requests
-from waggle.clients.endpoints.replies import EndpointFailure, EndpointReply
-from waggle.clients.endpoints.requests import ServerAddress
-from waggle.clients.endpoints.spec import ModelEndpoint
-from waggle.errors import WaggleError
-from waggle.sandbox.network.http_clients import CLIENT_HEADERS, create_tls_context, find_proxy
-from waggle.utils.http_times import read_retry_after_ms
+from waggle.base.errors import WaggleError
+from waggle.base.utils.http_times import read_retry_after_ms
+from waggle.isolation.clients.endpoints import replies, requests
+from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
+from waggle.isolation.clients.endpoints.requests import ServerAddress
+from waggle.isolation.clients.endpoints.spec import ModelEndpoint
+from waggle.isolation.sandbox.network.http_clients import (
+    CLIENT_HEADERS,
+    create_tls_context,
+    find_proxy,
+)
 
 CONNECT_TIMEOUT_S = 10
 RESPONSE_BYTES_MAX = 4 * 1024 * 1024

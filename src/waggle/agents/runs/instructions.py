@@ -7,19 +7,19 @@ from collections.abc import Sequence
 
 from waggle.agents import command_lines
 from waggle.agents.runs.task_text import find_text_before_answers
-from waggle.clients.output.answer_text import ANSWER_MARKER
-from waggle.clients.output.final_message import (
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import Task
+from waggle.isolation.clients.output.answer_text import ANSWER_MARKER
+from waggle.isolation.clients.output.final_message import (
     CHANGES_MARKER,
     COMMIT_MARKER,
     FOLLOW_UP_MARKER,
     QUESTION_MARKER,
 )
-from waggle.sandbox.service_spec import Services
-from waggle.space import LocalSpace
-from waggle.state.forge import read_issue_links
-from waggle.state.tasks import Task
+from waggle.isolation.sandbox.service_spec import Services
 from waggle.testrunner.changes.commit_files import CommitFiles
-from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.records.forge import read_issue_links
 
 TEMPLATE_CHARS_MAX = 3000
 """A longer template leaves no room for answers in a commit message."""

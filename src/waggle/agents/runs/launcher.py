@@ -9,20 +9,20 @@ from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
+from waggle.agents.records.runs import Run
 from waggle.agents.runs import answer_copies, schema_options
 from waggle.agents.runs.client_sandbox import wrap_client_command
 from waggle.agents.runs.instructions import describe_answer_format, describe_services
 from waggle.agents.runs.reports import REPORT_FILE
-from waggle.log.entry import Agent
-from waggle.sandbox.base import ProgramStart
-from waggle.sandbox.network.gateway import NetworkGateway
-from waggle.sandbox.services.run import ServiceRun
-from waggle.state.runs import Run
-from waggle.state.tasks import Task
+from waggle.core.log.format.entry import Agent
+from waggle.core.state.tasks import Task
+from waggle.isolation.sandbox.base import ProgramStart
+from waggle.isolation.sandbox.network.gateway import NetworkGateway
+from waggle.isolation.sandbox.services.run import ServiceRun
+from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.changes.relative_paths import strip_leading_cd
 from waggle.testrunner.runs.missing_files import describe_missing_files
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.worktree.run_dirs import Worktree
 
 PORTS_PER_AGENT = 10
 """The number of ports that each agent gets for its own servers."""

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from waggle.git.locate import Repository
-from waggle.space import LocalSpace
-from waggle.state.runs import Checkpoint, get_checkpoint_ref, list_latest_checkpoints
-from waggle.state.tasks import Task
-from waggle.worktree import commits
+from waggle.agents.records.runs import Checkpoint, get_checkpoint_ref, list_latest_checkpoints
+from waggle.base.git.locate import Repository
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.isolation.worktree import commits
 
 
 def derive_run_name(agent: str) -> str:

@@ -10,24 +10,24 @@ from msgspec import Struct
 from msgspec.structs import asdict, replace
 
 from waggle.agents.runs import samples
-from waggle.agents.runs.chosen_answers import AnswerReader
-from waggle.clients.output.final_message import CUT_MARK, truncate_middle
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.log.entry import Agent, encode_canonical
-from waggle.ranking import candidates
-from waggle.ranking.candidate_entries import FOLLOW_UP_CHARS_MAX
-from waggle.ranking.candidates import Candidate
-from waggle.ranking.verdicts import Verdict
-from waggle.space import Draft, LocalSpace
-from waggle.state.answers import AnswersUsed
-from waggle.state.branch import split_candidates
-from waggle.state.tasks import Task, find_task
-from waggle.store.journal import Written
-from waggle.utils.clock import ENTRY_BYTES_MAX
-from waggle.utils.parsing import format_byte_limit
-from waggle.worktree import commits
-from waggle.worktree.diff import measure_change
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.clock import ENTRY_BYTES_MAX
+from waggle.base.utils.parsing import format_byte_limit
+from waggle.core.log.format.entry import Agent, encode_canonical
+from waggle.core.log.journal.journal import Written
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.answers import AnswersUsed
+from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes import candidates
+from waggle.core.votes.candidate_entries import FOLLOW_UP_CHARS_MAX
+from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.verdicts import Verdict
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.isolation.clients.output.final_message import CUT_MARK, truncate_middle
+from waggle.isolation.worktree import commits
+from waggle.isolation.worktree.diff import measure_change
+from waggle.workqueue.records.branch import split_candidates
 
 _BODY_BYTES_MAX = ENTRY_BYTES_MAX - 4096
 """Leaves room for the fields that every entry has."""

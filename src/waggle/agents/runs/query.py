@@ -14,32 +14,32 @@ from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
+from waggle.agents.records.query_costs import AskEnd
 from waggle.agents.runs import answer_copies
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.streams import read_stream
-from waggle.clients.output.client_errors import PAUSING_ERROR_KINDS, ClientFailure
-from waggle.clients.output.erasures import apply_erasures
-from waggle.clients.output.final_message import (
+from waggle.base.utils.files import remove_if_present, write_file
+from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS, ClientFailure
+from waggle.isolation.clients.output.erasures import apply_erasures
+from waggle.isolation.clients.output.final_message import (
     MESSAGE_CHARS_MAX,
     WHOLE_MESSAGE_CHARS_MAX,
     strip_terminal_controls,
     truncate_middle,
 )
-from waggle.clients.output.reply import FindMark, ModelReply, find_no_mark
-from waggle.clients.output.transcript_parser import TranscriptReader, TranscriptSummary
-from waggle.sandbox import capped_log, process, split_output
-from waggle.sandbox.base import ProgramStart
-from waggle.sandbox.network.gateway import NetworkGateway
-from waggle.sandbox.network.hosts import describe_denied_hosts
-from waggle.sandbox.process import ProcessEnd
-from waggle.sandbox.services.run import ServiceRun
-from waggle.state.query_costs import AskEnd
+from waggle.isolation.clients.output.reply import FindMark, ModelReply, find_no_mark
+from waggle.isolation.clients.output.transcript_parser import TranscriptReader, TranscriptSummary
+from waggle.isolation.sandbox import capped_log, process, split_output
+from waggle.isolation.sandbox.base import ProgramStart
+from waggle.isolation.sandbox.network.gateway import NetworkGateway
+from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
+from waggle.isolation.sandbox.process import ProcessEnd
+from waggle.isolation.sandbox.services.run import ServiceRun
+from waggle.isolation.worktree import agent_home, run_dirs
+from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.utils.files import remove_if_present, write_file
-from waggle.worktree import agent_home, run_dirs
-from waggle.worktree.run_dirs import Worktree
 
 ANSWER_BYTES_MAX = 256 * 1024
 """The maximum number of bytes that are read from an answer."""

@@ -10,15 +10,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.merge.tree_merge import MergeCache, NewCommit, write_commits
-from waggle.ranking import candidates
-from waggle.space import LocalSpace
-from waggle.state.runs import list_rebase_runs
+from waggle.agents.records.runs import list_rebase_runs
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.votes import candidates
+from waggle.isolation.merge.tree_merge import MergeCache, NewCommit, write_commits
+from waggle.isolation.worktree import commits
 from waggle.testrunner.verdicts.verdict import Evidence
-from waggle.view.trust import get_trusted_replicas
-from waggle.worktree import commits
 
 _SEPARATOR = b"======="
 _MARKER = re.compile(rb"(?m)^(?:[<>|]{7} [^\r\n]*|<{7}|>{7}|={7})(?=\r?$)")

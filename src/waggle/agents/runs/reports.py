@@ -5,25 +5,25 @@ from __future__ import annotations
 import msgspec
 
 from waggle.agents import command_lines
-from waggle.agents.runs.publish import Claims
-from waggle.clients.output import final_message
-from waggle.log.entry import Agent
-from waggle.ranking.candidate_entries import MESSAGE_CHARS_MAX
-from waggle.space import Draft, LocalSpace
-from waggle.state.agent_questions import (
+from waggle.agents.records.agent_questions import (
     QUESTION_CHARS_MAX,
     QUESTION_NOTE_PREFIX,
     RunQuestion,
     find_question,
 )
-from waggle.state.runs import Run
-from waggle.utils.parsing import (
+from waggle.agents.records.runs import Run
+from waggle.agents.runs.publish import Claims
+from waggle.base.utils.parsing import (
     InputLimitError,
     decode_json,
     format_byte_limit,
 )
-from waggle.utils.text import shorten_id
-from waggle.worktree import agent_home
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.votes.candidate_entries import MESSAGE_CHARS_MAX
+from waggle.isolation.clients.output import final_message
+from waggle.isolation.worktree import agent_home
 
 REPORT_FILE = ".waggle-report.json"
 """The file in an agent's home directory that $WAGGLE_REPORT names."""

@@ -10,20 +10,20 @@ from msgspec.structs import replace
 
 from waggle.agents.runs import reports, samples
 from waggle.agents.runs.agent_run import AgentRun
-from waggle.agents.runs.chosen_answers import read_answer_text
 from waggle.agents.runs.publish import AuthorKind, publish_answer, require_answer_size
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.streams import read_stream
 from waggle.agents.runs.task_text import find_outdated_candidates
-from waggle.clients.output import answer_text, final_message
-from waggle.clients.output.reply import ModelReply, ReplyMessage
-from waggle.clients.reply_schemas import unwrap_value
-from waggle.errors import WaggleError
-from waggle.ranking import candidates, conclusions
-from waggle.ranking.answer_choice import is_answer
-from waggle.ranking.ballot import BallotCandidate, read_ballot
-from waggle.state.tasks import find_task
-from waggle.utils.clock import OUTPUT_BYTES_MAX
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import OUTPUT_BYTES_MAX
+from waggle.core.state.tasks import find_task
+from waggle.core.votes import candidates, conclusions
+from waggle.core.votes.answer_choice import is_answer
+from waggle.core.votes.ballot import BallotCandidate, read_ballot
+from waggle.core.winners.chosen_answers import read_answer_text
+from waggle.isolation.clients.output import answer_text, final_message
+from waggle.isolation.clients.output.reply import ModelReply, ReplyMessage
+from waggle.isolation.clients.reply_schemas import unwrap_value
 
 
 class Reply(Struct, frozen=True):

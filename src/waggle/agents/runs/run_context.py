@@ -9,9 +9,9 @@ from msgspec import Struct
 
 from waggle.agents.command_lines import is_endpoint
 from waggle.agents.logins.credentials import LoginManager
+from waggle.agents.records.runs import Run
 from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
-from waggle.log.entry import Agent
-from waggle.state.runs import Run
+from waggle.core.log.format.entry import Agent
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
 

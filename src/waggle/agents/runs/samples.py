@@ -7,15 +7,15 @@ from hashlib import blake2b
 
 from msgspec.structs import replace
 
-from waggle.clients.output.answer_text import locate_answer
-from waggle.log.entry import Agent
-from waggle.ranking import answer_schemas, conclusions
-from waggle.ranking.answer_choice import ANSWER_FILE
-from waggle.ranking.ballot import BallotCandidate
-from waggle.ranking.candidates import Candidate
-from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import Task
-from waggle.store.journal import Written
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.journal import Written
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.core.votes import answer_schemas, conclusions
+from waggle.core.votes.answer_choice import ANSWER_FILE
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.candidates import Candidate
+from waggle.isolation.clients.output.answer_text import locate_answer
 
 INLINE_ANSWER_BYTES_MAX = 8 * 1024
 """An answer of this size fits into an entry, even if JSON has to escape every character."""

@@ -8,12 +8,12 @@ import os
 from msgspec.structs import replace
 
 from waggle.agents.command_lines import AgentCommand
-from waggle.clients import get_client
-from waggle.clients.base import PROMPT_PLACEHOLDER
-from waggle.clients.reply_schemas import wrap_schema
-from waggle.sandbox.base import Sandbox
-from waggle.worktree import agent_home
-from waggle.worktree.run_dirs import Worktree
+from waggle.isolation.clients import get_client
+from waggle.isolation.clients.base import PROMPT_PLACEHOLDER
+from waggle.isolation.clients.reply_schemas import wrap_schema
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.worktree import agent_home
+from waggle.isolation.worktree.run_dirs import Worktree
 
 SCHEMA_FILE = ".waggle-schema.json"
 """The file in an agent's home directory for a client that reads its schema from one."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import contextlib
 
-from waggle.clients import get_client
-from waggle.clients.output.transcript_parser import TranscriptReader
-from waggle.utils.text import format_size, sanitize_line
-from waggle.worktree import agent_home
+from waggle.base.utils.text import format_size, sanitize_line
+from waggle.isolation.clients import get_client
+from waggle.isolation.clients.output.transcript_parser import TranscriptReader
+from waggle.isolation.worktree import agent_home
 
 SESSION_FILE_BYTES_MAX = 32 * 1024 * 1024
 

@@ -12,12 +12,12 @@ import os
 
 from msgspec import Struct
 
-from waggle.clients import get_client
-from waggle.clients.output.transcript_parser import TranscriptSummary
-from waggle.space import LocalSpace
-from waggle.state.runs import Run, list_runs
-from waggle.worktree import agent_home, run_dirs
-from waggle.worktree.run_dirs import Worktree
+from waggle.agents.records.runs import Run, list_runs
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.clients import get_client
+from waggle.isolation.clients.output.transcript_parser import TranscriptSummary
+from waggle.isolation.worktree import agent_home, run_dirs
+from waggle.isolation.worktree.run_dirs import Worktree
 
 SESSION_BYTES_MAX = 64 * 1024 * 1024
 """A larger conversation is not saved, and a follow-up run starts a new one."""

@@ -15,16 +15,16 @@ from collections.abc import Collection, Iterator, Sequence
 
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository, find_repository
-from waggle.git.subprocess_git import Git
-from waggle.sandbox import ignored_files
-from waggle.sandbox.base import Sandbox
-from waggle.utils.clock import CONTENT_BYTES_HARD_MAX
-from waggle.utils.process import run_process
-from waggle.worktree import capture, commits, nested_repos
-from waggle.worktree.commits import open_common_git
-from waggle.worktree.run_dirs import TreeGit, Worktree
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository, find_repository
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX
+from waggle.base.utils.process import run_process
+from waggle.isolation.sandbox import ignored_files
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.worktree import capture, commits, nested_repos
+from waggle.isolation.worktree.commits import open_common_git
+from waggle.isolation.worktree.run_dirs import TreeGit, Worktree
 
 GIT_TIMEOUT_S = 60.0
 """The time limit for a git command in one of the agent's repositories."""

@@ -16,18 +16,19 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.runs import answer_budget, prompts, task_text
+from waggle.agents.records import steering
+from waggle.agents.records.runs import Run
+from waggle.agents.runs import answer_budget, task_text
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
-from waggle.clients.output.final_message import truncate_middle
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state import steering
-from waggle.state.runs import Run
-from waggle.state.tasks import Task, find_task
-from waggle.utils.files import read_cache_file, write_private_file
-from waggle.utils.waiting import wait_at_most
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import read_cache_file, write_private_file
+from waggle.base.utils.waiting import wait_at_most
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import prompts
+from waggle.core.state.tasks import Task, find_task
+from waggle.isolation.clients.output.final_message import truncate_middle
 
 POLL_INTERVAL_S = 0.3
 """How often a running attempt looks at the log."""

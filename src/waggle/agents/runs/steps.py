@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from waggle.agents.runs.chosen_answers import AnswerReader
-from waggle.ranking import candidates
-from waggle.ranking.question_records import list_counted_answers
-from waggle.state import task_lists
-from waggle.state.tasks import Task, list_tasks_by_id
-from waggle.utils.ids import get_writer_replica
-from waggle.utils.text import shorten_id
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import task_lists
+from waggle.core.state.tasks import Task, list_tasks_by_id
+from waggle.core.votes import candidates
+from waggle.core.votes.question_records import list_counted_answers
+from waggle.core.winners.chosen_answers import AnswerReader
 
 if TYPE_CHECKING:
-    from waggle.space import LocalSpace
+    from waggle.core.log.space import LocalSpace
 
 
 def list_step_tasks(space: LocalSpace, step: str) -> list[Task]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 
-from waggle.clients.output.erasures import apply_erasures
-from waggle.clients.output.final_message import CUT_MARK, WHOLE_MESSAGE_CHARS_MAX
-from waggle.clients.output.transcript_parser import LAST_LINES, sanitize_line
+from waggle.isolation.clients.output.erasures import apply_erasures
+from waggle.isolation.clients.output.final_message import CUT_MARK, WHOLE_MESSAGE_CHARS_MAX
+from waggle.isolation.clients.output.transcript_parser import LAST_LINES, sanitize_line
 
 
 def read_stream(path: str, bytes_max: int = WHOLE_MESSAGE_CHARS_MAX) -> str:

@@ -9,13 +9,14 @@ import os
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from waggle.agents.runs import answer_budget, prompts
+from waggle.agents.runs import answer_budget
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX, ShownAnswer
-from waggle.agents.runs.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.state import prompts
+from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 
 if TYPE_CHECKING:
-    from waggle.space import LocalSpace
-    from waggle.state.tasks import Task
+    from waggle.core.log.space import LocalSpace
+    from waggle.core.state.tasks import Task
 
 OUTDATED_REASON = (
     "out of date: the task was edited or got a message or a new answer since it was made"

@@ -13,14 +13,14 @@ from collections.abc import Collection, Sequence
 import msgspec
 
 from waggle.agents.runs import side_commits
-from waggle.git.locate import Repository
-from waggle.sandbox import ignored_files
-from waggle.sandbox.base import Sandbox
-from waggle.utils.files import read_cache_file, remove_if_present, write_private_file
-from waggle.utils.text import format_truncated_list
-from waggle.worktree import capture
-from waggle.worktree.commits import to_display_path
-from waggle.worktree.run_dirs import Worktree
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import read_cache_file, remove_if_present, write_private_file
+from waggle.base.utils.text import format_truncated_list
+from waggle.isolation.sandbox import ignored_files
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.worktree import capture
+from waggle.isolation.worktree.commits import to_display_path
+from waggle.isolation.worktree.run_dirs import Worktree
 
 NAMES_SHOWN_MAX = 5
 """The maximum number of names that are listed for each kind of work."""

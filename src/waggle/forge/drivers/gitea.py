@@ -7,6 +7,7 @@ from functools import cached_property, partial
 from typing import Literal
 from urllib.parse import quote
 
+from waggle.base.utils.text import sanitize_line
 from waggle.forge.drivers import gitea_schema as schema
 from waggle.forge.drivers.base import HttpDriver
 from waggle.forge.drivers.gitea_history import EditHistory
@@ -25,7 +26,6 @@ from waggle.forge.model import (
     format_repository_id,
 )
 from waggle.forge.traits import ForgeTraits
-from waggle.utils.text import sanitize_line
 
 LABEL_UPDATE_LAG_MS = 2000
 """Labelling sets the event's time and the issue's time separately, in whole seconds."""

@@ -8,9 +8,9 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from waggle.base.utils.model import Model
 from waggle.forge.errors import ForgeError, ForgeFailure
 from waggle.forge.http import HttpClient
-from waggle.utils.model import Model
 
 T = TypeVar("T")
 

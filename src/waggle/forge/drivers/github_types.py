@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from waggle.utils.model import Model
+from waggle.base.utils.model import Model
 
 
 def to_ms(time: datetime | None) -> int:

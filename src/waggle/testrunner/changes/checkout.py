@@ -15,18 +15,18 @@ from sys import intern
 
 from msgspec import Struct
 
-from waggle.git.locate import Repository
-from waggle.ranking.checks import PATHS_MAX
-from waggle.secretscan.scanner import scan_text
-from waggle.state.tasks import WorkPaths
+from waggle.base.git.locate import Repository
+from waggle.base.secretscan.scanner import scan_text
+from waggle.base.utils.spelling import fold_path
+from waggle.core.state.tasks import WorkPaths
+from waggle.core.votes.checks import PATHS_MAX
+from waggle.isolation.worktree import commits
+from waggle.isolation.worktree.commits import LINK, SUBMODULE, read_blobs, to_display_path
 from waggle.testrunner.changes import path_classifier, script_deps
 from waggle.testrunner.changes.path_classifier import PathClassifier, PathKind
 from waggle.testrunner.changes.relative_paths import parse_leading_cd
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.project_files import collect_parent_dirs, list_parent_dirs
-from waggle.utils.spelling import fold_path
-from waggle.worktree import commits
-from waggle.worktree.commits import LINK, SUBMODULE, read_blobs, to_display_path
 
 PATH_CHARS_MAX = 120
 """Maximum length of a path in a check. Longer paths are truncated at the start."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from waggle.git.locate import Repository
+from waggle.base.git.locate import Repository
+from waggle.isolation.worktree import commits
 from waggle.testrunner.changes.checkout import read_tree_entries
 from waggle.testrunner.ecosystems.packages.formats import FILE_BYTES_MAX
-from waggle.worktree import commits
 
 BATCH_BYTES_MAX = 8 * FILE_BYTES_MAX
 

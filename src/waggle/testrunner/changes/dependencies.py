@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 
-from waggle.git.locate import Repository
+from waggle.base.git.locate import Repository
+from waggle.isolation.worktree import commits
 from waggle.testrunner.changes.commit_files import read_blobs
 from waggle.testrunner.ecosystems.packages.formats import find_format, read_dependencies
-from waggle.worktree import commits
 
 _PACKAGE_NAME = re.compile(r"[\w@][\w@./:~+-]{0,213}", re.ASCII)
 """Names come from a candidate and end up in reports, so nothing else is listed."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from waggle.git.locate import Repository
+from waggle.base.git.locate import Repository
+from waggle.isolation.worktree import commits
 from waggle.testrunner.changes.commit_files import read_blobs
-from waggle.worktree import commits
 
 
 class FileEdit(Struct, frozen=True):

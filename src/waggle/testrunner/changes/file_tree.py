@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from posixpath import splitext
 
+from waggle.isolation.worktree.commits import LINK, SUBMODULE
 from waggle.testrunner.changes.checkout import Files
 from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES
-from waggle.worktree.commits import LINK, SUBMODULE
 
 BATCH_FILES_MAX = 500
 """The most files that are read with one request. A tree keeps up to twice as many."""

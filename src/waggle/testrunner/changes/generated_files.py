@@ -7,8 +7,8 @@ import posixpath
 import re
 from collections.abc import Collection
 
-from waggle.git.locate import Repository
-from waggle.git.subprocess_git import Git
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import Git
 from waggle.testrunner.changes.file_edits import FileEdit, read_file_edits
 from waggle.testrunner.changes.path_classifier import LOCK_FILES
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 import functools
 from collections.abc import Iterable, Mapping, Sequence
 
-from waggle.git.locate import Repository
-from waggle.state.tasks import WorkPaths
+from waggle.base.git.locate import Repository
+from waggle.core.state.tasks import WorkPaths
+from waggle.isolation.worktree import commits
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.file_tree import FileTree
 from waggle.testrunner.changes.summary import ChangeSummary, Content, TreeChange
 from waggle.testrunner.ecosystems.placeholders import add_placeholders
-from waggle.worktree import commits
 
 CACHED_COMMITS = 8
 

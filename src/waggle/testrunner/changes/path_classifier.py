@@ -16,12 +16,12 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Literal
 
-from waggle.state.tasks import WorkPaths
+from waggle.base.utils.globs import compile_globs, filter_matching_paths, filter_protected_paths
+from waggle.core.state.tasks import WorkPaths
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import BaseTree
 from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS
 from waggle.testrunner.ecosystems.project_files import CACHED_PATHS_MAX, list_parent_dirs
-from waggle.utils.globs import compile_globs, filter_matching_paths, filter_protected_paths
 
 PathKind = Literal["opened", "work", "merge", "test", "driver", "hidden"]
 """How a changed path is treated in a test run.

@@ -9,12 +9,12 @@ import os
 import re
 import shlex
 
+from waggle.base.utils.files import iter_parent_dirs
 from waggle.testrunner.ecosystems import MARKERS, TOOLS
 from waggle.testrunner.ecosystems.readers.shell import (
     SimpleCommand,
     parse_script,
 )
-from waggle.utils.files import iter_parent_dirs
 
 PATH_WORD = re.compile(r"[\w.@+/-]+")
 TASK_RUNNERS = [

@@ -10,8 +10,8 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Literal
 
-from waggle.git.locate import Repository
-from waggle.state.tasks import Task
+from waggle.base.git.locate import Repository
+from waggle.core.state.tasks import Task
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.file_edits import FileEdit, read_file_edits
 from waggle.testrunner.changes.path_classifier import (

@@ -15,7 +15,9 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.state.tasks import WorkPaths
+from waggle.base.utils.globs import filter_matching_paths, filter_protected_paths
+from waggle.core.state.tasks import WorkPaths
+from waggle.isolation.worktree.commits import to_display_path
 from waggle.testrunner.changes import checkout, path_classifier
 from waggle.testrunner.changes.checkout import TreeEntry
 from waggle.testrunner.changes.command_trace import trace_commands
@@ -28,8 +30,6 @@ from waggle.testrunner.ecosystems.inspection.comments import (
 )
 from waggle.testrunner.ecosystems.inspection.settings import list_changed_keys
 from waggle.testrunner.ecosystems.project_files import collect_parent_dirs
-from waggle.utils.globs import filter_matching_paths, filter_protected_paths
-from waggle.worktree.commits import to_display_path
 
 _IMPORT = re.compile(rb"(?m)^(?:import|from|use) [^\n;({]*(?:[({][^(){}]*[)}][^\n;]*)?;?")
 Content = TreeEntry | bytes | None

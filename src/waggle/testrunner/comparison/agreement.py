@@ -12,8 +12,8 @@ from itertools import pairwise
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.git.locate import Repository
-from waggle.ranking.comparisons import AgreementLevel
+from waggle.base.git.locate import Repository
+from waggle.core.votes.comparisons import AgreementLevel
 from waggle.testrunner.changes import checkout, path_classifier
 from waggle.testrunner.changes.file_edits import FileEdit, read_file_edits
 from waggle.testrunner.changes.stray_files import find_stray_files

@@ -7,10 +7,10 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from itertools import accumulate
 
-from waggle.git.locate import Repository
+from waggle.base.git.locate import Repository
+from waggle.isolation.worktree.commits import get_object_sizes, read_blobs
 from waggle.testrunner.ecosystems.calls import Language, Sources
 from waggle.testrunner.suites.selection import drop_files_that_did_not_run, get_module_name
-from waggle.worktree.commits import get_object_sizes, read_blobs
 
 TEST_BYTES_MAX = 200_000
 """Once this much of the base's tests is searched, no further file is. Parsing them is slow."""

@@ -7,11 +7,11 @@ from itertools import combinations
 
 from msgspec import Struct
 
-from waggle.ranking import ballot, candidates, comparisons
-from waggle.ranking.verdicts import Verdict
-from waggle.space import LocalSpace
-from waggle.state.tasks import find_task
-from waggle.view.trust import get_trusted_replicas
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import find_task
+from waggle.core.votes import ballot, candidates, comparisons
+from waggle.core.votes.verdicts import Verdict
 
 COMPARED_MAX = 12
 """Maximum number of candidates that are compared. The work grows with its square."""

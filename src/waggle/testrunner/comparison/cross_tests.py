@@ -13,9 +13,11 @@ from collections.abc import Set as AbstractSet
 
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
-from waggle.state.tasks import WorkPaths
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.core.state.tasks import WorkPaths
+from waggle.isolation.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.isolation.worktree.commits import get_tree_id
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.comparison.contenders import Contender
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
@@ -36,8 +38,6 @@ from waggle.testrunner.suites.suite_run import (
     format_command_as_test_name,
 )
 from waggle.testrunner.suites.suite_runner import Reuse, SuiteRunner, TestedTree
-from waggle.utils.model import Model
-from waggle.worktree.commits import get_tree_id
 
 _CODE_IN_PROSE = re.compile(r"`[^`\n]+`|\b\w++(?=\()|\b(?=\w*?(?:_|[a-z][A-Z]))\w+")
 """What a task's text marks as a name: by backticks, a call, an underscore or camel case."""

@@ -11,12 +11,16 @@ from itertools import groupby
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.ranking import candidates, tiebreak
-from waggle.ranking.tiebreak import Question, Value, find_best_question
-from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import Task
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import read_first_bytes
+from waggle.base.utils.text import format_count
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.core.votes import candidates, tiebreak
+from waggle.core.votes.tiebreak import Question, Value, find_best_question
+from waggle.isolation.worktree import run_dirs
+from waggle.isolation.worktree.commits import SUBMODULE, list_file_changes
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.comparison.call_sources import collect_sources
 from waggle.testrunner.ecosystems import ECOSYSTEMS
@@ -31,10 +35,6 @@ from waggle.testrunner.ecosystems.calls import (
 from waggle.testrunner.runs import runner, shared_ports
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.suites import baselines, recording
-from waggle.utils.files import read_first_bytes
-from waggle.utils.text import format_count
-from waggle.worktree import run_dirs
-from waggle.worktree.commits import SUBMODULE, list_file_changes
 
 LANGUAGES = {
     ecosystem.probe_language.name: ecosystem.probe_language

@@ -14,11 +14,11 @@ from itertools import pairwise
 
 from msgspec import Struct, structs
 
+from waggle.base.utils.text import sanitize_line
 from waggle.testrunner.ecosystems.check_tools import CheckTool
 from waggle.testrunner.ecosystems.inspection import checks, tasks
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.readers.shell import join_path, parse_script
-from waggle.utils.text import sanitize_line
 
 DEPTH_MAX = 8
 """Maximum number of scripts that call one another."""

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from waggle.utils.parsing import get_nested, get_table
+from waggle.base.utils.parsing import get_nested, get_table
 
 VALUES_MAX = 256
 """Maximum number of labels, and of values of a matrix, that are read. GitHub allows no more."""

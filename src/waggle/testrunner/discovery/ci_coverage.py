@@ -10,11 +10,11 @@ from typing import Literal, TypeAlias
 
 from msgspec import Struct, structs
 
+from waggle.base.utils.text import sanitize_line
 from waggle.testrunner.discovery import step_matching
 from waggle.testrunner.discovery.ci_workflows import CiJob, CiStep
 from waggle.testrunner.discovery.containers import list_job_containers
 from waggle.testrunner.ecosystems.servers import parse_url
-from waggle.utils.text import sanitize_line
 
 NAME_CHARS_MAX = 50
 """Maximum length of the part of a key that names a step."""

@@ -14,9 +14,9 @@ from typing import Any
 
 from msgspec import Struct
 
+from waggle.base.utils.parsing import get_nested, get_table, parse_yaml
 from waggle.testrunner.discovery import ci_conditions
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.utils.parsing import get_nested, get_table, parse_yaml
 
 FILES_MAX = 100
 """Maximum number of workflows, and of included files, that are parsed."""

@@ -14,8 +14,9 @@ from typing import Any
 
 from msgspec import Struct, structs
 
-from waggle.sandbox.host_tools import is_within
-from waggle.secretscan.local_values import parse_env_file
+from waggle.base.secretscan.local_values import parse_env_file
+from waggle.base.utils.parsing import get_nested, get_table, parse_yaml
+from waggle.isolation.sandbox.host_tools import is_within
 from waggle.testrunner.discovery.ci_workflows import (
     ITEMS_MAX,
     as_list,
@@ -25,7 +26,6 @@ from waggle.testrunner.discovery.ci_workflows import (
 )
 from waggle.testrunner.ecosystems import servers
 from waggle.testrunner.ecosystems.project_files import AUXILIARY_DIR, Project, is_skipped_path
-from waggle.utils.parsing import get_nested, get_table, parse_yaml
 
 SERVICES_MAX = 100
 """Maximum number of services in all compose files."""

@@ -9,7 +9,7 @@ from itertools import islice
 
 from msgspec import Struct
 
-from waggle.sandbox.service_spec import USUAL_PORTS
+from waggle.isolation.sandbox.service_spec import USUAL_PORTS
 from waggle.testrunner.discovery.ci_workflows import (
     ITEMS_MAX,
     CiJob,

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct, structs
 
+from waggle.base.utils.text import sanitize_line
 from waggle.testrunner.changes.relative_paths import prepend_cd, strip_leading_cd
 from waggle.testrunner.discovery import step_matching
 from waggle.testrunner.discovery.check_trace import CheckTracer, mark_as_checks
@@ -23,7 +24,6 @@ from waggle.testrunner.ecosystems.inspection import checks, tasks
 from waggle.testrunner.ecosystems.packages import scripts
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.readers.shell import SimpleCommand, join_path, parse_script
-from waggle.utils.text import sanitize_line
 
 COMMAND_CHARS_MAX = 500
 SCRIPTS_MAX = 30

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from itertools import islice
 from typing import TypeAlias
 
-from waggle.sandbox.service_spec import USUAL_PORTS
+from waggle.isolation.sandbox.service_spec import USUAL_PORTS
 from waggle.testrunner.discovery import ci_workflows
 from waggle.testrunner.discovery.compose_files import ComposeFiles, parse_variables
 from waggle.testrunner.discovery.containers import (

@@ -17,7 +17,7 @@ from xml.etree import ElementTree as ET
 
 import msgspec
 
-from waggle.utils.parsing import (
+from waggle.base.utils.parsing import (
     parse_python_source,
     parse_toml,
 )

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from itertools import islice
 
-from waggle.utils.files import read_first_bytes
-from waggle.utils.parsing import (
+from waggle.base.utils.files import read_first_bytes
+from waggle.base.utils.parsing import (
     get_table,
     parse_json,
     parse_toml,

@@ -12,8 +12,8 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.utils.files import read_file, write_file
-from waggle.utils.parsing import (
+from waggle.base.utils.files import read_file, write_file
+from waggle.base.utils.parsing import (
     InputLimitError,
     read_limited,
 )

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct
 
-from waggle.sandbox.service_spec import USUAL_PORTS
-from waggle.secretscan.local_values import is_secret_name
+from waggle.base.secretscan.local_values import is_secret_name
+from waggle.isolation.sandbox.service_spec import USUAL_PORTS
 
 TEXT_CHARS_MAX = 64 * 1024
 VALUE_CHARS_MAX = 300

@@ -23,12 +23,7 @@ from urllib.parse import quote
 import msgspec
 from msgspec import Struct
 
-from waggle.sandbox import host_tools, mounts
-from waggle.sandbox.base import Sandbox
-from waggle.sandbox.cloning import copy_path, translate_copy_errors
-from waggle.sandbox.file_trees import list_tree
-from waggle.testrunner.ecosystems.packages import compiled
-from waggle.utils.files import (
+from waggle.base.utils.files import (
     iter_parent_dirs,
     list_dir_if_present,
     read_cache_file,
@@ -36,8 +31,13 @@ from waggle.utils.files import (
     write_file,
     write_private_file,
 )
-from waggle.worktree.commits import open_common_git
-from waggle.worktree.run_dirs import Worktree, is_path_free, remove_run_dir
+from waggle.isolation.sandbox import host_tools, mounts
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.cloning import copy_path, translate_copy_errors
+from waggle.isolation.sandbox.file_trees import list_tree
+from waggle.isolation.worktree.commits import open_common_git
+from waggle.isolation.worktree.run_dirs import Worktree, is_path_free, remove_run_dir
+from waggle.testrunner.ecosystems.packages import compiled
 
 _LOCK = threading.Lock()
 """Keeps a cache from being replaced while it is copied. A directory belongs to one process."""

@@ -11,10 +11,10 @@ from collections.abc import Iterable
 import msgspec
 from msgspec import Struct, field
 
-from waggle.space import LocalSpace
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.core.log.space import LocalSpace
 from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 from waggle.testrunner.runs.results import TestResults
-from waggle.utils.files import read_cache_file, write_cache_file
 
 CHANGED_OUTCOMES_MAX = 5000
 """Maximum number of outcomes that are stored for one command."""

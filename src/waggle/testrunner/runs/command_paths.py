@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 
 _PATH_START = r"(?:(?<![\w./~-])|(?<=\s-[A-Z]))"
 """A path may not continue a longer path, but may follow an option: -I/home/ann/include."""

@@ -19,7 +19,7 @@ from types import MappingProxyType
 
 from msgspec import structs
 
-from waggle.sandbox.access_advice import Grant, advise_access
+from waggle.isolation.sandbox.access_advice import Grant, advise_access
 from waggle.testrunner.discovery.detect import find_any_test_file, find_test_command
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import (

@@ -8,10 +8,10 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
-from waggle.git.locate import Repository
-from waggle.sandbox import mounts
-from waggle.sandbox.ignored_files import is_generated_dir
-from waggle.sandbox.symlinks import is_package_environment
+from waggle.base.git.locate import Repository
+from waggle.isolation.sandbox import mounts
+from waggle.isolation.sandbox.ignored_files import is_generated_dir
+from waggle.isolation.sandbox.symlinks import is_package_environment
 from waggle.testrunner.changes.path_classifier import is_test_path
 from waggle.testrunner.ecosystems.build_output import (
     COMPILED_SUFFIXES,

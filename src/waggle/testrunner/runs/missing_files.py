@@ -11,16 +11,16 @@ import shlex
 from collections.abc import Iterator
 from itertools import islice
 
-from waggle.sandbox import mounts
-from waggle.sandbox.access_advice import Grant, advise_access
-from waggle.sandbox.base import Sandbox
-from waggle.sandbox.host_tools import is_too_broad_to_expose, is_within
-from waggle.sandbox.withheld import describe_path, format_withheld
-from waggle.state.tasks import Task
+from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.state.tasks import Task
+from waggle.isolation.sandbox import mounts
+from waggle.isolation.sandbox.access_advice import Grant, advise_access
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.host_tools import is_too_broad_to_expose, is_within
+from waggle.isolation.sandbox.withheld import describe_path, format_withheld
+from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.changes.commit_files import CommitFiles, read_blobs
 from waggle.testrunner.ecosystems.packages.formats import is_manifest
-from waggle.utils.text import sanitize_line, shorten_id
-from waggle.worktree.run_dirs import Worktree
 
 WORDS_MAX = 5000
 """How many words of each form are looked up for one text."""

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from waggle.base.utils.text import sanitize_line
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.runs import reporting
 from waggle.testrunner.runs.reporting import ReportingMode
 from waggle.testrunner.runs.results import TestResults
-from waggle.utils.text import sanitize_line
 
 COMMAND_CHARS_MAX = 80
 

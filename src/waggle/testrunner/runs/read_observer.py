@@ -15,7 +15,10 @@ import os
 import tempfile
 from collections.abc import Container, Iterable, Iterator
 
-from waggle.sandbox import mounts
+from waggle.base.utils.files import read_file
+from waggle.isolation.sandbox import mounts
+from waggle.isolation.worktree.run_dirs import Worktree
+from waggle.isolation.worktree.run_refs import read_target_refs
 from waggle.testrunner.ecosystems.build_output import COMPILED_SUFFIXES, may_load_without_read
 from waggle.testrunner.ecosystems.project_files import collect_parent_dirs, list_parent_dirs
 from waggle.testrunner.runs.ignored_code import (
@@ -26,9 +29,6 @@ from waggle.testrunner.runs.ignored_code import (
     may_be_generated,
 )
 from waggle.testrunner.runs.reads import FileReads, has_source_suffix
-from waggle.utils.files import read_file
-from waggle.worktree.run_dirs import Worktree
-from waggle.worktree.run_refs import read_target_refs
 
 UNREAD_TIME_NS = 10**18
 """The access time of an unread file. With `relatime`, a read replaces any time this old."""

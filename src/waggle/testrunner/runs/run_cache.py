@@ -21,16 +21,16 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle import __version__
-from waggle.sandbox import mounts
-from waggle.testrunner.ecosystems.inspection.runners import is_static_check
-from waggle.testrunner.runs.runner import TestEnvironment, TestPlan, TestRun
-from waggle.utils.files import (
+from waggle.base.utils.files import (
     list_dir_if_present,
     prune_cache,
     read_cache_file,
     remove_if_present,
     write_cache_file,
 )
+from waggle.isolation.sandbox import mounts
+from waggle.testrunner.ecosystems.inspection.runners import is_static_check
+from waggle.testrunner.runs.runner import TestEnvironment, TestPlan, TestRun
 
 RUN_CACHE_NOTES = "run-cache"
 ENTRIES_MAX = 64

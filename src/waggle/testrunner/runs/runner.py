@@ -17,15 +17,26 @@ from hashlib import blake2b
 import msgspec
 from msgspec import Struct
 
-from waggle.git.locate import Repository
-from waggle.sandbox import ignored_files, mounts, process, scrubbing
-from waggle.sandbox.base import Sandbox
-from waggle.sandbox.network.gateway import NetworkGateway
-from waggle.sandbox.process import ProcessEnd
-from waggle.sandbox.project_variables import add_variables
-from waggle.sandbox.services.run import ServiceRun
-from waggle.sandbox.withheld import find_suspects, find_suspects_in_project, format_withheld
-from waggle.state.tasks import WorkPaths
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import remove_if_present
+from waggle.base.utils.parsing import InputLimitError
+from waggle.base.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
+from waggle.base.utils.user_dirs import get_home_dir
+from waggle.core.state.tasks import WorkPaths
+from waggle.isolation.sandbox import ignored_files, mounts, process, scrubbing
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.network.gateway import NetworkGateway
+from waggle.isolation.sandbox.process import ProcessEnd
+from waggle.isolation.sandbox.project_variables import add_variables
+from waggle.isolation.sandbox.services.run import ServiceRun
+from waggle.isolation.sandbox.withheld import (
+    find_suspects,
+    find_suspects_in_project,
+    format_withheld,
+)
+from waggle.isolation.worktree import run_dirs
+from waggle.isolation.worktree.run_dirs import Worktree
+from waggle.isolation.worktree.run_refs import RunTarget
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.checkout import TestCommit
 from waggle.testrunner.ecosystems import ECOSYSTEMS
@@ -41,13 +52,6 @@ from waggle.testrunner.runs.reads import FileReads
 from waggle.testrunner.runs.reporting import ReportingMode
 from waggle.testrunner.runs.reporting.junit import write_start_marker
 from waggle.testrunner.runs.results import TestResults
-from waggle.utils.files import remove_if_present
-from waggle.utils.parsing import InputLimitError
-from waggle.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
-from waggle.utils.user_dirs import get_home_dir
-from waggle.worktree import run_dirs
-from waggle.worktree.run_dirs import Worktree
-from waggle.worktree.run_refs import RunTarget
 
 OUTPUT_LINES_MAX = 20_000
 """Maximum number of output lines that are parsed for test results."""
@@ -425,7 +429,7 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
     """
     remove_if_present(log)  # left by an earlier, unfinished run
     # The code under test is an agent's, so it must not act as the operator either
-    # (store/operator_key.py).
+    # (journal/operator_key.py).
     variables = {**env.environ, **(extra_env or {}), "WAGGLE_RUN": "exam"}
     if gateway is None:
         variables = await asyncio.to_thread(_build_offline_variables, env, tree) | variables

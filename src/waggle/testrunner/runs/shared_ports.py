@@ -18,11 +18,11 @@ from typing import TypeVar
 
 import psutil
 
-from waggle.errors import WaggleError
-from waggle.sandbox.base import Sandbox
-from waggle.sandbox.strays import PID_FILE_VARIABLE
-from waggle.utils.debug import log_debug
-from waggle.utils.files import translate_write_errors, try_lock
+from waggle.base.errors import WaggleError
+from waggle.base.utils.debug import log_debug
+from waggle.base.utils.files import translate_write_errors, try_lock
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.strays import PID_FILE_VARIABLE
 
 T = TypeVar("T")
 

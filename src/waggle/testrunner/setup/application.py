@@ -11,16 +11,16 @@ from collections.abc import Callable
 from functools import partial
 from typing import NoReturn
 
-from waggle.errors import WaggleError
-from waggle.sandbox.base import Sandbox
-from waggle.sandbox.network import proxy
-from waggle.sandbox.network.connector import Stream
-from waggle.sandbox.service_spec import TrySettings
-from waggle.sandbox.services.run import ServiceRun
+from waggle.base.errors import WaggleError
+from waggle.base.utils.ports import find_free_port
+from waggle.base.utils.process import read_last_lines
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.network import proxy
+from waggle.isolation.sandbox.network.connector import Stream
+from waggle.isolation.sandbox.service_spec import TrySettings
+from waggle.isolation.sandbox.services.run import ServiceRun
 from waggle.testrunner.runs import runner
 from waggle.testrunner.setup.environments import ERROR_CHARS_MAX, ERROR_LINES_MAX
-from waggle.utils.ports import find_free_port
-from waggle.utils.process import read_last_lines
 
 PROBE_INTERVAL_S = 0.1
 """How often an application that is starting is checked for having opened its port."""

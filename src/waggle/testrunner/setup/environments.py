@@ -19,14 +19,23 @@ from collections.abc import AsyncIterator, Callable, Container, Iterable, Sequen
 import msgspec
 from msgspec import Struct
 
-from waggle.errors import FailedError
-from waggle.sandbox import mounts, process, withheld
-from waggle.sandbox.access_advice import Grant, advise_access
-from waggle.sandbox.base import Sandbox
-from waggle.sandbox.network.gateway import NetworkGateway
-from waggle.sandbox.network.hosts import explain_denied_hosts
-from waggle.sandbox.scratch_dir import ScratchDir
-from waggle.sandbox.symlinks import is_package_environment
+from waggle.base.errors import FailedError
+from waggle.base.utils.files import (
+    list_dir_if_present,
+    read_cache_file,
+    remove_if_present,
+    write_cache_file,
+)
+from waggle.base.utils.process import read_last_lines
+from waggle.isolation.sandbox import mounts, process, withheld
+from waggle.isolation.sandbox.access_advice import Grant, advise_access
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.network.gateway import NetworkGateway
+from waggle.isolation.sandbox.network.hosts import explain_denied_hosts
+from waggle.isolation.sandbox.scratch_dir import ScratchDir
+from waggle.isolation.sandbox.symlinks import is_package_environment
+from waggle.isolation.worktree import run_dirs
+from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.ecosystems.base import Blocker, format_first_path_and_count
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.build_cache import BuildCache
@@ -34,15 +43,6 @@ from waggle.testrunner.runs.run_cache import RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.setup_plans import SetupPlan, SetupPlanner
 from waggle.testrunner.setup.shared_checkout import SharedCheckout
-from waggle.utils.files import (
-    list_dir_if_present,
-    read_cache_file,
-    remove_if_present,
-    write_cache_file,
-)
-from waggle.utils.process import read_last_lines
-from waggle.worktree import run_dirs
-from waggle.worktree.run_dirs import Worktree
 
 SETUP_TIMEOUT_S = 1800.0
 SETUP_ATTEMPTS = 2

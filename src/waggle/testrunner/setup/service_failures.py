@@ -13,12 +13,12 @@ import tempfile
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from waggle.errors import WaggleError
-from waggle.sandbox.service_spec import ServiceError
-from waggle.sandbox.services.run import ServiceRun
+from waggle.base.errors import WaggleError
+from waggle.isolation.sandbox.service_spec import ServiceError
+from waggle.isolation.sandbox.services.run import ServiceRun
+from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.testrunner.runs import runner
 from waggle.testrunner.setup.environments import EnvironmentCache
-from waggle.worktree.run_dirs import remove_run_dir
 
 T = TypeVar("T")
 START_TIMEOUT_S = 1800.0

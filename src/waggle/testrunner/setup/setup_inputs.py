@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 
+from waggle.isolation.worktree.commits import LINK, SUBMODULE
 from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES
 from waggle.testrunner.ecosystems.packages import installers, scripts
@@ -25,7 +26,6 @@ from waggle.testrunner.ecosystems.readers.shell import (
     SUBSTITUTION,
     parse_script,
 )
-from waggle.worktree.commits import LINK, SUBMODULE
 
 STEPS_MAX = 2000
 """A setup with more commands and files to follow depends on the whole tree."""

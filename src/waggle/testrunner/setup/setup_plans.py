@@ -14,8 +14,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.git.locate import Repository
-from waggle.git.subprocess_git import Git
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.files import read_file
 from waggle.testrunner.changes.commit_files import CommitFiles, read_blobs
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.packages.formats import (
@@ -30,7 +31,6 @@ from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.readers.shell import SCRIPT_CHARS_MAX
 from waggle.testrunner.runs.ignored_code import IgnoredCode, find_ignored_code
 from waggle.testrunner.setup.setup_inputs import SetupInputs, find_setup_inputs
-from waggle.utils.files import read_file
 
 USER_ENVIRONMENT_KEY = "0"
 PLANS_CACHED_MAX = 1024

@@ -16,13 +16,13 @@ from collections.abc import AsyncIterator
 
 from msgspec.structs import replace
 
-from waggle.sandbox import mounts
-from waggle.sandbox.scratch_dir import ScratchDir
+from waggle.isolation.sandbox import mounts
+from waggle.isolation.sandbox.scratch_dir import ScratchDir
+from waggle.isolation.worktree.commits import open_common_git
+from waggle.isolation.worktree.run_dirs import Worktree, remove_run_dir
 from waggle.testrunner.changes.checkout import read_tree_entries
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.worktree.commits import open_common_git
-from waggle.worktree.run_dirs import Worktree, remove_run_dir
 
 FILES_MIN = 3000
 """With fewer files, a checkout of its own costs a run little."""

@@ -10,7 +10,9 @@ from collections.abc import Set as AbstractSet
 import msgspec
 from msgspec import Struct
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.utils.process import read_last_lines
+from waggle.base.utils.text import format_count, format_test_names
 from waggle.testrunner.discovery.check_trace import explain_early_stop
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
@@ -25,8 +27,6 @@ from waggle.testrunner.suites import machine_failures, pass_history, visibility
 from waggle.testrunner.suites.excuses import format_known_failures
 from waggle.testrunner.suites.suite_run import SuiteRun, find_excusable_failures
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
-from waggle.utils.process import read_last_lines
-from waggle.utils.text import format_count, format_test_names
 
 NAMES_MAX = 3
 """The most tests that a warning names."""

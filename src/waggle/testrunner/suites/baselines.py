@@ -12,7 +12,10 @@ from collections.abc import Callable, Iterable
 import msgspec
 from msgspec import Struct, field
 
-from waggle.space import LocalSpace
+from waggle.base.utils.files import read_cache_file, remove_if_present, write_private_file
+from waggle.base.utils.process import read_last_lines
+from waggle.base.utils.text import format_count
+from waggle.core.log.space import LocalSpace
 from waggle.testrunner.runs import reporting, results
 from waggle.testrunner.runs.reads import FileReads
 from waggle.testrunner.runs.reporting import ReportingMode
@@ -28,9 +31,6 @@ from waggle.testrunner.runs.runner import (
     run_tests,
 )
 from waggle.testrunner.suites.suite_run import CommandResult
-from waggle.utils.files import read_cache_file, remove_if_present, write_private_file
-from waggle.utils.process import read_last_lines
-from waggle.utils.text import format_count
 
 BASELINE_FILE = "rehearsed"
 _FORMAT = 2

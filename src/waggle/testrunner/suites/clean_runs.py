@@ -9,11 +9,11 @@ from __future__ import annotations
 import asyncio
 import weakref
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_test_names
 from waggle.testrunner.setup.environments import SetupError
 from waggle.testrunner.suites.suite_run import find_broken_or_missing_tests
 from waggle.testrunner.suites.suite_runner import SuiteRunner
-from waggle.utils.text import format_test_names
 
 RETRY_DELAY_MS = 3_600_000
 """How long a suite does without clean runs after one was impossible, for example while offline."""

@@ -14,7 +14,7 @@ from collections.abc import Set as AbstractSet
 
 import msgspec
 
-from waggle.ranking.verdicts import NAME_CHARS_MAX, NAMES_MAX
+from waggle.core.votes.verdicts import NAME_CHARS_MAX, NAMES_MAX
 from waggle.testrunner.suites.suite_run import SuiteRun
 
 _DOTTED_NAME = re.compile(r"([\w.]+)\.\w+\.\w+")

@@ -7,8 +7,8 @@ from collections.abc import Collection
 
 import msgspec
 
-from waggle.space import LocalSpace
-from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.core.log.space import LocalSpace
 
 KNOWN_FLAKY_MAX = 1000
 """Beyond this many names, those that were flaky longest ago are forgotten."""

@@ -13,17 +13,17 @@ import re
 import tempfile
 from collections.abc import Collection
 
-from waggle.sandbox import ports, withheld
-from waggle.sandbox.access_advice import Grant, advise_access
-from waggle.sandbox.host_tools import is_within
+from waggle.base.utils.process import read_last_lines
+from waggle.base.utils.text import format_count, sanitize_line
+from waggle.isolation.sandbox import ports, withheld
+from waggle.isolation.sandbox.access_advice import Grant, advise_access
+from waggle.isolation.sandbox.host_tools import is_within
+from waggle.isolation.worktree import commits
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runs import environment_errors
 from waggle.testrunner.runs.runner import OUTPUT_LINES_MAX, TestEnvironment, TestRun
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree, list_rerun_commands
-from waggle.utils.process import read_last_lines
-from waggle.utils.text import format_count, sanitize_line
-from waggle.worktree import commits
 
 CONNECT_TIMEOUT_S = 2.0
 MISSING_FILES_CHECKED_MAX = 20

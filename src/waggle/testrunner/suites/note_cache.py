@@ -12,9 +12,9 @@ import weakref
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from waggle.space import LocalSpace
+from waggle.base.utils.files import prune_cache, try_lock
+from waggle.core.log.space import LocalSpace
 from waggle.testrunner.suites.baselines import BASELINE_FILE
-from waggle.utils.files import prune_cache, try_lock
 
 TIMINGS = ("test-runs", "test-runs.jsonl")
 """The note that lists every test run with its purpose and duration."""

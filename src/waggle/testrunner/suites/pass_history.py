@@ -11,11 +11,11 @@ from hashlib import blake2b
 import msgspec
 from msgspec import Struct
 
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.isolation.worktree import commits
 from waggle.testrunner.suites.excuses import find_failures_without_evidence
 from waggle.testrunner.suites.suite_run import SuiteRun, format_command_as_test_name
 from waggle.testrunner.suites.suite_runner import SuiteRunner
-from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.worktree import commits
 
 
 class _CommandHistory(Struct, frozen=True, kw_only=True):

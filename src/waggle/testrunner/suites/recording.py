@@ -6,17 +6,17 @@ import platform
 import sys
 from collections.abc import Sequence
 
-from waggle.log.entry import Agent
-from waggle.ranking.checks import FAILING_MAX, Check
-from waggle.space import Draft, LocalSpace
-from waggle.store.journal import Written
+from waggle.base.utils.process import hash_file
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.journal import Written
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.votes.checks import FAILING_MAX, Check
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.checkout import TestCommit
 from waggle.testrunner.runs import case_store, results
 from waggle.testrunner.runs.results import TestComparison, TestResults
 from waggle.testrunner.runs.runner import INVALID_RUN_STATUS, TestRun
 from waggle.testrunner.suites.baselines import load_baseline
-from waggle.utils.process import hash_file
 
 CHECKER = Agent(name="waggle-race")
 """The agent that records a race's checks. It is not an author, so its checks are trusted."""

@@ -18,11 +18,14 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.sandbox.process import ProcessEnd, kill_orphans
-from waggle.sandbox.service_spec import ServiceError
-from waggle.space import LocalSpace
-from waggle.state.tasks import WorkPaths
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_test_names
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import WorkPaths
+from waggle.isolation.sandbox.process import ProcessEnd, kill_orphans
+from waggle.isolation.sandbox.service_spec import ServiceError
+from waggle.isolation.worktree import commits
+from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
@@ -37,9 +40,6 @@ from waggle.testrunner.suites.baselines import BaselineRun
 from waggle.testrunner.suites.intended_failures import IntendedFailures, list_edited_tests
 from waggle.testrunner.suites.note_cache import TIMINGS, NoteLease
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
-from waggle.utils.text import format_test_names
-from waggle.worktree import commits
-from waggle.worktree.run_dirs import remove_run_dir
 
 CACHED_TREES_MAX = 64
 """The results of this many trees are kept in memory."""

@@ -7,14 +7,14 @@ import re
 from collections import Counter
 from collections.abc import Collection, Mapping
 
-from waggle.space import LocalSpace
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.worktree.commits import LINK, SUBMODULE
 from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.testrunner.changes.path_classifier import is_test_path
 from waggle.testrunner.changes.script_deps import find_script_dependencies
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import Ecosystem
 from waggle.testrunner.suites import baselines
-from waggle.worktree.commits import LINK, SUBMODULE
 
 FILES_MIN = 5
 """With fewer files, a language is probably just a script, a setting or some page styling."""

@@ -14,7 +14,9 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.state.tasks import WorkPaths
+from waggle.base.utils.text import format_count, format_truncated_list
+from waggle.core.state.tasks import WorkPaths
+from waggle.isolation.worktree import commits
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.testrunner.changes.path_classifier import is_test_path
@@ -37,8 +39,6 @@ from waggle.testrunner.runs.reads import (
 from waggle.testrunner.suites.clean_runs import wants_clean_run
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun
 from waggle.testrunner.suites.suite_runner import SuiteRunner
-from waggle.utils.text import format_count, format_truncated_list
-from waggle.worktree import commits
 
 CORRUPT_CONTENT = b")]} waggle corrupted this file to find out whether the tests use it\n"
 NAMES_MAX = 3

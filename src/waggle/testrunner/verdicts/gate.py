@@ -13,10 +13,11 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.ranking.verdicts import Verdict, VerdictRecord
-from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import WorkPaths
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import WITHHELD_TEXT
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import WorkPaths
+from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.testrunner.changes.dependencies import list_added_packages
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.changes.mutated_tests import MutatedTests
@@ -42,7 +43,6 @@ from waggle.testrunner.suites.suite_runner import Reuse, SuiteRunner, TestedTree
 from waggle.testrunner.suites.visibility import check_change_was_seen
 from waggle.testrunner.verdicts import mutation_check
 from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
-from waggle.utils.text import WITHHELD_TEXT
 
 _NO_MUTATION = (
     "not checked for code that subverts assertions: found no expected value that waggle can change"

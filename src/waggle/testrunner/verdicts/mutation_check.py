@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from itertools import islice
 
-from waggle.git.locate import Repository
+from waggle.base.git.locate import Repository
+from waggle.isolation.worktree.commits import list_file_changes, read_blobs
 from waggle.testrunner.changes import mutated_tests
 from waggle.testrunner.changes.mutated_tests import MutatedTests
 from waggle.testrunner.runs.results import TestResults
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites.selection import drop_files_that_did_not_run, get_module_name
 from waggle.testrunner.suites.suite_run import SuiteRun
-from waggle.worktree.commits import list_file_changes, read_blobs
 
 RELEVANT_FILES_MAX = 3
 """At most this many test files are mutated."""

@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection
 
-from waggle.state.tasks import WorkPaths
+from waggle.base.utils.globs import filter_protected_paths
+from waggle.core.state.tasks import WorkPaths
+from waggle.isolation.worktree import commits
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.suites.suite_run import SuiteRun
 from waggle.testrunner.suites.suite_runner import SuiteRunner
-from waggle.utils.globs import filter_protected_paths
-from waggle.worktree import commits
 
 
 async def list_skipped_commands(

@@ -13,7 +13,8 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.ranking.verdicts import (
+from waggle.base.utils.text import format_count, format_test_names, truncate_at_word
+from waggle.core.votes.verdicts import (
     NAME_CHARS_MAX,
     NAMES_MAX,
     NO_PROOF_REASON,
@@ -22,6 +23,7 @@ from waggle.ranking.verdicts import (
     Verdict,
     VerdictKind,
 )
+from waggle.isolation.worktree.commits import format_paths, to_display_path
 from waggle.testrunner.changes.stray_files import StrayKind, list_leftovers
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.ecosystems.inspection.runners import (
@@ -41,8 +43,6 @@ from waggle.testrunner.suites.suite_run import (
     format_command_as_test_name,
 )
 from waggle.testrunner.verdicts.unrun_tests import list_unrun_edits
-from waggle.utils.text import format_count, format_test_names, truncate_at_word
-from waggle.worktree.commits import format_paths, to_display_path
 
 RunName = Literal["base", "own", "old", "target", "target_base", "target_start", "probe"]
 """Which code runs with which tests:

@@ -8,14 +8,18 @@ from __future__ import annotations
 
 import sqlite3
 
-from waggle.space import LocalSpace
-from waggle.state.edit_rules import format_depends_command
-from waggle.state.effect_tasks import build_effect_key, list_all_dependencies, list_ordering_devices
-from waggle.state.task_entries import DEPENDS_MAX, SUPERSEDED_MAX, TaskEdit
-from waggle.state.task_lists import list_tasks_with_file_id
-from waggle.state.tasks import Task, list_tasks_by_id, read_dependency_gaps, read_task_fields
-from waggle.utils.ids import get_writer_replica
-from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.edit_rules import format_depends_command
+from waggle.core.state.effect_tasks import (
+    build_effect_key,
+    list_all_dependencies,
+    list_ordering_devices,
+)
+from waggle.core.state.task_entries import DEPENDS_MAX, SUPERSEDED_MAX, TaskEdit
+from waggle.core.state.task_lists import list_tasks_with_file_id
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_dependency_gaps, read_task_fields
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
 from waggle.workqueue.integration.line_copies import has_same_prerequisites, list_other_copies
 

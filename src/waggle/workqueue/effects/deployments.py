@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from waggle.errors import WaggleError
-from waggle.merge.tree_merge import MergeCache
-from waggle.ranking.candidates import get_origin
-from waggle.space import LocalSpace
-from waggle.state.effect_tasks import list_ordering_devices
-from waggle.state.effects import EffectReport, list_reports
-from waggle.utils.text import shorten_id
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.effect_tasks import list_ordering_devices
+from waggle.core.state.effects import EffectReport, list_reports
+from waggle.core.votes.candidates import get_origin
+from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 
 

@@ -5,23 +5,23 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Mapping, Sequence
 
-from waggle.ledger import requests
-from waggle.ledger.effects import Effect
-from waggle.ledger.once import compute_command_digest
-from waggle.ledger.requests import OfferedEffect
-from waggle.merge.tree_merge import MergeCache
-from waggle.ranking.candidates import get_origin, get_task_id
-from waggle.space import LocalSpace
-from waggle.state import effect_tasks, fields
-from waggle.state.answers import list_used_answers
-from waggle.state.branch import read_landing_records
-from waggle.state.effects import RecordedRequest, iter_unexpired_requests
-from waggle.state.start_gate import find_start_block
-from waggle.state.task_entries import Field
-from waggle.state.tasks import Task, find_task, read_task_fields
-from waggle.utils.ids import get_writer_replica
-from waggle.utils.text import shorten_id
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import shorten_id
+from waggle.core.ledger import requests
+from waggle.core.ledger.effects import Effect
+from waggle.core.ledger.once import compute_command_digest
+from waggle.core.ledger.requests import OfferedEffect
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import effect_tasks, fields
+from waggle.core.state.answers import list_used_answers
+from waggle.core.state.effects import RecordedRequest, iter_unexpired_requests
+from waggle.core.state.start_gate import find_start_block
+from waggle.core.state.task_entries import Field
+from waggle.core.state.tasks import Task, find_task, read_task_fields
+from waggle.core.votes.candidates import get_origin, get_task_id
+from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.effects.dependency_holds import explain_unclear_dependencies
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 from waggle.workqueue.effects.rule import (
@@ -31,8 +31,8 @@ from waggle.workqueue.effects.rule import (
     DependencyState,
     EffectFacts,
 )
+from waggle.workqueue.records.branch import read_landing_records
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.worktree.commits import open_common_git
 
 _CONFIRMING_OPTIONS: dict[Field, str] = {
     "depends": "`--depends TASK` or `--no-depends`",

@@ -16,17 +16,17 @@ from typing import IO
 
 from msgspec import Struct
 
-from waggle.errors import NotRunError, WaggleError
-from waggle.ledger import effects, factory, requests
-from waggle.ledger.command import read_tail
-from waggle.ledger.effects import Effect
-from waggle.ledger.locks import Lock
-from waggle.ledger.once import EffectDirectory, compute_command_digest
-from waggle.space import LocalSpace
-from waggle.state.effect_tasks import TASK_PREFIX, build_agent_name, build_key_prefix
-from waggle.utils.polling import iter_poll_intervals
-from waggle.utils.process import terminate_process
-from waggle.worktree import run_dirs
+from waggle.base.errors import NotRunError, WaggleError
+from waggle.base.utils.polling import iter_poll_intervals
+from waggle.base.utils.process import terminate_process
+from waggle.core.ledger import effects, factory, requests
+from waggle.core.ledger.command import read_tail
+from waggle.core.ledger.effects import Effect
+from waggle.core.ledger.locks import Lock
+from waggle.core.ledger.once import EffectDirectory, compute_command_digest
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.effect_tasks import TASK_PREFIX, build_agent_name, build_key_prefix
+from waggle.isolation.worktree import run_dirs
 
 LOCK_LEASE_S = 60
 LOCK_WAIT_S = 10.0

@@ -12,11 +12,11 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.git.locate import Repository
-from waggle.merge.tree_merge import MergeCache
+from waggle.base.git.locate import Repository
+from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration.branch import parse_trailers
 from waggle.workqueue.integration.commit_message import CANDIDATE_TRAILER
-from waggle.worktree.commits import open_common_git
 
 ChangePresence = Literal["present", "reverted", "missing"]
 _REVERT_NOTE = re.compile(r"^This reverts commit ([0-9a-f]{40,64})", re.MULTILINE)

@@ -6,10 +6,10 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.ledger.effects import Effect, format_resolve_commands
-from waggle.state.effects import TaskEffectState
-from waggle.state.start_gate import StartBlock
-from waggle.utils.text import shorten_id
+from waggle.base.utils.text import shorten_id
+from waggle.core.ledger.effects import Effect, format_resolve_commands
+from waggle.core.state.effects import TaskEffectState
+from waggle.core.state.start_gate import StartBlock
 
 DependencyState = Literal[
     "met", "unfinished", "gone", "unlanded", "removed", "reverted", "foreign_state",

@@ -13,30 +13,29 @@ from functools import cache, partial
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.ledger import factory, requests
-from waggle.ledger.effects import Effect
-from waggle.ledger.once import acquire_file_lock
-from waggle.ledger.requests import OfferedEffect
-from waggle.log.entry import Agent, Body
-from waggle.merge.tree_merge import MergeCache
-from waggle.ranking.candidates import get_origin
-from waggle.space import Draft, LocalSpace
-from waggle.state import claims, effect_tasks, fields
-from waggle.state.answers import AnswersUsed
-from waggle.state.assignees import matches_assignee
-from waggle.state.branch import split_candidates
-from waggle.state.effects import (
+from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import get_writer_name
+from waggle.core.ledger import factory, requests
+from waggle.core.ledger.effects import Effect
+from waggle.core.ledger.once import acquire_file_lock
+from waggle.core.ledger.requests import OfferedEffect
+from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.accepted_vector import join_accepted_head_ids
+from waggle.core.state import claims, effect_tasks, fields
+from waggle.core.state.answers import AnswersUsed
+from waggle.core.state.assignees import matches_assignee
+from waggle.core.state.effects import (
     MESSAGE_CHARS_MAX,
     WITHIN_S_MAX,
     EffectReport,
     EffectRequest,
     list_reports,
 )
-from waggle.state.task_lists import list_assigned_tasks, list_open_assigned_tasks
-from waggle.state.tasks import Task, read_task_fields
-from waggle.utils.ids import get_writer_name
-from waggle.view.accepted_vector import join_accepted_head_ids
+from waggle.core.state.task_lists import list_assigned_tasks, list_open_assigned_tasks
+from waggle.core.state.tasks import Task, read_task_fields
+from waggle.core.votes.candidates import get_origin
+from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.effects.dependency_holds import build_dependency_link
 from waggle.workqueue.effects.facts import FactReader, build_request_values, explain_invalid_order
 from waggle.workqueue.effects.launcher import Launcher
@@ -44,6 +43,7 @@ from waggle.workqueue.effects.rule import EffectDecision, EffectFacts, decide_ef
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
+from waggle.workqueue.records.branch import split_candidates
 from waggle.workqueue.scheduling.snapshot import take_snapshot
 
 RETRY_DELAYS_MS = (10_000, 60_000, 300_000, 1_800_000)

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from waggle.ranking import rulings
-from waggle.ranking.answer_choice import AnswerDecision
+from waggle.core.votes import rulings
+from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.workqueue.integration.model import Attempt, QueuedTask
 
 

@@ -9,9 +9,9 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
-from waggle.ranking.verdicts import NAMES_MAX
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.core.votes.verdicts import NAMES_MAX
 from waggle.testrunner.ecosystems.inspection.runners import has_reported_tests_in_file
-from waggle.utils.clock import timestamp_to_millis
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 

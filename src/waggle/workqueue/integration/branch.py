@@ -24,11 +24,17 @@ from typing import TypedDict
 
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.merge.authorship import TRAILER_INDENT
-from waggle.merge.tree_merge import MemoryTree, MergeCache, MergeConflict, NewCommit, PathChange
-from waggle.utils.ids import get_writer_name
-from waggle.utils.text import format_test_names, format_truncated_list
+from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import get_writer_name
+from waggle.base.utils.text import format_test_names, format_truncated_list
+from waggle.isolation.merge.authorship import TRAILER_INDENT
+from waggle.isolation.merge.tree_merge import (
+    MemoryTree,
+    MergeCache,
+    MergeConflict,
+    NewCommit,
+    PathChange,
+)
 from waggle.workqueue.integration.commit_message import (
     CANDIDATE_TRAILER,
     REVERT_TRAILER,

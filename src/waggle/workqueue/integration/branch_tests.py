@@ -9,9 +9,11 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.space import LocalSpace
-from waggle.state.branch import FAILING_MAX, QUEUE_RULES, TreeCheck
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.text import format_count, format_test_names
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.worktree import commits
 from waggle.testrunner.runs.runner import TestEnvironment, parse_run_output
 from waggle.testrunner.runs.settings import Excuses, TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
@@ -27,14 +29,12 @@ from waggle.testrunner.suites.suite_run import (
     find_new_failures,
 )
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
-from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.utils.text import format_count, format_test_names
 from waggle.workqueue.integration.blame import list_unreviewed_skips
 from waggle.workqueue.integration.failure_holds import release_checked_candidates
 from waggle.workqueue.integration.failure_output import read_failure_output
 from waggle.workqueue.integration.loader import compute_tests_digest
 from waggle.workqueue.integration.model import BranchPrefix
-from waggle.worktree import commits
+from waggle.workqueue.records.branch import FAILING_MAX, QUEUE_RULES, TreeCheck
 
 COLLAPSE_RATIO = 2
 """A target that runs less than half of the tests that it ran before has collapsed."""

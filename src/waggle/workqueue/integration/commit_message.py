@@ -10,7 +10,7 @@ import re
 from collections.abc import Sequence
 from functools import lru_cache
 
-from waggle.merge import authorship
+from waggle.isolation.merge import authorship
 
 CANDIDATE_TRAILER, REVERT_TRAILER, AGENT_TRAILER = (
     authorship.CANDIDATE_TRAILER,

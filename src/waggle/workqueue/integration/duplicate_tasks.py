@@ -5,21 +5,21 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Callable, Iterable, Sequence
 
-from waggle.ledger.requests import list_offered_names
-from waggle.log.entry import Agent
-from waggle.ranking import candidates
-from waggle.space import Draft, LocalSpace
-from waggle.state import tasks
-from waggle.state.effects import list_reports
-from waggle.state.fields import list_current_writes
-from waggle.state.task_entries import SUPERSEDED_MAX, TaskRemove
-from waggle.state.task_lists import list_dependents, list_tasks_with_open_title
-from waggle.state.tasks import Task
-from waggle.taskfile.import_keys import read_import_keys
-from waggle.utils.grouping import group_by
-from waggle.utils.ids import get_writer_replica
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.ids import get_writer_replica
+from waggle.core.ledger.requests import list_offered_names
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import tasks
+from waggle.core.state.effects import list_reports
+from waggle.core.state.fields import list_current_writes
+from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskRemove
+from waggle.core.state.task_lists import list_dependents, list_tasks_with_open_title
+from waggle.core.state.tasks import Task
+from waggle.core.votes import candidates
 from waggle.workqueue.integration.line_copies import has_same_prerequisites
+from waggle.workqueue.taskfile.import_keys import read_import_keys
 
 
 def find_duplicate_tasks(space: LocalSpace, *, for_removal: bool = False) -> dict[str, str]:

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from waggle.ledger.requests import list_offered_names
-from waggle.space import LocalSpace
-from waggle.state.claims import list_active_claims
-from waggle.state.effect_tasks import build_agent_name
-from waggle.utils.ids import get_writer_name
+from waggle.base.utils.ids import get_writer_name
+from waggle.core.ledger.requests import list_offered_names
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.claims import list_active_claims
+from waggle.core.state.effect_tasks import build_agent_name
 from waggle.workqueue.integration.model import QueuedTask
 
 

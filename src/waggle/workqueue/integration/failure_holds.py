@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from msgspec.structs import replace
 
-from waggle.space import LocalSpace
+from waggle.core.log.space import LocalSpace
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.suite_run import SuiteRun
 from waggle.testrunner.verdicts.gate import record_verdict

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
-from waggle.agents.runs.prompts import fence_as_data
-from waggle.space import LocalSpace
+from waggle.base.utils.process import read_last_lines
+from waggle.base.utils.text import WITHHELD_TEXT
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.prompts import fence_as_data
 from waggle.testrunner.suites.suite_run import format_command_as_test_name
 from waggle.testrunner.suites.suite_runner import TestedTree
-from waggle.utils.process import read_last_lines
-from waggle.utils.text import WITHHELD_TEXT
 
 MESSAGES_CHARS_MAX = 400
 LOG_CHARS_MAX = 1200

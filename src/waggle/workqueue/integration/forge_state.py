@@ -14,18 +14,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.state.forge import StoredPull, TaskIssueLink
-from waggle.state.forge_entries import (
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.grouping import group_pairs
+from waggle.base.utils.text import format_count
+from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask
+from waggle.workqueue.records.forge import StoredPull, TaskIssueLink
+from waggle.workqueue.records.forge_entries import (
     FEEDBACK_PER_REVISION_MAX,
     ForgeFeedback,
     ForgePull,
     ForgeRevision,
     is_left_alone,
 )
-from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.grouping import group_pairs
-from waggle.utils.text import format_count
-from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask
 
 REVISION_FAILURES_MAX = 2
 """After this many failed revisions for the same feedback, it is left to a person."""

@@ -8,15 +8,15 @@ from functools import lru_cache
 
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.utils.files import read_file
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import read_file
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import remote_branches
 from waggle.workqueue.integration.branch import parse_trailers
 from waggle.workqueue.integration.commit_message import CANDIDATE_TRAILER
 from waggle.workqueue.integration.model import QueueState
 from waggle.workqueue.integration.target import Target
-from waggle.worktree.commits import open_common_git
 
 DEEPEN_COMMITS_MIN = 64
 """The first step in deepening a shallow clone. Each further step doubles it."""

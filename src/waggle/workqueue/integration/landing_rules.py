@@ -12,12 +12,12 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from waggle.errors import InvalidError, WaggleError
-from waggle.git.locate import Repository
-from waggle.merge.tree_merge import MergeCache
-from waggle.ranking.verdicts import format_verdict
+from waggle.base.errors import InvalidError, WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.text import format_count, format_test_names
+from waggle.core.votes.verdicts import format_verdict
+from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.testrunner.runs.settings import Excuses
-from waggle.utils.text import format_count, format_test_names
 from waggle.workqueue.integration.branch import Branch, build_branches
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.settings.ci_files import explain_ci_change

@@ -11,8 +11,8 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.state.branch import LandingRecord
 from waggle.workqueue.integration.history import History
+from waggle.workqueue.records.branch import LandingRecord
 
 
 class Landing(Struct, frozen=True):

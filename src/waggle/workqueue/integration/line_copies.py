@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import sqlite3
 
-from waggle.space import LocalSpace
-from waggle.state.dependency_gaps import DependencyGaps
-from waggle.state.effect_tasks import list_all_dependencies, list_ordering_devices
-from waggle.state.task_lists import list_assigned_tasks
-from waggle.state.tasks import Task, list_tasks_by_id, read_dependency_gaps
-from waggle.taskfile.import_keys import read_import_keys
-from waggle.utils.ids import get_writer_replica
+from waggle.base.utils.ids import get_writer_replica
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.dependency_gaps import DependencyGaps
+from waggle.core.state.effect_tasks import list_all_dependencies, list_ordering_devices
+from waggle.core.state.task_lists import list_assigned_tasks
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_dependency_gaps
+from waggle.workqueue.taskfile.import_keys import read_import_keys
 
 
 def list_other_copies(space: LocalSpace, task: Task) -> list[Task]:

@@ -10,25 +10,25 @@ from sys import intern
 import msgspec
 
 from waggle.agents import command_lines
-from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader
-from waggle.ranking import candidates, rulings
-from waggle.ranking.briefings import read_highest_risks
-from waggle.ranking.candidates import LandableCandidate
-from waggle.ranking.verdicts import Verdict, read_verdicts
-from waggle.space import LocalSpace
-from waggle.state import branch, claims, forge, pauses, query_costs, runs, steering, task_lists
-from waggle.state.agent_questions import list_questions
-from waggle.state.branch import TreeTestResult
-from waggle.state.effect_tasks import is_effect_writer
-from waggle.state.fields import WORKER_NAME_PREFIX, FieldWrite
-from waggle.state.runs import PlannedRun
-from waggle.state.tasks import Task, read_latest_edits
-from waggle.utils.clock import make_timestamp, timestamp_to_millis
-from waggle.utils.grouping import group_by
-from waggle.utils.ids import get_writer_replica
-from waggle.utils.text import format_count
-from waggle.view.pools import filter_enrolled, is_enrolled
-from waggle.view.trust import get_trusted_replicas
+from waggle.agents.records import query_costs, runs, steering
+from waggle.agents.records.agent_questions import list_questions
+from waggle.agents.records.runs import PlannedRun
+from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import format_count
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.pools import filter_enrolled, is_enrolled
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import claims, pauses, task_lists
+from waggle.core.state.effect_tasks import is_effect_writer
+from waggle.core.state.fields import WORKER_NAME_PREFIX, FieldWrite
+from waggle.core.state.tasks import Task, read_latest_edits
+from waggle.core.votes import candidates, rulings
+from waggle.core.votes.briefings import read_highest_risks
+from waggle.core.votes.candidates import LandableCandidate
+from waggle.core.votes.verdicts import Verdict, read_verdicts
+from waggle.core.winners.chosen_answers import AnswerDecision, AnswerReader
 from waggle.workqueue.integration.answer_tasks import apply_answer_outcome, apply_chosen_answers
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
 from waggle.workqueue.integration.effect_holds import hold_effect_tasks
@@ -52,6 +52,8 @@ from waggle.workqueue.integration.model import (
     QueuedTask,
     QueueState,
 )
+from waggle.workqueue.records import branch, forge
+from waggle.workqueue.records.branch import TreeTestResult
 
 EARLY_EXIT_MS = 60_000
 FLAKY_REPORT_MS = 7 * 24 * 3600 * 1000

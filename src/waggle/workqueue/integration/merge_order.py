@@ -7,7 +7,7 @@ import heapq
 import math
 from collections.abc import Container, Iterator
 
-from waggle.utils.clock import timestamp_to_millis
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 
 _Position = tuple[float, bool, int, str]

@@ -11,18 +11,18 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.ranking.answer_choice import AnswerDecision
-from waggle.ranking.briefings import Risk
-from waggle.ranking.findings import RankingFinding
-from waggle.ranking.verdicts import Verdict
-from waggle.state.agent_questions import AgentQuestion
-from waggle.state.branch import Blame
-from waggle.state.fields import WORKER_NAME_PREFIX
-from waggle.state.forge_entries import ForgeFeedback
-from waggle.state.query_costs import AgentOutage, FailedReview
-from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.ids import get_writer_name
-from waggle.utils.text import shorten_id
+from waggle.agents.records.agent_questions import AgentQuestion
+from waggle.agents.records.query_costs import AgentOutage, FailedReview
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.ids import get_writer_name
+from waggle.base.utils.text import shorten_id
+from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.briefings import Risk
+from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.verdicts import Verdict
+from waggle.workqueue.records.branch import Blame
+from waggle.workqueue.records.forge_entries import ForgeFeedback
 
 AttemptOutcome = Literal["running", "done", "spent", "paused", "asked"]
 """The state of an attempt. `spent` counts against the task; `paused` and `asked` do not."""

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.git.refusals import COMMIT_CAUSES, CONTENT_CAUSES
-from waggle.git.remote_errors import RemoteProblem, find_prompt_step
-from waggle.utils.text import shorten_id
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.git.refusals import COMMIT_CAUSES, CONTENT_CAUSES
+from waggle.base.git.remote_errors import RemoteProblem, find_prompt_step
+from waggle.base.utils.text import shorten_id
+from waggle.isolation.worktree.commits import list_file_changes, open_common_git
 from waggle.workqueue.integration.branch import parse_landed_candidates
-from waggle.worktree.commits import list_file_changes, open_common_git
 
 _REASONS = {"secret": "it contains a secret", "size": "a file is too large"}
 _NEXT_STEPS = {

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import os
 
-from waggle.git.locate import Repository
-from waggle.git.subprocess_git import ZERO_OID
-from waggle.utils.files import read_cache_file
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import ZERO_OID
+from waggle.base.utils.files import read_cache_file
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration.target import find_checkout_dir
-from waggle.worktree.commits import open_common_git
 
 PULL_REQUEST_COMMITS_FILE = "pull-request-branches.json"
 

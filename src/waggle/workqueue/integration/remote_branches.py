@@ -13,13 +13,13 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.git.subprocess_git import Git
-from waggle.git.transport import build_noninteractive_env, create_remote_job
-from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.utils.process import ProcessResult
-from waggle.utils.text import sanitize_line
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import Git
+from waggle.base.git.transport import build_noninteractive_env, create_remote_job
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.process import ProcessResult
+from waggle.base.utils.text import sanitize_line
 
 TRANSFER_TIMEOUT_S = 900.0
 """The time limit for a push or fetch."""

@@ -9,16 +9,16 @@ from contextlib import suppress
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.git.subprocess_git import EMPTY_TREE
-from waggle.merge.tree_merge import MergeCache, write_commits
-from waggle.utils.grouping import group_pairs
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import EMPTY_TREE
+from waggle.base.utils.grouping import group_pairs
+from waggle.isolation.merge.tree_merge import MergeCache, write_commits
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration.branch import build_branches
 from waggle.workqueue.integration.history import History
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.integration.remote_branches import run_transfer
-from waggle.worktree.commits import open_common_git
 
 
 class SquashFinder(Struct, frozen=True):

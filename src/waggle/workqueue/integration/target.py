@@ -8,18 +8,18 @@ from collections.abc import Mapping
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.git.host_messages import extract_host_message
-from waggle.git.locate import Repository
-from waggle.git.remote import normalize_url
-from waggle.git.remote_errors import RemoteProblem
-from waggle.git.subprocess_git import Git, GitFailedError
-from waggle.git.transport import classify_push_failure
-from waggle.utils.process import ProcessResult
-from waggle.utils.text import format_count, sanitize_line
+from waggle.base.errors import WaggleError
+from waggle.base.git.host_messages import extract_host_message
+from waggle.base.git.locate import Repository
+from waggle.base.git.remote import normalize_url
+from waggle.base.git.remote_errors import RemoteProblem
+from waggle.base.git.subprocess_git import Git, GitFailedError
+from waggle.base.git.transport import classify_push_failure
+from waggle.base.utils.process import ProcessResult
+from waggle.base.utils.text import format_count, sanitize_line
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import push_errors, remote_branches
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings, save_settings
-from waggle.worktree.commits import open_common_git
 
 _MOVED = "has moved since it was tested"
 

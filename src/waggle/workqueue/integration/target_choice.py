@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from waggle.errors import NotFoundError, WaggleError
-from waggle.git.locate import Repository
-from waggle.space import LocalSpace
-from waggle.state.targets import TargetMove
-from waggle.store.identity import is_race_agent
-from waggle.utils.text import shorten_id
+from waggle.base.errors import NotFoundError, WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.journal.identity import is_race_agent
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.task_targets import format_onto_option, map_tasks_to_landings
-from waggle.worktree.commits import open_common_git
+from waggle.workqueue.records.targets import TargetMove
 
 
 def resolve_target(repository: Repository, onto: str, environ: Mapping[str, str]) -> target.Target:

@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from functools import cache, partial
 
-from waggle.git.locate import Repository
-from waggle.space import LocalSpace
-from waggle.state.targets import TargetAssign, Targets, TargetSeen
-from waggle.utils.grouping import group_by
-from waggle.utils.ids import get_writer_replica
+from waggle.base.git.locate import Repository
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.ids import get_writer_replica
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import refs, remote_branches
 from waggle.workqueue.integration.history import list_shallow_commits
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.integration.target import Target, find_default_branch
 from waggle.workqueue.integration.target_files import list_further_targets
 from waggle.workqueue.integration.work_settings import load_settings
-from waggle.worktree.commits import open_common_git
+from waggle.workqueue.records.targets import TargetAssign, Targets, TargetSeen
 
 
 def observe_target(

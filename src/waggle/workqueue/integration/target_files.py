@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from urllib.parse import quote, unquote
 
-from waggle.utils.files import list_dir_if_present
+from waggle.base.utils.files import list_dir_if_present
 
 _TARGETS_DIR = "targets"
 

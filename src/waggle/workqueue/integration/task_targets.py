@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection
 
-from waggle.ranking.candidates import list_landable
-from waggle.space import LocalSpace
-from waggle.state.branch import read_landing_records
-from waggle.state.targets import Targets, read_targets
-from waggle.state.tasks import list_tasks_by_id
-from waggle.utils.text import sanitize_line
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.utils.text import sanitize_line
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import list_tasks_by_id
+from waggle.core.votes.candidates import list_landable
+from waggle.workqueue.records.branch import read_landing_records
+from waggle.workqueue.records.targets import Targets, read_targets
 
 
 def load_targets(space: LocalSpace, tasks: Collection[str] | None = None) -> Targets:

@@ -10,8 +10,8 @@ import os
 
 import msgspec
 
-from waggle.utils.files import read_saved_file, write_private_file
-from waggle.utils.sqlite import hold_lock
+from waggle.base.utils.files import read_saved_file, write_private_file
+from waggle.base.utils.sqlite import hold_lock
 from waggle.workqueue.integration.target_files import get_target_file
 from waggle.workqueue.settings.suite_config import TestOptions
 

@@ -17,30 +17,30 @@ from collections.abc import Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.git.locate import Repository
-from waggle.sandbox import host_tools
-from waggle.sandbox.process import ProcessEnd
-from waggle.testrunner.runs import runner
-from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.testrunner.setup.environments import EnvironmentCache
-from waggle.utils.files import prune_cache, read_cache_file, write_private_file
-from waggle.utils.process import read_last_lines
-from waggle.utils.text import format_duration, sanitize_line
-from waggle.workqueue.integration.commit_message import (
-    append_trailers,
-    clean_message,
-    list_waggle_trailers,
-)
-from waggle.workqueue.settings.git_policy import find_required_signoff_trailer
-from waggle.worktree import agent_home, commits, run_dirs
-from waggle.worktree.hooks import (
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import prune_cache, read_cache_file, write_private_file
+from waggle.base.utils.process import read_last_lines
+from waggle.base.utils.text import format_duration, sanitize_line
+from waggle.isolation.sandbox import host_tools
+from waggle.isolation.sandbox.process import ProcessEnd
+from waggle.isolation.worktree import agent_home, commits, run_dirs
+from waggle.isolation.worktree.hooks import (
     CommitHooks,
     commit_with_base_hook_definitions,
     digest_hooks,
     find_commit_hooks,
     install_hooks,
 )
-from waggle.worktree.run_dirs import Worktree
+from waggle.isolation.worktree.run_dirs import Worktree
+from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.environments import EnvironmentCache
+from waggle.workqueue.integration.commit_message import (
+    append_trailers,
+    clean_message,
+    list_waggle_trailers,
+)
+from waggle.workqueue.settings.git_policy import find_required_signoff_trailer
 
 HOOKS_TIMEOUT_S = 600.0
 """The time limit for all hooks of one commit together."""

@@ -11,10 +11,10 @@ from functools import partial
 
 import msgspec
 
-from waggle.space import LocalSpace
-from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.utils.model import Model
-from waggle.utils.text import format_count, sanitize_line
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.log.space import LocalSpace
 
 LINES_MAX = 20
 LINE_CHARS_MAX = 300
@@ -54,7 +54,7 @@ def load_host_notices(store_dir: str) -> tuple[HostNotice, ...]:
 
 def _clean_message(space: LocalSpace, message: str) -> tuple[str, ...]:
     # `status` imports this module, and the scanner is slow to load.
-    from waggle.secretscan.line_redaction import redact_secrets
+    from waggle.base.secretscan.line_redaction import redact_secrets
 
     # Secrets go first, because a cut could leave a part of one that the scanner does not know.
     redacted = redact_secrets(message, partial(space.scan_for_secrets, place="host's message"))

@@ -15,14 +15,17 @@ from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
-from waggle.errors import FailedError, WaggleError
-from waggle.git.locate import Repository
-from waggle.git.subprocess_git import Git
-from waggle.git.transport import build_noninteractive_env
+from waggle.base.errors import FailedError, WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import Git
+from waggle.base.git.transport import build_noninteractive_env
+from waggle.base.utils.process import Job
+from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.isolation.worktree import run_dirs
+from waggle.isolation.worktree.commits import open_common_git
+from waggle.isolation.worktree.hooks import find_commit_hooks, has_push_hook
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
-from waggle.utils.process import Job
-from waggle.utils.text import sanitize_line, shorten_id
 from waggle.workqueue.integration.branch import parse_landed_candidates
 from waggle.workqueue.integration.commit_message import append_trailers
 from waggle.workqueue.integration.refs import move_refs_to_rewritten_tip
@@ -30,9 +33,6 @@ from waggle.workqueue.landing.commit_hooks import run_commit_hooks
 from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.settings.git_policy import find_required_signoff_trailer, requires_signature
-from waggle.worktree import run_dirs
-from waggle.worktree.commits import open_common_git
-from waggle.worktree.hooks import find_commit_hooks, has_push_hook
 
 SIGNING_TIMEOUT_S = 120.0
 """For one commit; long enough to type a PIN or touch a hardware key."""

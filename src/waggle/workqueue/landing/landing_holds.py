@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.ranking.candidates import get_task_id
-from waggle.space import LocalSpace
-from waggle.state.start_gate import find_start_block
-from waggle.utils.text import shorten_id
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.start_gate import find_start_block
+from waggle.core.votes.candidates import get_task_id
 from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.scheduling.snapshot import Snapshot

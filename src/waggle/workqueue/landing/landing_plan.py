@@ -9,13 +9,13 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
-from waggle.space import LocalSpace
-from waggle.state.branch import TreeCheck
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.isolation.worktree import commits
 from waggle.testrunner.verdicts.verdict import format_failing
-from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.workqueue.integration.blame import explain_test_count_shortfall
 from waggle.workqueue.integration.branch import build_candidate_commit
 from waggle.workqueue.integration.landing_rules import LandingRules
@@ -23,8 +23,8 @@ from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import BranchPrefix, QueueState
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing.landing_holds import UNBLOCK_STEP
+from waggle.workqueue.records.branch import TreeCheck
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.worktree import commits
 
 _FIND_CULPRIT_HINT = "`waggle work` finds the candidate at fault; `waggle reject ID` removes one."
 

@@ -11,9 +11,11 @@ from collections.abc import Mapping
 import msgspec
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.utils.files import write_private_file
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import write_private_file
+from waggle.isolation.worktree import lfs
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import push_errors, refs
 from waggle.workqueue.integration.remote_branches import run_transfer
 from waggle.workqueue.integration.target import (
@@ -22,8 +24,6 @@ from waggle.workqueue.integration.target import (
     find_separate_push_url,
     push_refs,
 )
-from waggle.worktree import lfs
-from waggle.worktree.commits import open_common_git
 
 _COMMITS_MAX = 20
 """How many of a branch's past commits are remembered: a push may have failed, or seemed to."""

@@ -11,34 +11,34 @@ from textwrap import indent
 
 from msgspec import Struct
 
-from waggle.log.entry import format_writer
-from waggle.ranking import finding_text
-from waggle.ranking.briefing_text import format_line_counts, list_follow_ups, sort_riskiest_first
-from waggle.ranking.briefings import Briefing
-from waggle.ranking.candidate_entries import REPORT_CHARS_MAX
-from waggle.ranking.findings import RankingFinding, RivalFailure
-from waggle.ranking.verdicts import (
-    NAMES_MAX,
-    NO_PROOF_REASON,
-    OPENED_BY_TASK,
-    Verdict,
-    format_verdict_label,
-)
-from waggle.space import LocalSpace
-from waggle.state.runs import list_run_usage
-from waggle.state.tasks import find_task
-from waggle.utils.inert_markdown import format_code_span, quote_as_text, render_inert_markdown
-from waggle.utils.markdown import escape_markdown
-from waggle.utils.text import (
+from waggle.agents.records.runs import list_run_usage
+from waggle.base.utils.inert_markdown import format_code_span, quote_as_text, render_inert_markdown
+from waggle.base.utils.markdown import escape_markdown
+from waggle.base.utils.text import (
     format_count,
     format_test_names,
     shorten_id,
     shorten_test_name,
     truncate_at_word,
 )
+from waggle.core.log.format.entry import format_writer
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import find_task
+from waggle.core.votes import finding_text
+from waggle.core.votes.briefing_text import format_line_counts, list_follow_ups, sort_riskiest_first
+from waggle.core.votes.briefings import Briefing
+from waggle.core.votes.candidate_entries import REPORT_CHARS_MAX
+from waggle.core.votes.findings import RankingFinding, RivalFailure
+from waggle.core.votes.verdicts import (
+    NAMES_MAX,
+    NO_PROOF_REASON,
+    OPENED_BY_TASK,
+    Verdict,
+    format_verdict_label,
+)
+from waggle.core.winners import leaderboard
 from waggle.workqueue.integration.commit_message import clean_message
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
-from waggle.workqueue.scheduling import leaderboard
 
 FAILURES_SHOWN = 3
 """A table has at most this many candidates, and this many failing tests of each."""

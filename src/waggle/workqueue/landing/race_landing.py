@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.git.subprocess_git import Git
-from waggle.space import LocalSpace
-from waggle.state.branch import TreeCheck
-from waggle.state.task_lists import is_forge_task
-from waggle.state.tasks import Task
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.task_lists import is_forge_task
+from waggle.core.state.tasks import Task
+from waggle.core.winners import leaderboard
+from waggle.isolation.worktree import commits
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.baselines import load_current_baseline
 from waggle.testrunner.suites.clean_runs import find_clean_runner
 from waggle.testrunner.suites.suite_run import explain_invalid_run
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.testrunner.verdicts.verdict import format_failing
-from waggle.utils.text import shorten_id
 from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.task_targets import find_task_target, map_tasks_to_landings
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan
-from waggle.workqueue.scheduling import leaderboard
-from waggle.worktree import commits
+from waggle.workqueue.records.branch import TreeCheck
 
 
 def plan_race_landing(

@@ -7,10 +7,10 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from waggle.errors import NotFoundError
-from waggle.git.locate import Repository
-from waggle.merge.tree_merge import MergeCache
-from waggle.space import LocalSpace
+from waggle.base.errors import NotFoundError
+from waggle.base.git.locate import Repository
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.workqueue.integration import refs
 from waggle.workqueue.integration.target import fetch_target_branch

@@ -10,9 +10,14 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.space import Draft, LocalSpace
-from waggle.state.branch import (
+from waggle.base.errors import WaggleError
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.isolation.worktree import lfs
+from waggle.workqueue.integration.remote_branches import fetch_branch
+from waggle.workqueue.integration.target import Target, move_target
+from waggle.workqueue.landing.host_notices import HostNotice, record_host_notice
+from waggle.workqueue.landing.landing_holds import require_no_hold, require_still_wanted
+from waggle.workqueue.records.branch import (
     RECORDING_AGENT,
     LandingEntry,
     LandingRefused,
@@ -20,11 +25,6 @@ from waggle.state.branch import (
     ResultLanded,
     split_candidates,
 )
-from waggle.workqueue.integration.remote_branches import fetch_branch
-from waggle.workqueue.integration.target import Target, move_target
-from waggle.workqueue.landing.host_notices import HostNotice, record_host_notice
-from waggle.workqueue.landing.landing_holds import require_no_hold, require_still_wanted
-from waggle.worktree import lfs
 
 _REFUSAL_CODES = frozenset({"busy", "not_allowed", "would_lose"})
 """The errors after which the target is known not to have moved."""

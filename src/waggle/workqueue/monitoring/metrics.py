@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from typing import get_args
 
-from waggle.agents.events import Event
-from waggle.state.runs import EndStatus
+from waggle.agents.records.runs import EndStatus
+from waggle.core.events import Event
 from waggle.workqueue.scheduling.scheduler import TaskState
 
 

@@ -11,8 +11,8 @@ from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 
-from waggle.errors import WaggleError
-from waggle.utils.debug import log_debug
+from waggle.base.errors import WaggleError
+from waggle.base.utils.debug import log_debug
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 
 DEFAULT_HOST = "127.0.0.1"

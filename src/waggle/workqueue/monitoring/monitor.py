@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
-from waggle.agents.events import Event
-from waggle.errors import WaggleError
-from waggle.utils.text import sanitize_line
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import sanitize_line
+from waggle.core.events import Event
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 from waggle.workqueue.monitoring.notifier import (
     MESSAGE_CHARS_MAX,

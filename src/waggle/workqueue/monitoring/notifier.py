@@ -10,12 +10,12 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
-from waggle.ledger.etcd_backend import PASSWORD_VARIABLE
-from waggle.sandbox.forge_tokens import remove_tokens
-from waggle.secretscan.local_values import SECRET_CHARS_MIN
-from waggle.store import invitation_secret
-from waggle.utils.process import Job, start_daemon_thread
-from waggle.utils.text import format_count, sanitize_line
+from waggle.base.secretscan.local_values import SECRET_CHARS_MIN
+from waggle.base.utils.process import Job, start_daemon_thread
+from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.ledger.etcd_backend import PASSWORD_VARIABLE
+from waggle.core.log.journal import invitation_secret
+from waggle.isolation.sandbox.forge_tokens import remove_tokens
 
 NOTIFY_TIMEOUT_S = 30.0
 """How long one run of the command may take."""

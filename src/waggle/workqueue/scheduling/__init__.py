@@ -14,7 +14,6 @@ rounds             counts the independent attempts at a task
 usage_limits       which agents are at a usage limit
 review_turns       which agent is asked next for a review, and when
 task_states        marks tasks as done or reopens them
-leaderboard        reads and ranks one task's candidates
 status_cache       the last snapshot, stored for commands that must be fast
 decision_log       explains a worker's decisions in the debug log
 attempt_planner    chooses the agent for a task's next attempt

@@ -9,12 +9,14 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
+from waggle.agents.records.costs import rank_agents_by_price
 from waggle.agents.runs.author_reports import quote_reports
-from waggle.agents.runs.prompts import format_answers
-from waggle.space import LocalSpace
-from waggle.state.costs import rank_agents_by_price
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.prompts import format_answers
+from waggle.isolation.worktree import commits
+from waggle.isolation.worktree.diff import format_diff_for_prompt
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.failure_output import format_output_for_prompt
 from waggle.workqueue.integration.loader import get_vendor
 from waggle.workqueue.integration.model import Attempt, AttemptPlan, QueuedCandidate, QueuedTask
@@ -26,8 +28,6 @@ from waggle.workqueue.scheduling.other_work import describe_clash
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, get_dependency_candidates
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_point import StartPoint
-from waggle.worktree import commits
-from waggle.worktree.diff import format_diff_for_prompt
 
 T = TypeVar("T")
 FRESH_START_FAILURES = 2

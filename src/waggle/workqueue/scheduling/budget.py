@@ -12,10 +12,10 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 
 from waggle.agents import command_lines
-from waggle.clients import get_client
-from waggle.errors import WaggleError
-from waggle.state.query_costs import list_query_usage
-from waggle.state.runs import Usage, list_run_usage
+from waggle.agents.records.query_costs import list_query_usage
+from waggle.agents.records.runs import Usage, list_run_usage
+from waggle.base.errors import WaggleError
+from waggle.isolation.clients import get_client
 
 
 def compute_budget_use(

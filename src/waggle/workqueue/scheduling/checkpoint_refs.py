@@ -13,12 +13,12 @@ from contextlib import contextmanager
 import msgspec
 from msgspec import Struct
 
-from waggle.git.remote import Remote, list_project_remotes
-from waggle.space import LocalSpace
-from waggle.state.runs import filter_worker_tasks, iter_all_latest_checkpoints
-from waggle.utils.files import read_cache_file, write_private_file
-from waggle.utils.ids import get_writer_replica
-from waggle.utils.sqlite import hold_lock
+from waggle.agents.records.runs import filter_worker_tasks, iter_all_latest_checkpoints
+from waggle.base.git.remote import Remote, list_project_remotes
+from waggle.base.utils.files import read_cache_file, write_private_file
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.sqlite import hold_lock
+from waggle.core.log.space import LocalSpace
 
 REF_NAMESPACE = "waggle-work"
 LOCK_WAIT_MS = 60_000

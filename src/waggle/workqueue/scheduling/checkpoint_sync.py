@@ -14,16 +14,22 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.git.remote import Remote, is_among_remotes, list_project_remotes
-from waggle.git.remote_errors import RemoteProblem
-from waggle.git.subprocess_git import EMPTY_TREE, Git
-from waggle.git.transport import REFS_MAX, Transport, build_noninteractive_env, create_remote_job
-from waggle.space import LocalSpace
-from waggle.state.runs import Checkpoint
-from waggle.utils.parsing import decode_json
-from waggle.utils.text import format_count, sanitize_line
-from waggle.view.trust import get_trusted_replicas
+from waggle.agents.records.runs import Checkpoint
+from waggle.base.errors import WaggleError
+from waggle.base.git.remote import Remote, is_among_remotes, list_project_remotes
+from waggle.base.git.remote_errors import RemoteProblem
+from waggle.base.git.subprocess_git import EMPTY_TREE, Git
+from waggle.base.git.transport import (
+    REFS_MAX,
+    Transport,
+    build_noninteractive_env,
+    create_remote_job,
+)
+from waggle.base.utils.parsing import decode_json
+from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.isolation.worktree import commits
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import Attempt, QueueState
 from waggle.workqueue.scheduling.checkpoint_refs import (
@@ -35,7 +41,6 @@ from waggle.workqueue.scheduling.checkpoint_refs import (
 )
 from waggle.workqueue.scheduling.landings import load_landing_records
 from waggle.workqueue.scheduling.working_set import WorkingSet
-from waggle.worktree import commits
 
 PUSH_INTERVAL_MS = 5 * 60 * 1000
 """How often checkpoints are pushed to the remote."""

@@ -13,7 +13,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.utils.clock import timestamp_to_millis
+from waggle.base.utils.clock import timestamp_to_millis
 
 Turn = Literal["go", "wait", "yield"]
 

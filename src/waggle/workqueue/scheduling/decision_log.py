@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from waggle.utils.debug import is_debug_enabled, log_debug, log_state_if_changed
-from waggle.utils.text import format_local_time
+from waggle.base.utils.debug import is_debug_enabled, log_debug, log_state_if_changed
+from waggle.base.utils.text import format_local_time
 from waggle.workqueue.integration.model import AttemptPlan, QueuedTask
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
 from waggle.workqueue.scheduling.snapshot import Snapshot

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.ids import get_writer_replica
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.ids import get_writer_replica
 from waggle.workqueue.integration.model import Attempt, QueueState
 from waggle.workqueue.scheduling import retries
 from waggle.workqueue.scheduling.scheduler import ScheduledTask

@@ -7,24 +7,24 @@ from collections.abc import Mapping
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.merge.tree_merge import MergeCache
-from waggle.space import Draft, LocalSpace
-from waggle.state.branch import (
+from waggle.base.utils.clock import make_timestamp
+from waggle.base.utils.grouping import group_pairs
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.workqueue.integration.history import History
+from waggle.workqueue.integration.landing_states import Landing, assess_landing
+from waggle.workqueue.integration.model import QueueState
+from waggle.workqueue.integration.squashes import SquashFinder
+from waggle.workqueue.integration.target import Target
+from waggle.workqueue.records.branch import (
     RECORDING_AGENT,
     LandingRecord,
     ResultLanded,
     read_landing_records,
     split_candidates,
 )
-from waggle.state.targets import Targets
-from waggle.utils.clock import make_timestamp
-from waggle.utils.grouping import group_pairs
-from waggle.view.trust import get_trusted_replicas
-from waggle.workqueue.integration.history import History
-from waggle.workqueue.integration.landing_states import Landing, assess_landing
-from waggle.workqueue.integration.model import QueueState
-from waggle.workqueue.integration.squashes import SquashFinder
-from waggle.workqueue.integration.target import Target
+from waggle.workqueue.records.targets import Targets
 from waggle.workqueue.scheduling import status_cache
 
 Records = Mapping[str, list[LandingRecord]]

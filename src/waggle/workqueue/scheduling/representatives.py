@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from waggle.ranking import candidates
-from waggle.ranking.ballot import Ballot
-from waggle.space import LocalSpace
-from waggle.state.branch import read_landing_records
-from waggle.view.trust import get_trusted_replicas
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.votes import candidates
+from waggle.core.votes.ballot import Ballot
+from waggle.workqueue.records.branch import read_landing_records
 
 
 class Representative(Struct, frozen=True):

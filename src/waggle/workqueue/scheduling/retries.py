@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from waggle.utils.clock import timestamp_to_millis
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.workqueue.integration.model import Attempt, QueuedCandidate
 
 ATTEMPTS_MAX = 3

@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct
 
 from waggle.agents.command_lines import abbreviate_home
-from waggle.state.query_costs import FailedReview
-from waggle.utils.clock import timestamp_to_millis
+from waggle.agents.records.query_costs import FailedReview
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.workqueue.scheduling import usage_limits
 from waggle.workqueue.scheduling.usage_limits import AgentBackoff
 

@@ -11,18 +11,18 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
-from waggle.ranking.outcome import Outcome
-from waggle.ranking.review_order import list_owed_comparisons
-from waggle.space import LocalSpace
+from waggle.base.utils.grouping import group_by
+from waggle.core.log.space import LocalSpace
+from waggle.core.votes.outcome import Outcome
+from waggle.core.votes.review_order import list_owed_comparisons
+from waggle.core.winners import leaderboard
 from waggle.testrunner.comparison.contenders import list_uncompared_pairs
-from waggle.utils.grouping import group_by
 from waggle.workqueue.integration.model import (
     UNCOMPARED_REASON,
     Attempt,
     QueuedCandidate,
     QueueState,
 )
-from waggle.workqueue.scheduling import leaderboard
 
 _DISPUTED_REASON = "the task's candidates disagree"
 

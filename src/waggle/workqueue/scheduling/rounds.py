@@ -10,11 +10,11 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.ranking.answer_choice import AnswerDecision
-from waggle.ranking.answer_rule import QuestionAction
-from waggle.ranking.ballot import BallotCandidate
-from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.text import format_count, shorten_id
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.text import format_count, shorten_id
+from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.answer_rule import QuestionAction
+from waggle.core.votes.ballot import BallotCandidate
 from waggle.workqueue.integration.model import (
     LEASE_S,
     Attempt,

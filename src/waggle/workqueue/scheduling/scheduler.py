@@ -12,8 +12,8 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.utils.grouping import group_by, group_pairs
-from waggle.utils.text import format_count, shorten_id
+from waggle.base.utils.grouping import group_by, group_pairs
+from waggle.base.utils.text import format_count, shorten_id
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.merge_order import list_prerequisites
 from waggle.workqueue.integration.model import (

@@ -9,8 +9,9 @@ from sys import intern
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.merge.tree_merge import MergeCache
-from waggle.space import LocalSpace
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.isolation.worktree import commits
 from waggle.workqueue.integration import refs
 from waggle.workqueue.integration.blame import judge_branch_trees, mark_blamed_candidates
 from waggle.workqueue.integration.branch import Branch
@@ -24,7 +25,6 @@ from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, compute_task_states
 from waggle.workqueue.scheduling.target_queue import TargetQueueLoader
 from waggle.workqueue.scheduling.working_set import WorkingSet, find_settled_tasks
-from waggle.worktree import commits
 
 
 class Snapshot(Struct, frozen=True, kw_only=True):

@@ -13,9 +13,9 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from waggle.state.fields import WORKER_NAME_PREFIX
-from waggle.store.wakeup import is_lock_held
-from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.core.log.journal.wakeup import is_lock_held
+from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.workqueue.integration.target_files import get_target_file, list_further_targets
 
 _CACHE_FILE = "branch.json"

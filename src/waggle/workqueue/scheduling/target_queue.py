@@ -9,22 +9,22 @@ from functools import cache, partial
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.errors import NotFoundError
-from waggle.git.locate import Repository
-from waggle.log.entry import Body
-from waggle.merge.tree_merge import MergeCache
-from waggle.space import Draft, LocalSpace
-from waggle.state.branch import RECORDING_AGENT, LandingRecord
-from waggle.utils.text import shorten_id
+from waggle.base.errors import NotFoundError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.format.entry import Body
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import refs, target_discovery
 from waggle.workqueue.integration.history import History, read_history
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import LandingDoubt, QueuedCandidate, QueuedTask, QueueState
 from waggle.workqueue.integration.target import Target, fetch_target_branch, find_default_branch
 from waggle.workqueue.integration.task_targets import format_onto_option, load_targets
+from waggle.workqueue.records.branch import RECORDING_AGENT, LandingRecord
 from waggle.workqueue.scheduling import landings, status_cache
 from waggle.workqueue.scheduling.landings import TargetLandings
-from waggle.worktree.commits import open_common_git
 
 _NO_OUTCOME_REASON = "a landing was started, its outcome is unknown, and the branch lacks it"
 _UNREADABLE_REASON = "git could not read all of the commits that may contain it"

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import cast
 
-from waggle.agents.runs.answer_states import record_answer_states
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.fields import WORKER_NAME_PREFIX
-from waggle.state.task_entries import TaskEdit
-from waggle.state.task_lists import read_task_states
-from waggle.state.tasks import read_task_fields
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.state.task_entries import TaskEdit
+from waggle.core.state.task_lists import read_task_states
+from waggle.core.state.tasks import read_task_fields
+from waggle.core.winners.answer_states import record_answer_states
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
 

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from msgspec import Struct
 
 from waggle.agents import command_lines
-from waggle.clients.output.client_errors import describe_outage
-from waggle.state.query_costs import AgentOutage
+from waggle.agents.records.query_costs import AgentOutage
+from waggle.isolation.clients.output.client_errors import describe_outage
 from waggle.workqueue.integration.model import Attempt
 
 QUICK_RETRIES_MS = (5_000, 20_000)

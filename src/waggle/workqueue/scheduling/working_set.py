@@ -14,17 +14,17 @@ from itertools import chain
 
 import msgspec
 
-from waggle.git.removed_commits import load_removed_commits
-from waggle.ranking import candidates, rulings
-from waggle.space import LocalSpace
-from waggle.state import task_lists
-from waggle.state.fields import get_task_state_candidate
-from waggle.state.tasks import list_tasks_by_id, read_task_fields
-from waggle.utils.clock import make_timestamp, timestamp_to_millis
-from waggle.utils.grouping import group_by
-from waggle.view.mentions import get_mention_cursor, read_mentions_since
-from waggle.view.pools import filter_enrolled
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.git.removed_commits import load_removed_commits
+from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
+from waggle.base.utils.grouping import group_by
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.mentions import get_mention_cursor, read_mentions_since
+from waggle.core.log.view.pools import filter_enrolled
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import task_lists
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.core.votes import candidates, rulings
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.history import list_candidates_named_since
 from waggle.workqueue.integration.loader import list_flaky_tests

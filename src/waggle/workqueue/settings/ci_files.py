@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from waggle.utils.globs import filter_protected_paths
-from waggle.utils.text import format_truncated_list
-from waggle.worktree.diff import CI_FILE_GLOBS
+from waggle.base.utils.globs import filter_protected_paths
+from waggle.base.utils.text import format_truncated_list
+from waggle.isolation.worktree.diff import CI_FILE_GLOBS
 
 
 def filter_ci_paths(paths: Iterable[str]) -> list[str]:

@@ -8,7 +8,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.state.task_entries import Line
+from waggle.core.state.task_entries import Line
 
 GLOBS_MAX = 256
 _UNSUPPORTED_GLOB = re.compile(r"^!|^/$|(?:^|/)\.\.?(?:/|$)|\{.*,")

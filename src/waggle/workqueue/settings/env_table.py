@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from waggle.sandbox.network.proxy_env import is_proxy_variable
-from waggle.sandbox.service_spec import VARIABLE_NAME, Service
+from waggle.isolation.sandbox.network.proxy_env import is_proxy_variable
+from waggle.isolation.sandbox.service_spec import VARIABLE_NAME, Service
 
 VALUE_BYTES_MAX = 16 * 1024
 _RESERVED_NAMES = {

@@ -13,8 +13,8 @@ from urllib.parse import urlsplit
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.catalog.forges import FORGES, ForgeKind
-from waggle.utils.text import describe_validation_error
+from waggle.base.utils.text import describe_validation_error
+from waggle.isolation.catalog.forges import FORGES, ForgeKind
 
 ForgeMode = Literal["task", "batch"]
 DEFAULT_LABEL = "waggle"

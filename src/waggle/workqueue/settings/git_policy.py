@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.git.subprocess_git import Git, GitFailedError
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import Git, GitFailedError
 from waggle.workqueue.settings import policy
 
 

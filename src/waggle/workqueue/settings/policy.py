@@ -17,27 +17,28 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.agents import acp, command_lines
-from waggle.clients import CLIENTS
-from waggle.errors import WaggleError
-from waggle.git.locate import Repository
-from waggle.ranking.briefings import RISKS, Risk
-from waggle.sandbox import service_spec
-from waggle.sandbox.network import hosts
-from waggle.sandbox.service_spec import SERVICES_MAX, Service, Services, TrySettings
-from waggle.state.task_entries import Line
-from waggle.utils.files import decode_text
-from waggle.utils.globs import filter_matching_paths, filter_protected_paths
-from waggle.utils.parsing import (
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import decode_text
+from waggle.base.utils.globs import filter_matching_paths, filter_protected_paths
+from waggle.base.utils.parsing import (
     get_table,
     parse_toml,
     prepare_decoder,
 )
-from waggle.utils.text import (
+from waggle.base.utils.text import (
     describe_validation_error,
     format_truncated_list,
     sanitize_line,
     shorten_id,
 )
+from waggle.core.state.task_entries import Line
+from waggle.core.votes.briefings import RISKS, Risk
+from waggle.isolation.clients import CLIENTS
+from waggle.isolation.sandbox import service_spec
+from waggle.isolation.sandbox.network import hosts
+from waggle.isolation.sandbox.service_spec import SERVICES_MAX, Service, Services, TrySettings
+from waggle.isolation.worktree.commits import open_common_git, read_blobs
 from waggle.workqueue.settings import env_table
 from waggle.workqueue.settings.command_entries import GLOBS_MAX, read_test_entries
 from waggle.workqueue.settings.forge_settings import (
@@ -45,7 +46,6 @@ from waggle.workqueue.settings.forge_settings import (
     find_invalid_setting,
     list_missing_settings,
 )
-from waggle.worktree.commits import open_common_git, read_blobs
 
 POLICY_FILE = ".waggle.toml"
 POLICY_BYTES_MAX = 256 * 1024

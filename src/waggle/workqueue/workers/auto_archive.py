@@ -5,14 +5,14 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 
-from waggle.git.remote import MIRROR_DIR, Remote, load_mirror
-from waggle.git.transport import Transport
-from waggle.space import LocalSpace
-from waggle.state.retirement import get_retired_replicas
-from waggle.sync.archiving import RemoteArchived, archive_logs, find_logs_to_archive
-from waggle.sync.git_sync import GitSync, Report
-from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.utils.text import format_count, sanitize_line
+from waggle.base.git.remote import MIRROR_DIR, Remote, load_mirror
+from waggle.base.git.transport import Transport
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.retirement import get_retired_replicas
+from waggle.core.sync.archiving import RemoteArchived, archive_logs, find_logs_to_archive
+from waggle.core.sync.git_sync import GitSync, Report
 
 ARCHIVE_BATCH_LOGS = 50
 """A sync archives the logs of retired devices once this many have their own refs on a remote."""

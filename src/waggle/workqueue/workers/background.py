@@ -8,7 +8,7 @@ import traceback
 from collections.abc import Coroutine, Iterator
 from typing import Any
 
-from waggle.errors import WaggleError, wrap_unexpected_error
+from waggle.base.errors import WaggleError, wrap_unexpected_error
 
 
 @contextlib.contextmanager

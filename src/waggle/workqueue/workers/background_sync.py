@@ -9,20 +9,20 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.git.remote import Remote, get_remote_url, load_mirror
-from waggle.git.transport import REMOTE_JOBS, Transport
-from waggle.log.entry import Agent
-from waggle.space import LocalSpace
-from waggle.state.retirement import get_retired_replicas
-from waggle.state.start_gate import has_authority
-from waggle.sync.git_sync import Exchanged, GitSync, Report
-from waggle.sync.lfs_upload import upload_candidate_content
-from waggle.sync.rate_limit import compute_worker_delay_s
-from waggle.sync.send_check import get_hidden_replicas
-from waggle.sync.withheld_commits import publish_withheld_commits
-from waggle.utils.process import start_daemon_thread
-from waggle.utils.text import shorten_id
+from waggle.base.errors import WaggleError
+from waggle.base.git.remote import Remote, get_remote_url, load_mirror
+from waggle.base.git.transport import REMOTE_JOBS, Transport
+from waggle.base.utils.process import start_daemon_thread
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.retirement import get_retired_replicas
+from waggle.core.state.start_gate import has_authority
+from waggle.core.sync.git_sync import Exchanged, GitSync, Report
+from waggle.core.sync.rate_limit import compute_worker_delay_s
+from waggle.core.sync.send_check import get_hidden_replicas
+from waggle.core.sync.withheld_commits import publish_withheld_commits
+from waggle.isolation.worktree.lfs_upload import upload_candidate_content
 from waggle.workqueue.integration.duplicate_tasks import (
     describe_removed_duplicates,
     remove_duplicate_tasks,
@@ -30,7 +30,7 @@ from waggle.workqueue.integration.duplicate_tasks import (
 from waggle.workqueue.workers.auto_archive import archive_when_due
 
 if TYPE_CHECKING:
-    from waggle.agents.events import EventName
+    from waggle.core.events import EventName
 
 
 TIMEOUT_S = 120.0

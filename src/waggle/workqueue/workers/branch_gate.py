@@ -10,29 +10,21 @@ from functools import cache, partial
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict
-from waggle.space import Draft, LocalSpace
-from waggle.state.branch import (
-    FAILING_MAX,
-    ResultBreaks,
-    TreeCheck,
-    TreeTestResult,
-    list_replicas_with_older_rules,
-    read_latest_blame_by_candidate,
-)
-from waggle.testrunner.verdicts.gate import record_verdict
-from waggle.testrunner.verdicts.verdict import format_failing
-from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.text import (
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.text import (
     format_count,
     format_test_names,
     format_truncated_list,
     quote_untrusted,
     shorten_id,
 )
-from waggle.view.trust import get_trusted_replicas
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict
+from waggle.testrunner.verdicts.gate import record_verdict
+from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.workqueue.integration.bisection import (
     Culprit,
     TreeToTest,
@@ -52,6 +44,14 @@ from waggle.workqueue.landing.landing_holds import (
 )
 from waggle.workqueue.landing.landing_plan import explain_moving_target
 from waggle.workqueue.landing.target_mover import TargetMover
+from waggle.workqueue.records.branch import (
+    FAILING_MAX,
+    ResultBreaks,
+    TreeCheck,
+    TreeTestResult,
+    list_replicas_with_older_rules,
+    read_latest_blame_by_candidate,
+)
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background import run_in_background
 from waggle.workqueue.workers.target_pace import TargetPace

@@ -7,10 +7,10 @@ from itertools import takewhile
 
 from msgspec import Struct
 
-from waggle.space import LocalSpace
-from waggle.state import claims
-from waggle.state.claim_rules import list_replaceable_claims
-from waggle.utils.ids import get_writer_replica
+from waggle.base.utils.ids import get_writer_replica
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import claims
+from waggle.core.state.claim_rules import list_replaceable_claims
 from waggle.workqueue.integration.model import LEASE_S, ClaimHolder, QueuedTask
 from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
 from waggle.workqueue.scheduling.rounds import AttemptRound

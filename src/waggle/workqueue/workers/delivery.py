@@ -17,7 +17,7 @@ from functools import cache, partial
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from waggle.agents.events import Event, EventName
+from waggle.agents.records.runs import Run
 from waggle.agents.reviews.judging import Judgement, Origin, judge_candidate, record_checks
 from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.agents.reviews.reviewer import (
@@ -30,16 +30,18 @@ from waggle.agents.runs.publish import WorkerReport, publish_commit
 from waggle.agents.runs.run_context import build_agent_identity
 from waggle.agents.runs.submission import DeliveryResult, Submission
 from waggle.agents.runs.task_text import list_answer_files
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.ranking.candidate_entries import HELD_FOR_MAX, MESSAGE_CHARS_MAX
-from waggle.ranking.outcome import Outcome
-from waggle.ranking.verdicts import Verdict
-from waggle.space import Draft, LocalSpace
-from waggle.state.runs import Run
-from waggle.state.task_lists import is_forge_task
-from waggle.state.tasks import Task
-from waggle.sync.trial_push import try_push
+from waggle.base.errors import WaggleError
+from waggle.core.events import Event, EventName
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.task_lists import is_forge_task
+from waggle.core.state.tasks import Task
+from waggle.core.sync.trial_push import try_push
+from waggle.core.votes.candidate_entries import HELD_FOR_MAX, MESSAGE_CHARS_MAX
+from waggle.core.votes.outcome import Outcome
+from waggle.core.votes.verdicts import Verdict
+from waggle.isolation.worktree import commits
+from waggle.isolation.worktree.diff import is_same_change
 from waggle.testrunner.suites.clean_runs import wants_clean_run
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.testrunner.verdicts.gate import GateResult, to_rejected_result
@@ -60,8 +62,6 @@ from waggle.workqueue.landing.commit_hooks import run_commit_hooks
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.workers.reviewers import Reviewers
-from waggle.worktree import commits
-from waggle.worktree.diff import is_same_change
 
 HoldTestSlot = Callable[[Callable[[], None]], contextlib.AbstractAsyncContextManager[object]]
 """Waits until a change may be tested, and first calls its argument if it has to wait."""

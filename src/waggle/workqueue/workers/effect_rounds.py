@@ -8,10 +8,10 @@ from collections.abc import Hashable
 
 from msgspec.structs import replace
 
-from waggle.errors import InvalidError
-from waggle.ledger.requests import list_offered_names
-from waggle.space import LocalSpace
-from waggle.state.tasks import Task
+from waggle.base.errors import InvalidError
+from waggle.core.ledger.requests import list_offered_names
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task
 from waggle.workqueue.effects.service import EffectService, read_own_open_reports
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.worker_setup import WorkerContext

@@ -10,14 +10,14 @@ from collections.abc import AsyncIterator, Callable, Sequence
 
 from msgspec.structs import replace
 
+from waggle.agents.records.runs import FinishedWork, list_finished_work
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.author_reports import add_report
 from waggle.agents.runs.submission import Submission
-from waggle.log.entry import DEVICE_CHARS
-from waggle.space import LocalSpace
-from waggle.state.runs import FinishedWork, list_finished_work
-from waggle.view.pools import filter_enrolled
-from waggle.view.trust import get_trusted_replicas
+from waggle.core.log.format.entry import DEVICE_CHARS
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.pools import filter_enrolled
+from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.model import AttemptPlan
 
 SAME_SIGNAL_WINDOW_S = 1.0

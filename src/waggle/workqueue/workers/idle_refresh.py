@@ -12,13 +12,13 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.git.removed_commits import load_removed_commits
-from waggle.ledger.requests import list_offered_names
-from waggle.space import LocalSpace
-from waggle.state.claims import group_active_claims_by_task
-from waggle.utils.files import read_cache_file, write_cache_file
-from waggle.view.accepted_vector import join_accepted_head_ids
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.git.removed_commits import load_removed_commits
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.core.ledger.requests import list_offered_names
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.accepted_vector import join_accepted_head_ids
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.claims import group_active_claims_by_task
 from waggle.workqueue.integration import refs, target
 from waggle.workqueue.integration.target_files import get_target_file
 from waggle.workqueue.integration.work_settings import load_settings

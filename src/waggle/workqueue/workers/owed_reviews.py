@@ -9,18 +9,18 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from waggle.agents.events import Event
 from waggle.agents.reviews.reviewer import ReviewerVote, record_review
-from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict
-from waggle.state.tasks import find_task
+from waggle.base.utils.ids import get_writer_name
+from waggle.base.utils.text import truncate_at_word
+from waggle.core.events import Event
+from waggle.core.state.tasks import find_task
+from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict
+from waggle.isolation.worktree import commits
 from waggle.testrunner.verdicts.gate import record_verdict
-from waggle.utils.ids import get_writer_name
-from waggle.utils.text import truncate_at_word
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.scheduling.review_turns import ReviewTurn
 from waggle.workqueue.workers.delivery import DeliveryContext, describe_rejection
 from waggle.workqueue.workers.reviewers import list_authors
-from waggle.worktree import commits
 
 _WITHOUT_REVIEWER = ReviewTurn(agent="", due_ms=0)
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from waggle.agents.reviews.answer_jury import QuestionStalledError
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 from waggle.workqueue.scheduling.usage_limits import (
     QUICK_RETRIES_MS,
     VENDOR_BACKOFF_MS,

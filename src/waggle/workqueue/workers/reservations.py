@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TypedDict
 
-from waggle.errors import WaggleError
-from waggle.ledger import factory, task_locks
-from waggle.space import LocalSpace
-from waggle.state.fields import read_write_ids
+from waggle.base.errors import WaggleError
+from waggle.core.ledger import factory, task_locks
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.fields import read_write_ids
 from waggle.workqueue.integration.model import LEASE_S
 
 

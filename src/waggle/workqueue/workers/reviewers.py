@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from waggle.agents import command_lines
+from waggle.agents.records.query_costs import FailedReview, ReviewFailure, list_outages
 from waggle.agents.reviews.reviewer import NoDecisionError, clean_reason, rank_reviewers
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.query_costs import FailedReview, ReviewFailure, list_outages
+from waggle.base.errors import WaggleError
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
 from waggle.workqueue.integration.loader import OUTAGE_AGE_MS_MAX
 from waggle.workqueue.integration.model import Attempt, QueueState
 from waggle.workqueue.scheduling.review_turns import ReviewTurn, find_review_turn

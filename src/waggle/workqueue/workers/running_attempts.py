@@ -11,9 +11,9 @@ from functools import partial
 from msgspec import Struct, field
 
 from waggle.agents.reviews.answer_jury import QuestionStalledError
-from waggle.errors import WaggleError
-from waggle.space import Draft
-from waggle.utils.text import format_local_time
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_local_time
+from waggle.core.log.space import Draft
 from waggle.workqueue.integration.model import AttemptPlan, BranchPrefix
 from waggle.workqueue.scheduling.scheduler import get_dependency_candidates
 from waggle.workqueue.scheduling.snapshot import Snapshot

@@ -15,9 +15,9 @@ from typing import Any, ParamSpec, Protocol, TypeVar
 
 from msgspec import Struct
 
-from waggle.errors import WaggleError
-from waggle.git.transport import REMOTE_JOBS
-from waggle.utils.process import get_termination_signals, schedule_on_signal
+from waggle.base.errors import WaggleError
+from waggle.base.git.transport import REMOTE_JOBS
+from waggle.base.utils.process import get_termination_signals, schedule_on_signal
 
 P = ParamSpec("P")
 T = TypeVar("T")

@@ -8,13 +8,13 @@ from collections.abc import Callable, Collection
 from msgspec import Struct
 
 from waggle.agents import command_lines
+from waggle.agents.records.runs import list_race_tasks
 from waggle.agents.runs.submission import NOTE_CHARS_MAX
-from waggle.space import LocalSpace
-from waggle.state.assignees import find_start_obstacle
-from waggle.state.runs import list_race_tasks
-from waggle.state.start_gate import find_start_block
-from waggle.utils.text import format_count, format_local_time, sanitize_line
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.utils.text import format_count, format_local_time, sanitize_line
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.assignees import find_start_obstacle
+from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.model import QueuedTask, QueueState
 from waggle.workqueue.scheduling.budget import compute_budget_use
 from waggle.workqueue.scheduling.rounds import AttemptRound

@@ -9,11 +9,11 @@ import os
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
-from waggle.errors import WaggleError
-from waggle.git.transport import Transport
-from waggle.ranking.candidates import has_worker_candidates
-from waggle.space import LocalSpace
-from waggle.sync.git_sync import Report
+from waggle.base.errors import WaggleError
+from waggle.base.git.transport import Transport
+from waggle.core.log.space import LocalSpace
+from waggle.core.sync.git_sync import Report
+from waggle.core.votes.candidates import has_worker_candidates
 from waggle.workqueue.scheduling.checkpoint_refs import lock_record
 
 if TYPE_CHECKING:

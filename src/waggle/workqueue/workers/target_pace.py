@@ -6,7 +6,7 @@ commit instead, so that it still finds the candidates that need a rebase. That b
 
 from __future__ import annotations
 
-from waggle.git.locate import Repository
+from waggle.base.git.locate import Repository
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
 from waggle.workqueue.scheduling.snapshot import Snapshot
 

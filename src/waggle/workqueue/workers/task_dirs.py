@@ -11,13 +11,13 @@ import os
 from collections.abc import Collection
 
 from waggle.agents.races import disk_usage
-from waggle.errors import WaggleError
-from waggle.space import LocalSpace
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import list_dir_if_present
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.worktree import run_dirs
 from waggle.testrunner.suites.note_cache import prune_notes
-from waggle.utils.files import list_dir_if_present
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.worker_setup import WorkerContext
-from waggle.worktree import run_dirs
 
 MAINTENANCE_INTERVAL_MS = 10 * 60 * 1000
 

@@ -13,11 +13,12 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
-from waggle.agents.events import Event
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.feedback import build_revision_prompt_and_work
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
+from waggle.agents.records.remarks import list_comments_for_run
+from waggle.agents.records.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.agents.reviews.answer_jury import AnswerJury, Judges, announce_named_judge
 from waggle.agents.reviews.comparison import compare_candidates, release_comparisons
 from waggle.agents.runs.attempt import AttemptRunner
@@ -28,24 +29,24 @@ from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions, p
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
 from waggle.agents.runs.task_text import load_prompt_with_answers
-from waggle.errors import WaggleError
-from waggle.log.entry import Agent
-from waggle.merge.tree_merge import MergeCache
-from waggle.ranking.verdicts import Verdict, format_verdict
-from waggle.space import Draft, LocalSpace
-from waggle.state.branch import ResultChosen
-from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.state.forge import read_revision_runs
-from waggle.state.forge_entries import ForgeRevision
-from waggle.state.remarks import list_comments_for_run
-from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
-from waggle.state.task_lists import add_dependencies_and_parents, is_forge_task
-from waggle.state.tasks import Task, find_task
+from waggle.base.errors import WaggleError
+from waggle.core.events import Event
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.core.state.task_lists import add_dependencies_and_parents, is_forge_task
+from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.verdicts import Verdict, format_verdict
+from waggle.core.winners import leaderboard
+from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.isolation.worktree import commits
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.loader import load_queue_state, read_tree_test_results
 from waggle.workqueue.integration.model import LEASE_S, AttemptPlan, QueueState
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
-from waggle.workqueue.scheduling import leaderboard
+from waggle.workqueue.records.branch import ResultChosen
+from waggle.workqueue.records.forge import read_revision_runs
+from waggle.workqueue.records.forge_entries import ForgeRevision
 from waggle.workqueue.scheduling.other_work import describe_rebase_start
 from waggle.workqueue.scheduling.rivals import (
     group_rivals_by_task,
@@ -57,7 +58,6 @@ from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, run_owed_review
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
-from waggle.worktree import commits
 
 TASK_DIR_CHARS = 16
 """The length of the task id prefix that names the directory of its attempts."""

@@ -12,12 +12,12 @@ from msgspec.structs import replace
 
 from waggle.agents.command_lines import expand_home
 from waggle.agents.reviews.answer_jury import may_decide
-from waggle.agents.runs.chosen_answers import AnswerReader
-from waggle.space import Draft
-from waggle.state.targets import TargetAssign
-from waggle.state.tasks import find_task
-from waggle.view.trust import get_trusted_replicas
+from waggle.core.log.space import Draft
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import find_task
+from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, QueuedTask
+from waggle.workqueue.records.targets import TargetAssign
 from waggle.workqueue.scheduling import checkpoint_sync, joining
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start

@@ -6,11 +6,11 @@ import asyncio
 
 from msgspec import Struct
 
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.branch import OpenTreeClaim, TreeClaim, list_open_tree_claims
-from waggle.utils.ids import get_writer_replica
-from waggle.view.trust import get_trusted_replicas
+from waggle.base.utils.ids import get_writer_replica
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.workqueue.records.branch import OpenTreeClaim, TreeClaim, list_open_tree_claims
 from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
 from waggle.workqueue.workers.worker_setup import WorkerContext
 

@@ -6,9 +6,9 @@ import asyncio
 
 from msgspec.structs import replace
 
-from waggle.errors import WaggleError
-from waggle.sandbox import canary, forge_tokens
-from waggle.sandbox.network import gateway
+from waggle.base.errors import WaggleError
+from waggle.isolation.sandbox import canary, forge_tokens
+from waggle.isolation.sandbox.network import gateway
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
 

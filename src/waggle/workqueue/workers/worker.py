@@ -12,13 +12,13 @@ import threading
 from functools import partial
 
 from waggle.agents.command_lines import resolve_agent_spec
-from waggle.agents.events import EventName
-from waggle.errors import WaggleError
-from waggle.state import claims
+from waggle.base.errors import WaggleError
+from waggle.base.utils.keep_awake import postpone_sleep
+from waggle.base.utils.text import format_count, format_local_time, shorten_id
+from waggle.base.utils.waiting import finish_despite_cancellation, wait_at_most
+from waggle.core.events import EventName
+from waggle.core.state import claims
 from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
-from waggle.utils.keep_awake import postpone_sleep
-from waggle.utils.text import format_count, format_local_time, shorten_id
-from waggle.utils.waiting import finish_despite_cancellation, wait_at_most
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
 from waggle.workqueue.scheduling.review_turns import ReviewTurn

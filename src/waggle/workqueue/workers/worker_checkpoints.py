@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from waggle.git.transport import Transport
+from waggle.base.git.transport import Transport
 from waggle.workqueue.integration.remote_branches import TRANSFER_TIMEOUT_S
 from waggle.workqueue.scheduling import checkpoint_sync
 from waggle.workqueue.scheduling.snapshot import Snapshot

@@ -8,22 +8,22 @@ from datetime import time
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.events import Event
 from waggle.agents.races.run_planning import anchor_command_paths
 from waggle.agents.runs.client_sandbox import create_login_manager
 from waggle.agents.runs.run_context import RunOptions
-from waggle.log.entry import Agent
-from waggle.merge.tree_merge import MergeCache
-from waggle.sandbox.base import Sandbox
-from waggle.sandbox.network.gateway import (
+from waggle.base.utils.local_time import find_last_time
+from waggle.core.events import Event
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.network.gateway import (
     describe_partial_enforcement,
     require_enforceable_allow_list,
 )
-from waggle.sandbox.services.checks import list_service_warnings, require_usable_services
-from waggle.space import LocalSpace
+from waggle.isolation.sandbox.services.checks import list_service_warnings, require_usable_services
 from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES, RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.utils.local_time import find_last_time
 from waggle.workqueue.integration.branch_tests import build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings

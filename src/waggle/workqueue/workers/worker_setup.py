@@ -9,12 +9,12 @@ from typing import Protocol
 from msgspec import Struct
 
 from waggle.agents.command_lines import is_endpoint
-from waggle.agents.events import EventName
-from waggle.errors import BusyError, WaggleError
-from waggle.git.locate import Repository
-from waggle.space import LocalSpace
-from waggle.state.fields import WORKER_NAME_PREFIX
-from waggle.utils.sqlite import hold_lock
+from waggle.base.errors import BusyError, WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.sqlite import hold_lock
+from waggle.core.events import EventName
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.workqueue.effects.service import EffectContext
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.scheduling.snapshot import Snapshot

@@ -12,9 +12,9 @@ from tests.integration.testrunner.runners.test_node import MODULES
 from tests.support.sandbox.host import Host
 from tests.support.testrunner.toolchains import require_program
 
-from waggle.git.locate import find_repository
-from waggle.sandbox import backend
-from waggle.sandbox.policy import SandboxPolicy
+from waggle.base.git.locate import find_repository
+from waggle.isolation.sandbox import backend
+from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.results import TestResults
 

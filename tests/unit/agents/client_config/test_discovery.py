@@ -10,8 +10,8 @@ import pytest
 from waggle.agents.client_config.discovery import ProjectSettings, discover_client_config
 from waggle.agents.client_config.homes import redirect_config_dir_env_vars
 from waggle.agents.client_config.installer import COPIED_BYTES_MAX, HomeInstaller
-from waggle.clients import get_client
-from waggle.clients.files import ClientConfig
+from waggle.isolation.clients import get_client
+from waggle.isolation.clients.files import ClientConfig
 
 
 def write_files(root: Path, files: dict[str, object]) -> None:

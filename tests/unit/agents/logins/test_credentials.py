@@ -14,9 +14,9 @@ import pytest
 from waggle.agents.logins.credentials import RETRY_MS, TURN_MS, LoginManager
 from waggle.agents.logins.login_files import find_expiry_ms, merge_refreshed_tokens
 from waggle.agents.logins.login_refresh import try_lock_login
-from waggle.clients import get_client
-from waggle.clients.files import Login
-from waggle.worktree.agent_home import FILE_BYTES_MAX
+from waggle.isolation.clients import get_client
+from waggle.isolation.clients.files import Login
+from waggle.isolation.worktree.agent_home import FILE_BYTES_MAX
 
 CODEX = ".codex/auth.json"
 CLAUDE = ".claude/.credentials.json"

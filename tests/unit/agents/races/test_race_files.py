@@ -14,9 +14,9 @@ import pytest
 from waggle.agents.races import event_log, race_status
 from waggle.agents.reviews.hidden_tests import load_hidden_tests
 from waggle.agents.runs import uncaptured_files
-from waggle.errors import WaggleError
-from waggle.space import LocalSpace
-from waggle.utils import files, sqlite
+from waggle.base.errors import WaggleError
+from waggle.base.utils import files, sqlite
+from waggle.core.log.space import LocalSpace
 
 TASK = "1" * 64
 

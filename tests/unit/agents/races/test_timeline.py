@@ -11,7 +11,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.conftest import START_MS, World
 
-from waggle.agents.events import Event, EventName
 from waggle.agents.races.event_log import (
     EVENT_LOG_BYTES_MAX,
     EVENTS_FILE,
@@ -20,8 +19,9 @@ from waggle.agents.races.event_log import (
     wrap_with_event_log,
 )
 from waggle.agents.races.timeline import AgentTimeline, build_timeline, estimate_schedule
-from waggle.clients.output.self_reported_tests import parse_pass_count
-from waggle.space import LocalSpace
+from waggle.core.events import Event, EventName
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.clients.output.self_reported_tests import parse_pass_count
 
 TASK = "7" * 64
 

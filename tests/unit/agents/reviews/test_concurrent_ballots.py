@@ -13,13 +13,13 @@ from tests.support.properties.question_simulation import NAMED_JUDGE, OPERATOR, 
 
 from waggle.agents.reviews import answer_vote
 from waggle.agents.reviews.answer_jury import QuestionStalledError
-from waggle.agents.runs.chosen_answers import AnswerDecision, AnswerReader
 from waggle.agents.runs.query import ClientAnswer
 from waggle.agents.runs.samples import build_sample
-from waggle.log.entry import Agent
-from waggle.ranking.answer_rule import QuestionAction
-from waggle.state.question_terms import apply_terms
-from waggle.state.task_entries import TaskAdd
+from waggle.core.log.format.entry import Agent
+from waggle.core.state.question_terms import apply_terms
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.votes.answer_rule import QuestionAction
+from waggle.core.winners.chosen_answers import AnswerDecision, AnswerReader
 
 
 class SplitQuestion:

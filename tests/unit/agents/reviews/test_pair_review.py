@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import pytest
-from tests.unit.ranking.test_findings import VERIFIED, compare, rank
-from tests.unit.ranking.test_outcome import make_tally
+from tests.unit.core.votes.test_findings import VERIFIED, compare, rank
+from tests.unit.core.votes.test_outcome import make_tally
 
 from waggle.agents.reviews.pair_review import (
     combine_answers,
     parse_pair_answer,
 )
-from waggle.ranking.review_order import find_pair_to_review
+from waggle.core.votes.review_order import find_pair_to_review
 
 
 @pytest.mark.parametrize(

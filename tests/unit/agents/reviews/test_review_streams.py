@@ -5,9 +5,9 @@ from msgspec.structs import replace
 
 from waggle.agents.reviews.reviewer import read_review
 from waggle.agents.runs.query import build_answer
-from waggle.clients.output.reply import ModelReply, ReplyMessage
-from waggle.clients.output.transcript_parser import TranscriptSummary
-from waggle.sandbox.process import ProcessEnd
+from waggle.isolation.clients.output.reply import ModelReply, ReplyMessage
+from waggle.isolation.clients.output.transcript_parser import TranscriptSummary
+from waggle.isolation.sandbox.process import ProcessEnd
 
 
 @pytest.mark.parametrize(

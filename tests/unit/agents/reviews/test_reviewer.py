@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from tests.conftest import git
 
+from waggle.agents.records.steering import AgentMessage
 from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.reviews.prompt_diff import (
     DIFF_CHARS_MAX,
@@ -20,13 +21,12 @@ from waggle.agents.reviews.reviewer import (
     parse_review,
     rank_reviewers,
 )
-from waggle.git.locate import find_repository
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.steering import AgentMessage
-from waggle.state.task_entries import TaskAdd
-from waggle.state.tasks import find_task
-from waggle.worktree.diff import build_patch
+from waggle.base.git.locate import find_repository
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.tasks import find_task
+from waggle.isolation.worktree.diff import build_patch
 
 
 def commit_files(repo_root: Path, files: Mapping[str, str | None]) -> str:

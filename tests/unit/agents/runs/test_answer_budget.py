@@ -17,11 +17,11 @@ from waggle.agents.runs.answer_budget import (
     fit_answers,
 )
 from waggle.agents.runs.publish import Claims, publish_answer
-from waggle.log.entry import Agent
-from waggle.space import Draft, LocalSpace
-from waggle.state.branch import ResultChosen
-from waggle.state.task_entries import TaskAdd
-from waggle.state.tasks import Task, find_task
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.tasks import Task, find_task
+from waggle.workqueue.records.branch import ResultChosen
 
 ME = Agent(name="me")
 

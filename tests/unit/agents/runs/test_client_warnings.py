@@ -11,11 +11,11 @@ from typing import cast
 import pytest
 
 from waggle.agents.client_config import discovery
+from waggle.agents.records.runs import Run
 from waggle.agents.runs import session_files
 from waggle.agents.runs.denied_hosts import DeniedHosts
-from waggle.clients import get_client
-from waggle.clients.output.transcript_parser import TranscriptReader
-from waggle.state.runs import Run
+from waggle.isolation.clients import get_client
+from waggle.isolation.clients.output.transcript_parser import TranscriptReader
 
 AIDER_BANNER = b"""Aider v0.86.2
 Model: openai/local with whole edit format

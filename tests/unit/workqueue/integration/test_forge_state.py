@@ -5,14 +5,19 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from waggle.state.forge import StoredPull
-from waggle.state.forge_entries import FeedbackSource, ForgeFeedback, ForgePull, PullState
 from waggle.workqueue.integration.forge_state import (
     ForgeRecords,
     apply_pull_requests,
     compute_revisions,
 )
 from waggle.workqueue.integration.model import Attempt, QueuedCandidate
+from waggle.workqueue.records.forge import StoredPull
+from waggle.workqueue.records.forge_entries import (
+    FeedbackSource,
+    ForgeFeedback,
+    ForgePull,
+    PullState,
+)
 from waggle.workqueue.settings.ci_files import filter_ci_paths
 
 CANDIDATES = {

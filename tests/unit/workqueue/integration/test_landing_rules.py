@@ -2,7 +2,7 @@
 
 import pytest
 
-from waggle.ranking.verdicts import Verdict
+from waggle.core.votes.verdicts import Verdict
 from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.settings.policy import WorkPolicy

@@ -6,8 +6,8 @@ import pytest
 from tests.conftest import FakeClock
 from tests.support.fleet.metrics import fetch_page, read_metrics
 
-from waggle.agents.events import Event
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
+from waggle.core.events import Event
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 from waggle.workqueue.monitoring.metrics_server import parse_listen_address, serve_metrics
 

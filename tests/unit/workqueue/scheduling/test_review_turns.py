@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from waggle.state.query_costs import FailedReview
-from waggle.utils.clock import make_timestamp
+from waggle.agents.records.query_costs import FailedReview
+from waggle.base.utils.clock import make_timestamp
 from waggle.workqueue.scheduling.review_turns import ReviewTurn, find_review_turn
 from waggle.workqueue.scheduling.usage_limits import AgentBackoff
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from waggle.merge.tree_merge import NewCommit
+from waggle.isolation.merge.tree_merge import NewCommit
 from waggle.workqueue.integration.bisection import (
     Culprit,
     TreeToTest,

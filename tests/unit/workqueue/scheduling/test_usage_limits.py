@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from waggle.state.query_costs import AgentOutage
+from waggle.agents.records.query_costs import AgentOutage
 from waggle.workqueue.integration.model import Attempt
 from waggle.workqueue.scheduling.usage_limits import get_agent_backoffs
 

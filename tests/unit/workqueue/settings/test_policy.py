@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.conftest import World
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 from waggle.workqueue.settings.policy import (
     POLICY_BYTES_MAX,
     POLICY_FILE,

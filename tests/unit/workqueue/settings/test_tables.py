@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 from waggle.workqueue.settings.policy import parse_policy
 
 

@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from waggle.errors import WaggleError
+from waggle.base.errors import WaggleError
 from waggle.workqueue.workers.shutdown import Shutdown
 
 

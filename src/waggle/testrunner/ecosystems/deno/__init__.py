@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 
+from waggle.base.utils.parsing import get_nested
 from waggle.testrunner.ecosystems.base import (
     Ecosystem,
     ErrorPattern,
@@ -26,7 +27,6 @@ from waggle.testrunner.ecosystems.expected_values import (
 )
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
-from waggle.utils.parsing import get_nested
 
 _SCRIPT_SUFFIXES = (".ts", ".tsx", ".mts", ".js", ".jsx", ".mjs")
 _CANARIES = """

@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from posixpath import dirname
 
+from waggle.base.utils.files import write_file
 from waggle.testrunner.ecosystems import literals
 from waggle.testrunner.ecosystems.calls import (
     CALL_TIMEOUT_S,
@@ -19,7 +20,6 @@ from waggle.testrunner.ecosystems.calls import (
 from waggle.testrunner.ecosystems.go.canaries import PACKAGE_CLAUSE
 from waggle.testrunner.ecosystems.literals import CaseTable, Tokens
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.utils.files import write_file
 
 _LITERAL_NAMES = frozenset(
     {"true", "false", "nil", "string", "bool", "byte", "rune", "int", "int8", "int16", "int32",

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from waggle.utils.parsing import parse_python_source
+from waggle.base.utils.parsing import parse_python_source
 
 if TYPE_CHECKING:
     from pygments.lexer import Lexer

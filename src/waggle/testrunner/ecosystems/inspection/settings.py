@@ -9,15 +9,15 @@ from collections import Counter
 from collections.abc import Iterator
 from xml.etree import ElementTree as ET
 
+from waggle.base.utils.parsing import (
+    parse_json,
+    parse_toml,
+)
 from waggle.testrunner.ecosystems.inspection.comments import (
     SOURCE_BYTES_MAX,
     differs_only_in_comments,
 )
 from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS
-from waggle.utils.parsing import (
-    parse_json,
-    parse_toml,
-)
 
 WHOLE_FILE = ""
 """The key that changes when a file has no keys, or cannot be parsed."""

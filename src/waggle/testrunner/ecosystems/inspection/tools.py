@@ -10,12 +10,12 @@ import posixpath
 import re
 from collections.abc import Callable, Collection, Iterable
 
+from waggle.base.utils.globs import compile_globs
 from waggle.testrunner.ecosystems import ECOSYSTEMS, TOOLS
 from waggle.testrunner.ecosystems.base import BaseTree
 from waggle.testrunner.ecosystems.check_tools import AuxiliaryTool, CheckTool
 from waggle.testrunner.ecosystems.inspection.comments import differs_only_in_comments
 from waggle.testrunner.ecosystems.inspection.settings import WHOLE_FILE, list_changed_keys
-from waggle.utils.globs import compile_globs
 
 _NEVER_READ = compile_globs((
     # Settings of hosts, editors and git, which no test runner reads.

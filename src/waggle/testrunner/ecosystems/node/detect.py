@@ -7,12 +7,12 @@ import re
 
 from msgspec import structs
 
+from waggle.base.utils.globs import filter_matching_paths
+from waggle.base.utils.parsing import get_nested, get_table, parse_yaml
 from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and_count
 from waggle.testrunner.ecosystems.packages.formats import NODE_DEPENDENCY_KINDS
 from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
 from waggle.testrunner.ecosystems.readers.package_scripts import read_scripts
-from waggle.utils.globs import filter_matching_paths
-from waggle.utils.parsing import get_nested, get_table, parse_yaml
 
 _MANAGER_BY_LOCK_FILE = {
     "pnpm-lock.yaml": "pnpm",

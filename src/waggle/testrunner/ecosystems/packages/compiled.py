@@ -11,7 +11,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from waggle.utils.parsing import parse_toml
+from waggle.base.utils.parsing import parse_toml
 
 COMPILER_CACHES = (".cache/go-build", "Library/Caches/go-build")
 """The caches in the home directory whose entries are named after a hash of all their inputs."""

@@ -18,14 +18,14 @@ from xml.etree import ElementTree as ET
 
 from msgspec import Struct
 
-from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS, normalize_package_name
-from waggle.testrunner.ecosystems.project_files import CACHED_PATHS_MAX
-from waggle.utils.parsing import (
+from waggle.base.utils.parsing import (
     get_table,
     parse_json,
     parse_python_source,
     parse_toml,
 )
+from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS, normalize_package_name
+from waggle.testrunner.ecosystems.project_files import CACHED_PATHS_MAX
 
 FILE_BYTES_MAX = 16 * 1024 * 1024
 """Callers do not read a larger file."""

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator, Sequence
 
 from msgspec import Struct
 
+from waggle.base.utils.files import iter_parent_dirs
 from waggle.testrunner.ecosystems.packages.formats import find_format
-from waggle.utils.files import iter_parent_dirs
 
 _INSTALLER_SETTINGS = re.compile(
     r"(?:^|/)(?:\.npmrc|\.yarnrc(?:\.yml)?|pnpm-workspace\.yaml|\.pnpmfile\.cjs|bunfig\.toml"

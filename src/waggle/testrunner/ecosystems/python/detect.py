@@ -13,6 +13,10 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
+from waggle.base.utils.files import list_dir_if_present
+from waggle.base.utils.parsing import get_nested
+from waggle.base.utils.process import run_process, try_run_process
+from waggle.base.utils.user_dirs import get_home_dir
 from waggle.testrunner.ecosystems.base import TestCommand, format_first_path_and_count
 from waggle.testrunner.ecosystems.project_files import (
     AUXILIARY_DIR,
@@ -20,10 +24,6 @@ from waggle.testrunner.ecosystems.project_files import (
     Project,
     list_parent_dirs,
 )
-from waggle.utils.files import list_dir_if_present
-from waggle.utils.parsing import get_nested
-from waggle.utils.process import run_process, try_run_process
-from waggle.utils.user_dirs import get_home_dir
 
 PROBE_TIMEOUT_S = 20.0
 _PYTHON_TEST = re.compile(r"(?:^|/)(?:test[^/]*|[^/]*_test|tests)\.py$")

@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterator
 from itertools import accumulate
 
+from waggle.base.utils.parsing import parse_python_source
 from waggle.testrunner.ecosystems.base import ExpectedValue, ExpectedValueFinder, TestScriptFormat
 from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS
-from waggle.utils.parsing import parse_python_source
 
 _EQUALITY_ASSERTIONS = frozenset(
     f"assert{kind}Equal" for kind in ("", "List", "Tuple", "Dict", "Set", "MultiLine")

@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from itertools import islice
 from typing import Any
 
+from waggle.base.utils.parsing import parse_python_expression, parse_python_source
 from waggle.testrunner.ecosystems.calls import (
     Language,
     Sources,
@@ -23,7 +24,6 @@ from waggle.testrunner.ecosystems.calls import (
 )
 from waggle.testrunner.ecosystems.manifests import PARSE_ERRORS, parse_python_or_empty
 from waggle.testrunner.ecosystems.python import call_probe
-from waggle.utils.parsing import parse_python_expression, parse_python_source
 
 NESTED_VARIANTS_MAX = 3
 """Maximum number of variants of an item inside a list or dict."""

@@ -7,13 +7,13 @@ import configparser
 import io
 import re
 
+from waggle.base.utils.parsing import parse_python_source
 from waggle.testrunner.ecosystems.manifests import (
     Table,
     encode_merged,
     make_directive_merger,
     make_toml_merger,
 )
-from waggle.utils.parsing import parse_python_source
 
 merge_pyproject = make_toml_merger(
     r"project\.(?!entry-points|scripts|gui-scripts)[^.]+(\..+)?|dependency-groups(\..+)?"

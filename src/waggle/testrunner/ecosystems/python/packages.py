@@ -8,12 +8,12 @@ import re
 import shlex
 from collections.abc import Iterator
 
+from waggle.base.utils.parsing import get_nested, get_table
 from waggle.testrunner.ecosystems.manifests import (
     normalize_package_name,
     parse_python_or_empty,
 )
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.utils.parsing import get_nested, get_table
 
 _REQUIREMENT = re.compile(r"\s*([A-Za-z0-9][A-Za-z0-9._-]*)")
 _DEPENDENCY_KEYS = frozenset(

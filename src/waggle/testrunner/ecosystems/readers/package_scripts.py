@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase
 
-from waggle.utils.parsing import (
+from waggle.base.utils.parsing import (
     get_table,
     parse_json,
 )

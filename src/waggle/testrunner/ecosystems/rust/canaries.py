@@ -10,12 +10,12 @@ import os
 import re
 from collections.abc import Iterator, Mapping
 
-from waggle.testrunner.ecosystems.project_files import Project
-from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
-from waggle.utils.parsing import (
+from waggle.base.utils.parsing import (
     parse_toml,
 )
-from waggle.utils.process import try_run_process
+from waggle.base.utils.process import try_run_process
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 
 HERE = os.path.dirname(__file__)
 RUSTC_TIMEOUT_S = 20.0

@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from posixpath import basename, dirname, join
 
+from waggle.base.utils.files import iter_parent_dirs, write_file
 from waggle.testrunner.ecosystems import literals
 from waggle.testrunner.ecosystems.calls import (
     CALL_TIMEOUT_S,
@@ -17,7 +18,6 @@ from waggle.testrunner.ecosystems.calls import (
     add_variants,
 )
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.utils.files import iter_parent_dirs, write_file
 
 _LITERAL_NAMES = frozenset(
     {"true", "false", "None", "Some", "vec", "String", "from", ".", "::", "to_string",

@@ -27,8 +27,10 @@ from typing import Final, Literal
 
 from msgspec import structs
 
-from waggle.sandbox import mounts
-from waggle.sandbox.base import Sandbox
+from waggle.base.utils.parsing import InputLimitError, decode_json
+from waggle.isolation.sandbox import mounts
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.reporter_env import (
     MESSAGE_CHARS_MAX,
@@ -44,8 +46,6 @@ from waggle.testrunner.ecosystems.reporter_env import (
 )
 from waggle.testrunner.runs.reporting import junit
 from waggle.testrunner.runs.results import NAME_CHARS_MAX, TestResults, build_results
-from waggle.utils.parsing import InputLimitError, decode_json
-from waggle.worktree.run_dirs import Worktree
 
 ReportingMode = Literal["controls", "witnesses", "bare"]
 """What is added to a test command. The values are stored with baselines."""

@@ -16,6 +16,12 @@ import re
 from collections.abc import Iterable, Iterator
 from xml.parsers import expat  # every document type declaration is rejected
 
+from waggle.base.utils.files import write_file
+from waggle.base.utils.globs import filter_matching_paths
+from waggle.base.utils.parsing import (
+    NESTING_MAX,
+    InputLimitError,
+)
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.reporter_env import (
     REPORT_LINE_BYTES_MAX,
@@ -28,12 +34,6 @@ from waggle.testrunner.ecosystems.reporter_env import (
     require_count_within,
 )
 from waggle.testrunner.runs.reporting import tap
-from waggle.utils.files import write_file
-from waggle.utils.globs import filter_matching_paths
-from waggle.utils.parsing import (
-    NESTING_MAX,
-    InputLimitError,
-)
 
 FILES_MAX = 10_000
 """The maximum number of reports that one command may write."""

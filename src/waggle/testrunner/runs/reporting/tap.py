@@ -12,6 +12,9 @@ from itertools import islice
 
 from msgspec import structs
 
+from waggle.base.utils.parsing import (
+    NESTING_MAX,
+)
 from waggle.testrunner.ecosystems.reporter_env import (
     MESSAGE_CHARS_MAX,
     REPORTED_TESTS_MAX,
@@ -19,9 +22,6 @@ from waggle.testrunner.ecosystems.reporter_env import (
     TestOutcome,
     iterate_report_lines,
     require_count_within,
-)
-from waggle.utils.parsing import (
-    NESTING_MAX,
 )
 
 _NAME_CHARS_MAX = 2000

@@ -1,0 +1,9 @@
+"""The kinds of entry that agents' runs write, with their folds and queries.
+
+runs             agents' attempts and their checkpoints
+remarks          review comments that sent candidates back
+steering         messages to running agents, and requests that they stop
+agent_questions  agents' questions to the operator, and the answers
+costs            what agents cost
+query_costs      the costs and failures of planning and judging queries
+"""

@@ -1,0 +1,149 @@
+"""Questions that agents ask instead of finishing a task, and the operator's answers."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Annotated, ClassVar
+
+from msgspec import Meta, Struct
+
+from waggle.core.log.format.entry import Body, Entry, Id
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.log.view.view import Tables, encode_json_array
+
+QUESTION_CHARS_MAX = 8000
+ANSWER_CHARS_MAX = 8000
+QUESTION_NOTE_PREFIX = "asks (reply with "
+"""Starts the line of a run's stored note that holds its agent's question."""
+
+Slot = Annotated[int, Meta(ge=1, le=9999)]
+
+
+class RunQuestion(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """The agent of a run on this device asks the operator a question."""
+
+    KIND: ClassVar[str] = "run.question"
+    TEXTS: ClassVar[tuple[str, ...]] = ("text",)
+    REFS: ClassVar[tuple[str, ...]] = ("task",)
+    task: Id
+    slot: Slot
+    text: Annotated[str, Meta(min_length=1, max_length=QUESTION_CHARS_MAX)]
+
+
+class RunAnswer(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """The operator answers an agent's question."""
+
+    KIND: ClassVar[str] = "run.answer"
+    TEXTS: ClassVar[tuple[str, ...]] = ("text",)
+    REFS: ClassVar[tuple[str, ...]] = ("question",)
+    question: Id
+    text: Annotated[str, Meta(min_length=1, max_length=ANSWER_CHARS_MAX)]
+    slot: Slot | None = None
+    """The run on this device that resumes the agent; None if that is left to a worker."""
+
+
+class AgentQuestionFold:
+    """The fold of questions and answers. See view/view.py for the contract of a fold."""
+
+    name = "agent_questions"
+    version = 1
+    kinds: tuple[type[Body], ...] = (RunQuestion, RunAnswer)
+    schema = """
+CREATE TABLE run_question(id TEXT PRIMARY KEY, task TEXT NOT NULL, replica TEXT NOT NULL,
+  slot INTEGER NOT NULL, text TEXT NOT NULL, at INTEGER NOT NULL, writer TEXT NOT NULL)
+  WITHOUT ROWID;
+CREATE INDEX run_question_task ON run_question(task);
+CREATE TABLE run_answer(id TEXT PRIMARY KEY, question TEXT NOT NULL, replica TEXT NOT NULL,
+  slot INTEGER, text TEXT NOT NULL, at INTEGER NOT NULL) WITHOUT ROWID;
+CREATE INDEX run_question_replica ON run_question(replica);
+CREATE INDEX run_answer_question ON run_answer(question);
+"""
+    digest_queries_by_table: Mapping[str, str] = {
+        "run_question": "SELECT * FROM run_question ORDER BY id",
+        "run_answer": "SELECT * FROM run_answer ORDER BY id",
+    }
+
+    def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
+        """Store each question and answer; readers decide whose they trust."""
+        for entry in entries:
+            body = entry.body
+            if isinstance(body, RunQuestion):
+                tables.db.execute(
+                    "INSERT OR IGNORE INTO run_question VALUES(?,?,?,?,?,?,?)",
+                    (entry.id, body.task, entry.replica, body.slot, body.text, entry.at,
+                     entry.writer),
+                )  # fmt: skip
+            elif isinstance(body, RunAnswer):
+                tables.db.execute(
+                    "INSERT OR IGNORE INTO run_answer VALUES(?,?,?,?,?,?)",
+                    (entry.id, body.question, entry.replica, body.slot, body.text, entry.at),
+                )
+
+
+AGENT_QUESTION_FOLD = AgentQuestionFold()
+
+SANDBOX_VIEWS_SQL = """
+CREATE TEMP VIEW run_question AS SELECT * FROM main.run_question WHERE writer = viewer();
+CREATE TEMP VIEW run_answer AS SELECT * FROM main.run_answer
+  WHERE question IN (SELECT id FROM temp.run_question);
+"""
+"""An agent in a race sees only its own questions."""
+
+
+class AgentQuestion(Struct, frozen=True):
+    """A question that the agent of one run asked, with its answer if it has one."""
+
+    id: str
+    task: str
+    replica: str
+    slot: int
+    text: str
+    at: int
+    answer: str | None = None
+
+
+def list_questions(
+    db: sqlite3.Connection, trusted: Iterable[str], task: str | None = None
+) -> list[AgentQuestion]:
+    """Return the questions asked on `trusted` devices, oldest first, of one `task` or of all.
+
+    Only the earliest answer from a trusted device is used, so a second one never resumes an agent
+    again.
+    """
+    rows = db.execute(
+        """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text
+        FROM run_question q LEFT JOIN run_answer a ON a.id = (
+          SELECT id FROM run_answer
+          WHERE question = q.id AND replica IN (SELECT value FROM json_each(?1))
+          ORDER BY at, id LIMIT 1)
+        WHERE q.replica IN (SELECT value FROM json_each(?1)) AND (?2 IS NULL OR q.task = ?2)
+        ORDER BY q.at, q.id""",
+        (encode_json_array(trusted), task),
+    )
+    return [AgentQuestion(*row) for row in rows]
+
+
+def find_question(
+    db: sqlite3.Connection, task: str, replica: str, slot: int
+) -> AgentQuestion | None:
+    """Return the question that a run asked, with an answer that the run's own device trusts."""
+    questions = list_questions(db, get_trusted_replicas(db, replica), task)
+    matching = [
+        question for question in questions if (question.replica, question.slot) == (replica, slot)
+    ]
+    return matching[-1] if matching else None
+
+
+def find_question_that_started_run(
+    db: sqlite3.Connection, task: str, replica: str, slot: int
+) -> AgentQuestion | None:
+    """Return the question whose answer started the run `slot`, if `waggle answer` started it."""
+    row = db.execute(
+        """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text
+        FROM run_question q JOIN run_answer a ON a.question = q.id AND a.replica = q.replica
+        WHERE q.task = ? AND q.replica = ? AND a.slot = ? AND q.slot < a.slot
+        ORDER BY a.at LIMIT 1""",
+        (task, replica, slot),
+    ).fetchone()
+    return AgentQuestion(*row) if row else None

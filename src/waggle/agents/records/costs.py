@@ -1,0 +1,116 @@
+"""The cost of work, summed from the usage that clients report for their runs.
+
+Some clients report no price, for example those on a monthly subscription. Unknown is not zero: such
+runs are counted next to each sum, and no price is estimated for them.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Collection, Iterable, Sequence
+
+from msgspec import Struct
+
+from waggle.agents.records.runs import Usage, list_run_usage
+from waggle.base.utils.model import Model
+from waggle.core.state import tasks
+from waggle.core.votes import candidates, checks
+
+
+class Cost(Model, frozen=True, kw_only=True):
+    """The total usage of a set of runs."""
+
+    runs: int
+    unpriced: int
+    """The runs and queries whose client reports no price. No sum includes their cost."""
+    cost_microusd: int | None
+    """In millionths of a dollar. None if no run has a price."""
+    tokens: int | None
+    accepted: int
+    """How many of their candidates pass their tests or were approved."""
+    answers: int = 0
+    """The number of additional queries to an agent for a plan or a judgment."""
+
+
+class AgentPrice(Struct, frozen=True, kw_only=True):
+    """An agent's average cost per accepted candidate, including its failed runs."""
+
+    agent: str
+    """Its client or command line, as recorded in the log."""
+    accepted: int
+    microusd: int | None
+    """None if its client reports no price."""
+
+
+def sum_costs(usages: Iterable[Usage], accepted_ids: Collection[str]) -> Cost:
+    """Sum the usage of some runs. `accepted_ids` are the ids of accepted candidates."""
+    usages = list(usages)
+    prices = [usage.cost_microusd for usage in usages if usage.cost_microusd is not None]
+    tokens = [usage.tokens for usage in usages if usage.tokens is not None]
+    # Summed in Python, because values from untrusted devices could overflow SQLite's sum.
+    answers = sum(usage.is_query for usage in usages)
+    return Cost(
+        runs=len(usages) - answers,
+        answers=answers,
+        unpriced=len(usages) - len(prices),
+        cost_microusd=sum(prices) if prices else None,
+        tokens=sum(tokens) if tokens else None,
+        accepted=len({usage.candidate for usage in usages}.intersection(accepted_ids)),
+    )
+
+
+def rank_agents_by_price(
+    db: sqlite3.Connection, labels: Iterable[str] = (), replicas: Collection[str] | None = None
+) -> list[AgentPrice]:
+    """Return the agents that have accepted candidates, cheapest per candidate first.
+
+    Only tasks with one of `labels` are considered. If there are no labels, or no such task was
+    worked on, all tasks are. Agents without a price come last, ordered by their number of accepted
+    candidates, highest first.
+    """
+    usages = [item for item in list_run_usage(db) if replicas is None or item.replica in replicas]
+    if label_set := set(labels):
+        labeled_tasks = {
+            item.id
+            for item in tasks.list_tasks_by_id(db, {usage.task for usage in usages})
+            if label_set.intersection(item.body.labels)
+        }
+        usages = [item for item in usages if item.task in labeled_tasks] or usages
+    accepted_ids = find_accepted_candidates(db, usages)
+    prices = [
+        _compute_agent_price(
+            agent, [item for item in usages if item.command == agent], accepted_ids
+        )
+        for agent in dict.fromkeys(item.command for item in usages)
+    ]
+    return sorted((item for item in prices if item.accepted), key=_get_price_sort_key)
+
+
+def find_accepted_candidates(db: sqlite3.Connection, usages: Iterable[Usage]) -> set[str]:
+    """Return the runs' candidates that passed their tests or were approved on any device."""
+    verdicts = candidates.list_verdicts(db, {item.candidate for item in usages if item.candidate})
+    race_authors = {item.number: item.author for item in verdicts if not item.worked}
+    passes: dict[int, bool] = {}
+    for number, _, fails, *_ in checks.read_test_runs(db, race_authors):
+        passes[number] = passes.get(number, True) and not fails
+    return {
+        item.id
+        for item in verdicts
+        if item.ruled > 0 or (item.ruled == 0 and (item.worked > 1 or passes.get(item.number)))
+    }
+
+
+def _compute_agent_price(
+    agent: str, usages: Sequence[Usage], accepted_ids: Collection[str]
+) -> AgentPrice:
+    priced = sum_costs((usage for usage in usages if usage.cost_microusd is not None), accepted_ids)
+    has_price = priced.cost_microusd is not None and priced.accepted
+    return AgentPrice(
+        agent=agent,
+        accepted=sum_costs(usages, accepted_ids).accepted,
+        microusd=(priced.cost_microusd or 0) // priced.accepted if has_price else None,
+    )
+
+
+def _get_price_sort_key(price: AgentPrice) -> tuple[bool, int, int, str]:
+    return price.microusd is None, price.microusd or 0, -price.accepted, price.agent

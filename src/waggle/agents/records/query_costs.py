@@ -1,0 +1,180 @@
+"""Queries to agents for a plan or a judgment, which are not attempts: their costs and failures."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Collection, Mapping, Sequence
+from typing import Annotated, ClassVar
+
+from msgspec import Meta, Struct
+
+from waggle.agents.records.runs import Usage
+from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
+from waggle.core.log.format.entry import Body, Count, Entry, Id, Millis, Name, Oid, ShortText
+from waggle.core.log.view.view import Tables, build_filter_sql
+
+AgentSpec = Annotated[str, Meta(min_length=1, max_length=4096)]
+
+
+class AskEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """An agent has answered a query, or failed to."""
+
+    KIND: ClassVar[str] = "ask.end"
+    TEXTS: ClassVar[tuple[str, ...]] = ("command",)
+    REFS: ClassVar[tuple[str, ...]] = ("task",)
+    command: AgentSpec
+    name: Name
+    """The kind of query, such as `plan`, `judge`, or `sample` for an endpoint in `decide`."""
+    task: Id | None = None
+    """The task whose candidates were judged."""
+    tokens: Count | None = None
+    cost_microusd: Count | None = None
+    """The cost that the client reports, in millionths of a dollar."""
+    outage: Annotated[str, Meta(max_length=64)] = ""
+    """The kind of error, such as `limit`, if the client reported that it is unavailable."""
+    until: Millis | None = None
+    """When it expects to be available again."""
+
+
+class ReviewFailure(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A worker has asked an agent for a review, and got no decision. The review stays owed."""
+
+    KIND: ClassVar[str] = "ask.review_failed"
+    TEXTS: ClassVar[tuple[str, ...]] = ("command", "reason")
+    REFS: ClassVar[tuple[str, ...]] = ("task",)
+    command: AgentSpec
+    task: Id
+    commit: Oid | None = None
+    """The change, which may not be a candidate yet. None for a comparison of the candidates."""
+    reason: ShortText
+    until: Millis | None = None
+    """When the agent expects to be available again, if it reported that."""
+
+
+class AgentOutage(Struct, frozen=True, kw_only=True):
+    """A query that an agent could not answer because its service was unavailable."""
+
+    replica: str
+    command: str
+    kind: str
+    at_ms: int
+    until_ms: int = 0
+
+
+class FailedReview(Struct, frozen=True, kw_only=True):
+    """A `ReviewFailure`, as the view stores it."""
+
+    task: str
+    commit: str
+    """The change, or "" for a comparison."""
+    replica: str
+    command: str
+    reason: str
+    at: int
+    until_ms: int = 0
+
+
+class QueryCostFold:
+    """The fold of queries. See view/view.py for the contract of a fold."""
+
+    name = "asks"
+    version = 2
+    kinds: tuple[type[Body], ...] = (AskEnd, ReviewFailure)
+    schema = """
+CREATE TABLE ask_end(id TEXT PRIMARY KEY, task TEXT NOT NULL, replica TEXT NOT NULL,
+  name TEXT NOT NULL, command TEXT NOT NULL, at INTEGER NOT NULL, tokens INTEGER,
+  cost_microusd INTEGER, outage TEXT NOT NULL, until INTEGER NOT NULL) WITHOUT ROWID;
+CREATE INDEX ask_at ON ask_end(at);
+CREATE INDEX ask_outage ON ask_end(at) WHERE outage <> '';
+CREATE TABLE review_failure(task TEXT, id TEXT, commit_id TEXT NOT NULL, replica TEXT NOT NULL,
+  command TEXT NOT NULL, reason TEXT NOT NULL, at INTEGER NOT NULL, until INTEGER NOT NULL,
+  PRIMARY KEY(task, id)) WITHOUT ROWID;
+"""
+    digest_queries_by_table: Mapping[str, str] = {
+        "ask_end": "SELECT * FROM ask_end ORDER BY id",
+        "review_failure": "SELECT * FROM review_failure ORDER BY task, id",
+    }
+
+    def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
+        ends = [
+            (entry.id, body.task or "", entry.replica, body.name, body.command, entry.at,
+             body.tokens, body.cost_microusd, body.outage, body.until or 0)
+            for entry in entries
+            if isinstance(body := entry.body, AskEnd)
+        ]  # fmt: skip
+        tables.db.executemany("INSERT OR IGNORE INTO ask_end VALUES(?,?,?,?,?,?,?,?,?,?)", ends)
+        failures = [
+            (body.task, entry.id, body.commit or "", entry.replica, body.command, body.reason,
+             entry.at, body.until or 0)
+            for entry in entries
+            if isinstance(body := entry.body, ReviewFailure)
+        ]  # fmt: skip
+        insert = "INSERT OR IGNORE INTO review_failure VALUES(?,?,?,?,?,?,?,?)"
+        tables.db.executemany(insert, failures)
+
+
+QUERY_COST_FOLD = QueryCostFold()
+
+
+def list_query_usage(
+    db: sqlite3.Connection, since_ms: int = 0, task: str | None = None
+) -> list[Usage]:
+    """Return the usage of queries since `since_ms`, in order. Planning queries have no task."""
+    rows = db.execute(
+        """SELECT task, replica, name, command, at, NULL, tokens, cost_microusd, 1
+        FROM ask_end
+        WHERE at >= ?1 AND (?2 IS NULL OR task = ?2) ORDER BY at, id""",
+        (make_timestamp(since_ms), task),
+    )
+    return [Usage(*row) for row in rows]
+
+
+def list_outages(db: sqlite3.Connection, since_ms: int) -> list[AgentOutage]:
+    """Return the outages that were reported after `since_ms` or last beyond it, oldest first."""
+    rows = db.execute(
+        "SELECT replica, command, outage, at, until FROM ask_end"
+        " WHERE outage <> '' AND (at >= ? OR until >= ?) ORDER BY at, id",
+        (make_timestamp(max(0, since_ms)), since_ms),
+    )
+    return [
+        AgentOutage(
+            replica=replica,
+            command=command,
+            kind=kind,
+            at_ms=timestamp_to_millis(at),
+            until_ms=until,
+        )
+        for replica, command, kind, at, until in rows
+    ]
+
+
+def has_answered_since(db: sqlite3.Connection, outage: AgentOutage) -> bool:
+    """Return whether the agent of `outage` has been available for a later query."""
+    query = "SELECT 1 FROM ask_end WHERE at >= ? AND replica = ? AND command = ? AND outage = ''"
+    since = make_timestamp(outage.at_ms + 1)
+    return db.execute(query, (since, outage.replica, outage.command)).fetchone() is not None
+
+
+def list_failed_reviews(
+    db: sqlite3.Connection, trusted: Collection[str], tasks: Collection[str] | None = None
+) -> list[FailedReview]:
+    """Return the reviews of `tasks`, or of all, that failed on `trusted` devices, oldest first."""
+    condition, ids = build_filter_sql("task", tasks)
+    rows = db.execute(
+        "SELECT task, commit_id, replica, command, reason, at, until FROM review_failure"
+        f" WHERE {condition} ORDER BY at, id",
+        (ids,),
+    )
+    return [
+        FailedReview(
+            task=task,
+            commit=commit,
+            replica=replica,
+            command=command,
+            reason=reason,
+            at=at,
+            until_ms=until,
+        )
+        for task, commit, replica, command, reason, at, until in rows
+        if replica in trusted
+    ]

@@ -1,0 +1,7 @@
+"""What every other package uses. It knows nothing of logs or agents.
+
+errors      the error types, and their exit statuses
+utils       general helpers
+git         access to the repository and its remotes
+secretscan  detects secrets in text
+"""

@@ -1,0 +1,358 @@
+"""Run the `git` executable, always with an argument list and never through a shell.
+
+The user's hooks never run for waggle's commands. Everything that git writes is fsynced, with one
+disk flush for many new files (`core.fsync` needs git 2.36; older versions ignore it). A ref that
+`git gc` has locked is retried for two seconds.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import re
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+
+from waggle.base.errors import DamagedError, EnvironmentError, WaggleError  # noqa: A004
+from waggle.base.git.locate import find_repository
+from waggle.base.utils.process import defer_forks
+
+_CONFIG_ARGS = (
+    "-c",
+    f"core.hooksPath={os.devnull}",
+    "-c",
+    "core.fsync=all",
+    "-c",
+    "core.fsyncMethod=batch",
+    "-c",
+    "core.filesRefLockTimeout=2000",
+    "-c",
+    "core.packedRefsTimeout=2000",
+    "-c",
+    "gc.auto=0",
+    "-c",
+    "maintenance.auto=false",
+    "-c",
+    "advice.detachedHead=false",
+    # Override the user's index settings: waggle has its own index, and a warning must not fail.
+    "-c",
+    "core.safecrlf=false",
+    "-c",
+    "core.splitIndex=false",
+    "-c",
+    "core.fsmonitor=false",
+)
+EMPTY_TREE = "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
+ZERO_OID = "0" * 40
+SEGMENT_OBJECT_BYTES_MAX = 1024 * 1024
+"""The size limit for a log segment's commit and for each of its trees.
+
+The largest segment, with a candidate's commit for every entry, needs 200 KiB.
+"""
+
+
+class MissingObjectError(DamagedError):
+    """An object that a log segment needs is missing. `str()` returns the object's name."""
+
+    def __init__(self, name: str) -> None:
+        next_step = (
+            "Run `waggle sync` to fetch it from a remote. If that does not help, run `waggle "
+            "doctor`."
+        )
+        super().__init__("damaged", f"git object {name} is missing", next_step)
+        self.name = name
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class TooLargeError(ValueError):
+    """An object exceeds its size limit and was not read."""
+
+    def __init__(self, oid: str, size: int, limit: int) -> None:
+        super().__init__(f"object {oid[:12]} has {size} bytes; the limit is {limit}")
+
+
+class GitFailedError(EnvironmentError):
+    """Git exited with an error. `stderr` holds its error output."""
+
+    def __init__(self, args: Sequence[str], status: int, stderr: str) -> None:
+        command = " ".join(args[:3])
+        tail = " / ".join(stderr.strip().splitlines()[-3:]) or f"exit status {status}"
+        super().__init__(
+            "environment",
+            f"git {command}: {tail}",
+            "Run `waggle doctor` to diagnose the problem.",
+        )
+        self.status = status
+        self.stderr = stderr
+
+
+def make_git_unavailable_error(error: OSError) -> WaggleError:
+    """Return the error to raise when git cannot be started."""
+    return WaggleError(
+        "environment",
+        f"cannot run git: {error}",
+        "Install git 2.36 or newer and put it on PATH, and check that the directory exists.",
+    )
+
+
+REPOSITORY_ENV_VARS = frozenset({
+    # `git rev-parse --local-env-vars`, except those through which the user passes config
+    "GIT_ALTERNATE_OBJECT_DIRECTORIES", "GIT_COMMON_DIR", "GIT_CONFIG", "GIT_DIR", "GIT_GRAFT_FILE",
+    "GIT_IMPLICIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_INTERNAL_SUPER_PREFIX",
+    "GIT_NO_REPLACE_OBJECTS", "GIT_OBJECT_DIRECTORY", "GIT_PREFIX", "GIT_REPLACE_REF_BASE",
+    "GIT_SHALLOW_FILE", "GIT_WORK_TREE",
+    # attribute source, ref namespace, and the object quarantine of a receive hook
+    "GIT_ATTR_SOURCE", "GIT_NAMESPACE", "GIT_QUARANTINE_PATH",
+})  # fmt: skip
+"""Environment variables that redirect git to a different repository."""
+_BEHAVIOR_ENV_PATTERN = (
+    r"GIT_(\w+_PATHSPECS|DIFF_OPTS|EXTERNAL_DIFF|REDIRECT_\w+|PRINT_SHA1_ELLIPSIS|LFS_SKIP_SMUDGE)"
+)
+"""Matches environment variables that change the meaning or the output of git commands."""
+
+
+def build_git_environment(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the user's environment without the variables that are specific to one repository.
+
+    Certificates, proxies, ssh settings and credentials are kept, so a sync works wherever `git
+    push` does.
+    """
+    env = {
+        name: value
+        for name, value in environ.items()
+        if name not in REPOSITORY_ENV_VARS and not re.fullmatch(_BEHAVIOR_ENV_PATTERN, name)
+    }
+    allowed_protocols = env.pop("GIT_ALLOW_PROTOCOL", None)
+    if allowed_protocols is not None:
+        env.update(
+            _build_protocol_config_env(
+                allowed_protocols.split(":"), env.get("GIT_CONFIG_COUNT", "")
+            )
+        )
+    overrides = {"LC_ALL": "C", "GIT_TERMINAL_PROMPT": "0", "GIT_OPTIONAL_LOCKS": "0"}
+    # Disable replace refs, with which anyone who can write refs could substitute a base commit.
+    return {**env, **overrides, "GIT_NO_REPLACE_OBJECTS": "1"}
+
+
+def _build_protocol_config_env(protocols: Sequence[str], count: str) -> dict[str, str]:
+    """Translate GIT_ALLOW_PROTOCOL into the equivalent config variables.
+
+    The variable itself would override the setting that stops an untrusted URL from running a
+    command.
+    """
+    first_index = int(count) if count.isdecimal() else 0
+    allow_rules = [(f"protocol.{name}.allow", "always") for name in protocols if name]
+    env = dict[str, str]()
+    for index, (name, value) in enumerate([("protocol.allow", "never"), *allow_rules], first_index):
+        env |= {f"GIT_CONFIG_KEY_{index}": name, f"GIT_CONFIG_VALUE_{index}": value}
+    return {**env, "GIT_CONFIG_COUNT": str(first_index + 1 + len(allow_rules))}
+
+
+def check_safe_directory(directory: str, environ: Mapping[str, str]) -> None:
+    """Raise `environment` if git refuses to use a repository that another user owns.
+
+    Git's config can name programs to run, so git ignores another user's config unless
+    `safe.directory` allows it. All other calls pass `--git-dir`, which bypasses that check.
+    """
+    import subprocess
+    from shlex import quote
+
+    argv, env = ("git", "rev-parse", "--git-dir"), build_git_environment(environ)
+    try:
+        with defer_forks():
+            completed = subprocess.run(
+                argv, cwd=directory, env=env, capture_output=True, check=False
+            )
+    except FileNotFoundError as error:
+        raise make_git_unavailable_error(error) from error
+    if b"safe.directory" in completed.stderr:
+        raise WaggleError(
+            "environment",
+            f"{directory} is owned by another user, so git does not trust its configuration",
+            f"If you trust it, run `git config --global --add safe.directory {quote(directory)}`.",
+        )
+
+
+def find_git_processes(common_dir: str, since: float) -> list[int]:
+    """Return the ids of git processes in a repository that started before `since` (epoch seconds).
+
+    Processes whose working directory is unreadable are included, because waiting is safer than
+    breaking their locks.
+    """
+    import psutil
+
+    pids = []
+    for process in psutil.process_iter(("name", "create_time", "cwd", "cmdline", "status")):
+        info = process.info
+        if not (info["name"] or "").startswith("git") or info["status"] == psutil.STATUS_ZOMBIE:
+            continue
+        if info["create_time"] > since + 1:
+            continue
+        names_repository = any(common_dir in argument for argument in info["cmdline"] or ())
+        if names_repository or _is_in_repository(info["cwd"], common_dir):
+            pids.append(process.pid)
+    return pids
+
+
+def _is_in_repository(directory: str | None, common_dir: str) -> bool:
+    if directory is None:
+        return True
+    try:
+        return os.path.realpath(find_repository(directory, {}).common_dir) == os.path.realpath(
+            common_dir
+        )
+    except WaggleError:
+        return False  # not in any repository
+
+
+class Git:
+    """Runs git commands in one repository (`git_dir`), optionally with a working tree."""
+
+    def __init__(
+        self, git_dir: str, work_tree: str | None = None, environ: Mapping[str, str] | None = None
+    ) -> None:
+        self.git_dir = git_dir
+        self.work_tree = work_tree
+        self.environ = build_git_environment(os.environ if environ is None else environ)
+
+    def build_command(self, args: Sequence[str]) -> list[str]:
+        location_args = [f"--git-dir={self.git_dir}"]
+        if self.work_tree is not None:
+            location_args.append(f"--work-tree={self.work_tree}")
+        return ["git", *_CONFIG_ARGS, *location_args, *args]
+
+    def run(
+        self,
+        *args: str,
+        data: bytes | None = None,
+        env: Mapping[str, str] | None = None,
+        ok_statuses: Sequence[int] = (0,),
+    ) -> bytes:
+        """Run git and return its stdout. Raise GitFailedError for a status not in `ok_statuses`."""
+        return self.run_with_status(*args, data=data, env=env, ok_statuses=ok_statuses)[1]
+
+    def run_with_status(
+        self,
+        *args: str,
+        data: bytes | None = None,
+        env: Mapping[str, str] | None = None,
+        ok_statuses: Sequence[int] = (0,),
+    ) -> tuple[int, bytes]:
+        """Run git and return its exit status and stdout."""
+        import subprocess  # imported lazily: most commands do not run git
+
+        try:
+            with defer_forks():
+                completed = subprocess.run(
+                    self.build_command(args),
+                    input=data if data is not None else b"",
+                    capture_output=True,
+                    env={**self.environ, **(env or {})},
+                    cwd=self.work_tree or self.git_dir,
+                    check=False,
+                )
+        except FileNotFoundError as error:
+            raise make_git_unavailable_error(error) from error
+        except OSError as error:
+            if error.errno != errno.E2BIG:
+                raise
+            # An argument that exceeds the system's length limit cannot name anything in git.
+            completed = subprocess.CompletedProcess(args, 128, b"", str(error).encode())
+        if completed.returncode not in ok_statuses:
+            raise GitFailedError(
+                args, completed.returncode, completed.stderr.decode(errors="replace")
+            )
+        return completed.returncode, completed.stdout
+
+    @contextlib.contextmanager
+    def open_batch_reader(self) -> Iterator[Callable[[str], bytes]]:
+        """Yield a function that reads objects through one git process, or b"" for missing ones."""
+        import subprocess
+
+        with (
+            defer_forks(),
+            subprocess.Popen(
+                self.build_command(("cat-file", "--batch")),
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.DEVNULL,
+                env=self.environ,
+                cwd=self.git_dir,
+            ) as process,
+        ):
+            stdin, stdout = process.stdin, process.stdout
+            assert stdin is not None  # noqa: S101 - PIPE was requested
+            assert stdout is not None  # noqa: S101 - PIPE was requested
+
+            def read_object(name: str) -> bytes:
+                if not name or process.poll() is not None:  # a corrupt object made git exit
+                    return b""
+                stdin.write(f"{name}\n".encode())
+                stdin.flush()
+                fields = stdout.readline().split()
+                return stdout.read(int(fields[2]) + 1)[:-1] if len(fields) == 3 else b""
+
+            yield read_object
+
+    def run_text(
+        self, *args: str, env: Mapping[str, str] | None = None, ok_statuses: Sequence[int] = (0,)
+    ) -> str:
+        """Run git and return its stdout as text, without trailing newlines."""
+        return (
+            self.run(*args, env=env, ok_statuses=ok_statuses)
+            .decode(errors="surrogateescape")
+            .rstrip("\n")
+        )
+
+    def filter_present_objects(self, oids: Collection[str]) -> set[str]:
+        """Return those of `oids` that exist in this repository, using one process for all."""
+        if not oids:
+            return set()
+        query = "".join(f"{oid}\n" for oid in oids).encode()
+        # A corrupt object may make git exit early, and in a partial clone git would try to fetch.
+        stdout = self.run(
+            "cat-file", "--batch-check", "--buffer",
+            data=query, env={"GIT_NO_LAZY_FETCH": "1"}, ok_statuses=(0, 128),
+        )  # fmt: skip
+        return {row[:40].decode() for row in stdout.splitlines() if not row.endswith(b" missing")}
+
+    def is_ancestor(self, older: str, newer: str) -> bool:
+        """Return whether `older` is `newer` or one of its ancestors in this repository."""
+        args = ("merge-base", "--is-ancestor", older, newer)
+        return self.run_with_status(*args, ok_statuses=(0, 1, 128))[0] == 0
+
+    def find_commit(self, revision: str) -> str:
+        """Return the id of the commit that `revision` names, or "" if there is none."""
+        status, stdout = self.run_with_status(
+            "rev-parse", "--verify", "--quiet", "--end-of-options", f"{revision}^{{commit}}",
+            ok_statuses=(0, 1, 128),
+        )  # fmt: skip
+        if status and revision == "HEAD":
+            self._require_unborn_head()
+        return "" if status else stdout.decode().strip()
+
+    def _require_unborn_head(self) -> None:
+        """Raise `environment` unless HEAD is on a branch that has no commits yet.
+
+        Settings come from that commit, so a repository that git cannot read must not pass as new.
+        """
+        # This fails for a broken configuration, and prints an id if only the object is missing.
+        dangling = self.run("rev-parse", "--verify", "--quiet", "HEAD", ok_statuses=(0, 1))
+        if dangling or not self.run("symbolic-ref", "--quiet", "HEAD", ok_statuses=(0, 1, 128)):
+            raise WaggleError(
+                "environment",
+                f"git cannot read the commit at HEAD in {self.git_dir}",
+                "Repair the repository, then repeat the command. `git fsck` shows the damage.",
+            )
+
+    def resolve_commit(self, revision: str) -> str:
+        """Return the id of the commit that `revision` names, or raise `not_found`."""
+        if commit := self.find_commit(revision):
+            return commit
+        raise WaggleError(
+            "not_found",
+            f"git cannot find the commit {revision[:200]!r}",
+            "Use a branch, tag or commit id that `git log` shows.",
+        )

@@ -1,1 +1,0 @@
-"""`findings` and `protection` let older pickles load. The checks are in `waggle.diagnostics`."""

@@ -1,6 +1,0 @@
-"""Commands for task files. Their formats are in `waggle.taskfile`.
-
-render        writes QUEUE.md, FACTS.md and MEMBERS.md
-import_tasks  imports a list, a plan or a tracker's export
-list_terms    resolves the check and the schema on a line of a list
-"""

@@ -1,0 +1,78 @@
+"""Progress events of long-running commands.
+
+Every interface imports this module, so it must not import the race machinery.
+"""
+
+from __future__ import annotations
+
+from typing import Literal, TypeAlias
+
+from waggle.agents.records.runs import EndStatus, WorkPhase
+from waggle.base.utils.model import Model
+
+EventName: TypeAlias = Literal[
+    "asking", "check", "checking", "checkpoint", "closed", "demo", "doing", "effect", "ended",
+    "finals", "forge", "going_on", "gone", "heard", "here", "landed", "listening", "open",
+    "notice", "output", "page", "planned", "planning", "policy", "queued", "rehearsal", "remote",
+    "report_ignored", "reviewed", "reviewing", "serving", "set_up", "started", "stopped", "synced",
+    "target", "tested", "testing", "tests", "took_over", "trouble", "unfinished", "unfit",
+    "waiting", "warning",
+]  # fmt: skip
+
+
+class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
+    """A progress event for an interface to display."""
+
+    event: EventName
+    task: str
+    title: str | None = None
+    """The task's title, if agents are working on several tasks."""
+    slot: int | None = None
+    agent: str | None = None
+    candidate: str | None = None
+    n: int | None = None
+    size: int | None = None
+    exit: int | None = None
+    tests: int | None = None
+    """The number of tests that ran, if the runner reports it. Self-reported while an agent runs."""
+    fails: int | None = None
+    duration_ms: int | None = None
+    tokens: int | None = None
+    """What the agent has used so far, if its client reports it."""
+    cost_microusd: int | None = None
+    status: EndStatus | None = None
+    verdict: str | None = None
+    """At the end of a worker's run: the kind of its candidate's verdict."""
+    command: str | None = None
+    message: str | None = None
+    question: str | None = None
+    """The whole question, if the run ended because its agent asked one."""
+    log: str | None = None
+    """The path of the full output on this device."""
+    url: str | None = None
+    """Where `waggle try` serves the candidate."""
+    wants_answer: bool = False
+    """Whether the event belongs to a race on a question."""
+
+
+PHASE_BY_EVENT: dict[EventName, WorkPhase] = {
+    "planned": "setup",
+    "started": "agent",
+    "waiting": "waiting",
+    "checking": "tests",
+    "reviewing": "review",
+}
+"""The phase that each event of a run begins."""
+_STATUS_LABELS = {
+    "empty": "no changes",
+    "held": "quarantined",
+    "limit": "over limit",
+    "timeout": "timed out",
+}
+
+
+def format_run_status(status: str, *, wants_answer: bool = False) -> str:
+    """Return the words for a stored run status, since not all of them explain themselves."""
+    if wants_answer and status == "empty":
+        return status
+    return _STATUS_LABELS.get(status, status)

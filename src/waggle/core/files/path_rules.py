@@ -1,0 +1,60 @@
+"""Which paths may be shared."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.spelling import StoredNames
+from waggle.core.files.disk import UnshareableFileError, is_shareable, read_text_file
+
+
+def resolve_shared_path(root: str, cwd: str, path: str) -> str:
+    """Return `path`, as typed in `cwd`, relative to the working tree `root`; raise `invalid`."""
+    directory = os.path.realpath(os.path.join(cwd, os.path.dirname(path.rstrip("/"))))
+    full_path = os.path.join(directory, os.path.basename(path.rstrip("/")))
+    relative = os.path.relpath(full_path, os.path.realpath(root)).replace(os.sep, "/")
+    if relative.startswith("..") or relative == "." or not is_shareable(f"{relative}/a.md"):
+        raise WaggleError(
+            "invalid",
+            f"{path} cannot be shared: it is hidden or outside {root}",
+            "Specify files or directories inside the repository.",
+        )
+    return relative
+
+
+def require_shareable(repository: Repository, path: str, environ: Mapping[str, str]) -> None:
+    """Raise `invalid` if `path` cannot be shared safely."""
+    full_path = os.path.join(repository.work_tree or "", path)
+    stored = StoredNames(repository.work_tree or "").find_spelling(path)
+    if stored != path:
+        raise WaggleError(
+            "invalid",
+            f"{path} is spelled {stored} on this disk, and other devices may tell the two apart",
+            "Nothing was shared. Copy that spelling into the command, or rename the file.",
+        )
+    if os.path.islink(full_path):
+        raise WaggleError("invalid", f"{path} is a symbolic link", "Share its target instead.")
+    if not os.path.isdir(full_path):
+        if not is_shareable(path) and os.path.exists(full_path):
+            raise WaggleError(
+                "invalid",
+                f"{path} is not a .md or .txt file, and line-based merging could corrupt it",
+                "Share only notes and lists.",
+            )
+        try:
+            read_text_file(full_path)
+        except UnshareableFileError as error:
+            hint = "Share only notes and lists. Use `waggle import` for files that waggle renders."
+            raise WaggleError("invalid", f"{path} cannot be shared: {error}", hint) from error
+    git = Git(repository.git_dir, repository.work_tree, environ)
+    if git.run("ls-files", "-z", "--", f":(literal){path}"):
+        raise WaggleError(
+            "invalid",
+            f"git tracks {path}, so switching branches would look like an edit; `git rm -r "
+            f"--cached {path}` untracks it and keeps the files",
+            f"Untrack it, add `/{path}` to .gitignore, and try again.",
+        )

@@ -1,0 +1,344 @@
+"""One pass over all shared files: save local changes and write incoming ones back.
+
+A file is in one of these states: unchanged, changed (read and immediately stored durably), saved
+(published in a log entry), behind (others have changed it), or blocked for a recorded reason.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping, Sequence
+from functools import partial
+from hashlib import sha256
+
+from msgspec import structs
+
+from waggle.base.errors import WaggleError
+from waggle.core.files.disk import (
+    SharedFiles,
+    UnshareableFileError,
+    find_shared_root,
+    read_text_file,
+)
+from waggle.core.files.known_versions import FileState, ReplacedFile, VersionStore
+from waggle.core.files.merged_text import build_edit_draft, compute_merged_text
+from waggle.core.files.reader import SharedFileReader
+from waggle.core.files.secret_lines import SecretFinder, restore_secret_lines, strip_secret_lines
+from waggle.core.files.textmerge.base_version import (
+    FileVersion,
+    Reading,
+    TextChange,
+    infer_changes_and_extend_history,
+)
+from waggle.core.files.textmerge.merge import Text
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.file_saves import FileSave, list_saved_paths
+
+SAVE_DELAY_S = 1.0
+"""A change is saved once its file has been unchanged for this long."""
+WRITE_BACK_DELAY_S = 2.0
+"""Incoming changes are written to a file once it has been unchanged for this long."""
+DELETION_DELAY_S = 10.0
+"""Missing files count as deleted this long after the last one disappeared."""
+MASS_DELETION_MIN = 3
+"""If this many files, and half of all, disappear together, it is treated as an accident."""
+REPLACED_FILE_RETENTION_S = 600.0
+"""How long a process that had a file open may still write to it after it was swapped out."""
+SECRETS_NOTICE = "lines that look like secrets stay on this device; the rest is shared"
+_AUTHOR = Agent(name="files")
+
+
+class FileSynchronizer:
+    """Synchronizes the shared files of a working tree. Only one process may do so at a time."""
+
+    def __init__(self, space: LocalSpace, store: VersionStore, reader: SharedFileReader) -> None:
+        self.space, self.store, self.reader = space, store, reader
+        self.files: SharedFiles = reader.files
+        self._file_states = store.load_file_states()
+        self._pending = store.load_pending_disk_readings()
+        self._histories: dict[str, list[FileVersion]] = {}
+        self._write_count = 0
+        self._unshareable = {
+            path for path, state in self._file_states.items() if state.blocked_reason
+        }
+        self._merged_cache: tuple[object, dict[str, Text]] = (None, {})
+
+    is_unsettled = False
+    """Whether a file is still waiting for its delay before it is saved or written back."""
+
+    def sync_files(self, now: float) -> None:
+        """Store new readings, save settled changes, and write incoming changes to disk."""
+        self._store_readings(self.reader.take_readings())
+        self._scan_replaced_for_late_writes(now)
+        shared_paths, self.is_unsettled = self.store.list_shared_paths(), False
+        self._mark_unreadable_files_blocked()
+        for path in self._find_paths_ready_to_save(now, shared_paths):
+            self._append_changes_to_log(path, now)
+        for path, text in self._compute_merged_texts(shared_paths).items():
+            self._write_back_if_idle(path, text, now, shared_paths)
+
+    def _store_readings(
+        self, readings: Sequence[tuple[str, Reading]], *, from_replaced_file: bool = False
+    ) -> None:
+        """Store readings durably. One from a swapped-out file is not the file's content."""
+        if not readings:
+            return
+        with self.store.transaction():
+            for path, reading in readings:
+                self.store.add_pending_disk_reading(path, reading)
+                if not from_replaced_file:
+                    self._record_file_state(path, reading.text, reading.at)
+        self._pending = self.store.load_pending_disk_readings()
+        self._signal_crash_point("read")
+
+    def _mark_unreadable_files_blocked(self) -> None:
+        """Mark files as blocked for as long as they cannot be read as text."""
+        unshareable = dict(self.reader.unshareable)
+        for path in self._unshareable - unshareable.keys():
+            self._set_blocked_reason(path, "")
+        for path, reason in unshareable.items():
+            self._set_blocked_reason(path, reason)
+        self._unshareable = {*unshareable}
+
+    def _signal_crash_point(self, phase: str) -> None:
+        self.space.runtime.on_crash_point(f"file {phase}")
+
+    def _record_file_state(
+        self, path: str, text: Text, timestamp: float, blocked_reason: str = ""
+    ) -> None:
+        self.store.save_file_state(path, text, timestamp, blocked_reason)
+        self._file_states[path] = FileState(text, timestamp, blocked_reason)
+
+    # --- Saving ----------------------------------------------------------------------------------
+
+    def _find_paths_ready_to_save(self, now: float, shared_paths: Sequence[str]) -> list[str]:
+        """Return the files whose changes are ready to be saved."""
+        latest = {path: rows[-1][1] for path, rows in self._pending.items()}
+        missing = {path: reading.at for path, reading in latest.items() if reading.text is None}
+        for path in [path for path in missing if not find_shared_root(path, shared_paths)]:
+            self._discard_readings(path)  # no longer shared, so its deletion stays local
+            del missing[path], latest[path]
+        present = [path for path in latest if path not in missing]
+        settled = [path for path in present if now - latest[path].at >= SAVE_DELAY_S]
+        self.is_unsettled |= len(settled) < len(present)
+        for shared_path in {find_shared_root(path, shared_paths) or path for path in missing}:
+            missing_in_root = [
+                path for path in missing if find_shared_root(path, shared_paths) == shared_path
+            ]
+            if now - max(missing[path] for path in missing_in_root) >= DELETION_DELAY_S:
+                settled += self._confirm_deletions_or_restore(shared_path, missing_in_root, now)
+        return sorted(settled)
+
+    def _confirm_deletions_or_restore(
+        self, shared_path: str, missing: Sequence[str], now: float
+    ) -> Sequence[str]:
+        """Return the missing files that were deleted on purpose. The others are restored."""
+        if self._is_root_missing(shared_path):
+            for path in missing:
+                self._set_blocked_reason(path, f"the directory {shared_path} is missing")
+            return ()
+        present = [
+            path
+            for path, state in self._file_states.items()
+            if state.text and find_shared_root(path, (shared_path,))
+        ]
+        if len(missing) < MASS_DELETION_MIN or 2 * len(missing) < len(present) + len(missing):
+            return missing
+        with self.store.transaction():
+            for path in missing:
+                self._discard_readings(path)
+                self.store.add_notice(
+                    path, now, "disappeared together with many other files and was restored"
+                )
+        return ()
+
+    def _discard_readings(self, path: str) -> None:
+        """Discard a file's pending readings without saving them."""
+        self.store.delete_saved_disk_readings(path, self._pending.pop(path)[-1][0])
+
+    def _is_root_missing(self, shared_path: str) -> bool:
+        """Return whether a shared directory that had files is gone, for example unmounted."""
+        had_files = any(
+            path.startswith(f"{shared_path}/") and state.changed_at
+            for path, state in self._file_states.items()
+        )
+        return had_files and not os.path.isdir(os.path.join(self.files.root, shared_path))
+
+    def _append_changes_to_log(self, path: str, now: float) -> None:
+        """Append a file's changes to the log. Repeating this after a crash adds nothing."""
+        rows = self._pending[path]
+        before = self._get_history(path)
+        history = before[:]
+        changes = [*infer_changes_and_extend_history(history, [reading for _, reading in rows])]
+        drafts = [
+            self._build_save_draft(path, change) for change in changes if change.should_publish
+        ]
+        try:
+            if drafts:
+                self.space.refresh_view()
+                self.space.append_all([draft for draft in drafts if draft], _AUTHOR)
+        except WaggleError as error:
+            self._set_blocked_reason(path, error.message)
+            return
+        self._signal_crash_point("appended")
+        with self.store.transaction():
+            self._histories[path] = self.store.update_history(path, before, history)
+            self.store.delete_saved_disk_readings(path, rows[-1][0])
+            for change in changes:
+                if notice := _format_change_notice(change, history[-1].text):
+                    self.store.add_notice(path, now, notice)
+            if (latest_text := history[-1].text) != strip_secret_lines(
+                latest_text, self._make_secret_finder(path)
+            ):
+                self.store.add_notice(path, now, SECRETS_NOTICE)
+        del self._pending[path]
+
+    def _get_history(self, path: str) -> list[FileVersion]:
+        """Return the versions that a file has had."""
+        if path not in self._histories:
+            self._histories[path] = self.store.load_history(path)
+        return self._histories[path]
+
+    def _build_save_draft(self, path: str, change: TextChange) -> Draft | None:
+        find_secrets = self._make_secret_finder(path)
+        base, text = (strip_secret_lines(item, find_secrets) for item in (change.base, change.text))
+        if base == text:
+            return None
+        digest = sha256(repr((path, change.at, change.text)).encode()).hexdigest()
+        return build_edit_draft(self.space, FileSave, path, (base, text), f"file-{digest[:32]}")
+
+    def _make_secret_finder(self, path: str) -> SecretFinder:
+        return partial(self.space.scan_for_secrets, place=path)
+
+    def _set_blocked_reason(self, path: str, reason: str) -> None:
+        state = self._file_states.get(path, FileState(None, 0, ""))
+        if state.blocked_reason != reason:
+            self._record_file_state(path, state.text, state.changed_at, reason)
+
+    # --- Writing back ----------------------------------------------------------------------------
+
+    def _compute_merged_texts(self, shared_paths: Sequence[str]) -> Mapping[str, Text]:
+        """Return the text that each shared file should have, cached until the log changes."""
+        db = self.space.refresh_view()
+        # A text may arrive after the entry that names it, which changes the journal's git state.
+        state = (
+            self.space.view.get_data_version(),
+            self.space.journal.get_change_token(),
+            tuple(shared_paths),
+        )
+        if self._merged_cache[0] != state:
+            paths = [path for path in list_saved_paths(db) if find_shared_root(path, shared_paths)]
+            texts = {path: compute_merged_text(self.space, self.store, path) for path in paths}
+            self._merged_cache = state, texts
+        return self._merged_cache[1]
+
+    def _write_back_if_idle(
+        self, path: str, text: Text, now: float, shared_paths: Sequence[str]
+    ) -> None:
+        """Write incoming changes to a file, unless someone is editing it."""
+        state = self._file_states.get(path, FileState(None, 0, ""))
+        if state.text != text:
+            text = restore_secret_lines(text, state.text, self._make_secret_finder(path))
+        shared_path = find_shared_root(path, shared_paths) or path
+        if state.text == text or path in self._pending:
+            return
+        if now - state.changed_at < WRITE_BACK_DELAY_S:
+            self.is_unsettled = True
+            return
+        if path in self.reader.unshareable or self._is_root_missing(shared_path):
+            self._set_blocked_reason(
+                path, self.reader.unshareable.get(path, f"the directory {shared_path} is missing")
+            )
+            return
+        try:
+            self._swap_file(path, text, now)
+        except (OSError, UnshareableFileError) as error:
+            self._set_blocked_reason(path, f"it cannot be written: {error}")
+
+    def _swap_file(self, path: str, text: Text, now: float) -> None:
+        """Swap a file with a newer version.
+
+        The swap is recorded first. After a crash, the record shows that waggle wrote the text and
+        where the replaced file is.
+        """
+        self._write_count += 1
+        replaced = ReplacedFile(
+            f"{int(now * 1000)}-{os.getpid()}-{self._write_count}", path, now, text
+        )
+        if text is not None:
+            self.files.stage_text(path, text, replaced.name)
+        self._signal_crash_point("prepared")
+        with self.reader.lock:
+            if self.reader.has_pending_reading(path):
+                os.remove(os.path.join(self.files.staging_dir, replaced.name))
+                return
+            with self.store.transaction():
+                self.store.save_replaced_file(replaced)
+                history = self._get_history(path)
+                new_history = [*history, FileVersion(now, text, was_seen=False)]
+                history = self._histories[path] = self.store.update_history(
+                    path, history, new_history
+                )
+            self._signal_crash_point("noted")
+            if text is None:
+                self.files.move_aside(path, replaced.name)
+            else:
+                self.files.swap_in_staged(path, replaced.name)
+            self._signal_crash_point("exchanged")
+            was_read = self.reader.record_write(path, text)
+        previous_state = self._file_states.get(path)
+        with self.store.transaction():
+            if was_read and len(history) > 1 and not history[-2].was_seen:
+                new_history = [
+                    *history[:-2],
+                    structs.replace(history[-2], was_seen=True),
+                    history[-1],
+                ]
+                self._histories[path] = self.store.update_history(path, history, new_history)
+            self._record_file_state(path, text, now)
+            self.store.save_replaced_file(
+                ReplacedFile(
+                    replaced.name, path, now, previous_state.text if previous_state else None
+                )
+            )
+        self._signal_crash_point("written")
+        self._scan_replaced_for_late_writes(now)
+
+    def _scan_replaced_for_late_writes(self, now: float) -> None:
+        """Read swapped-out files again, in case someone wrote to them at the last moment."""
+        for replaced in self.store.list_replaced_files():
+            full_path = os.path.join(self.files.staging_dir, replaced.name)
+            try:
+                text = read_text_file(full_path)
+            except UnshareableFileError:
+                text = replaced.text
+            if text is not None and text != replaced.text:
+                self._store_readings([(replaced.path, Reading(now, text))], from_replaced_file=True)
+                self.store.save_replaced_file(ReplacedFile(replaced.name, replaced.path, now, text))
+            elif text is None or now - replaced.since > REPLACED_FILE_RETENTION_S:
+                self.store.forget_replaced_file(replaced.name)
+                if text is not None:
+                    os.remove(full_path)
+
+
+def _format_change_notice(change: TextChange, current_text: Text) -> str:
+    """Return the notice that the user should see about a change, or an empty string."""
+    if change.kind not in {"stale", "cut"}:
+        return ""
+    written_lines = {line.strip() for line in (change.text or "").splitlines()}
+    restored_lines = [
+        line
+        for line in re.split(r"\r?\n", current_text or "")
+        if line.strip() not in written_lines | {""}
+    ]
+    count = "1 line" if len(restored_lines) == 1 else f"{len(restored_lines)} lines"
+    cause = (
+        "an outdated copy was written" if change.kind == "stale" else "a truncated copy was written"
+    )
+    return (
+        f"{count} restored after {cause}. If you meant to delete them, delete them again."
+        if restored_lines
+        else ""
+    )

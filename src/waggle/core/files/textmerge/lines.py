@@ -1,0 +1,156 @@
+"""Line comparison, ignoring bullets, numbers and spacing. A wrapped paragraph is one line.
+
+Duplicate lines are distinguished by the heading above them and by their occurrence number.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+from functools import lru_cache
+from typing import NamedTuple
+
+from waggle.core.files.textmerge.front_matter import find_front_matter_end
+
+Key = tuple[str, str, int]
+"""A normalized line, the context that distinguishes it from equal lines, and its occurrence."""
+_LIST_MARKER = re.compile(r"\s*(?:(?:[-*+]|\d{1,9}[.)])(?:\s+|$))?")
+_BLOCK_START = re.compile(r"\s*([-*+] |\d{1,9}[.)] |#|\||>|```|~~~|</?\w|---|===|\[\^?\w{1,80}\]:)")
+"""Matches a line that never continues the paragraph above it."""
+_STANDALONE_LINE = re.compile(r"\s*(#|\||```|~~~|---)")
+_PROSE_CHARS = 45
+"""The minimum average length of a wrapped paragraph's lines, excluding the last."""
+
+
+class Layout(NamedTuple):
+    """The properties of a file as a whole, as opposed to its lines."""
+
+    has_bom: bool
+    """Whether it starts with a byte order mark."""
+    crlf: bool
+
+
+@lru_cache(64)
+def split_lines(text: str) -> tuple[Sequence[str], Layout]:
+    """Return the lines of a text, with wrapped paragraphs joined, and its layout."""
+    has_bom = text.startswith("\ufeff")
+    crlf = text.count("\r\n") * 2 > text.count("\n")
+    text = text.removeprefix("\ufeff").replace("\r\n", "\n").removesuffix("\n")
+    return tuple(_join_wrapped_paragraphs(text.split("\n"))) if text else (), Layout(has_bom, crlf)
+
+
+def join_lines(lines: Sequence[str], layout: Layout) -> str:
+    """Join lines into a text that ends with a newline."""
+    text = "".join(f"{line}\n" for line in lines)
+    if layout.crlf:
+        text = text.replace("\n", "\r\n")
+    return f"\ufeff{text}" if layout.has_bom else text
+
+
+def can_be_adjacent(above: str, below: str) -> bool:
+    """Return whether two lines can be adjacent without merging into one paragraph."""
+    if (
+        not above.strip()
+        or not below.strip()
+        or _STANDALONE_LINE.match(above)
+        or _BLOCK_START.match(below)
+    ):
+        return True
+    return not _is_wrapped_prose(f"{above}\n{below}".split("\n")[:-1])
+
+
+def _is_wrapped_prose(lines: Sequence[str]) -> bool:
+    """Return whether lines are long enough to be wrapped text that continues on the next line."""
+    return sum(map(len, lines)) >= _PROSE_CHARS * len(lines)
+
+
+def _join_wrapped_paragraphs(lines: list[str]) -> list[str]:
+    joined: list[str] = []
+    front_matter_end, fenced, index = find_front_matter_end(lines), False, 0
+    while index < len(lines):
+        line = lines[index]
+        if line.lstrip().startswith(("```", "~~~")):
+            fenced = not fenced
+        end = index + 1
+        if not (
+            fenced or index <= front_matter_end or not line.strip() or _STANDALONE_LINE.match(line)
+        ):
+            while end < len(lines) and lines[end].strip() and not _BLOCK_START.match(lines[end]):
+                end += 1
+        block = lines[index:end]
+        joined += ["\n".join(block)] if _is_wrapped_prose(block[:-1]) else block
+        index = end
+    return joined
+
+
+@lru_cache(16384)
+def normalize_line(line: str) -> str:
+    """Return the form in which a line is compared."""
+    if "|" in line and "-" in line:
+        cells = [cell.strip().strip(":") for cell in line.strip().strip("|").split("|")]
+        if all(cell and not cell.strip("-") for cell in cells):
+            return f"|---|{len(cells)}"  # a table's separator row, of any width
+    marker = _LIST_MARKER.match(line)
+    return " ".join(line[marker.end() if marker else 0 :].split())
+
+
+def find_repeated_lines(texts: Iterable[Sequence[str]]) -> set[str]:
+    """Return the normalized lines that occur more than once in any of `texts`."""
+    repeated: set[str] = set()
+    for lines in texts:
+        counts = Counter(map(normalize_line, lines))
+        repeated |= {line for line, count in counts.items() if count > 1 and line}
+    return repeated
+
+
+def compute_line_keys(lines: Sequence[str], repeated: Collection[str] = ()) -> list[Key]:
+    """Return the key of each line. For the lines in `repeated`, it includes their heading."""
+    keys: list[Key] = []
+    occurrences: Counter[tuple[str, str]] = Counter()
+    above, heading = "", ""
+    for line in lines:
+        normalized = normalize_line(line)
+        if normalized.startswith("#"):
+            heading = normalized
+        identity = (
+            normalized,
+            above
+            if not normalized
+            else heading
+            if normalized in repeated and normalized != heading
+            else "",
+        )
+        occurrences[identity] += 1
+        keys.append((*identity, occurrences[identity]))
+        above = normalized or above
+    return keys
+
+
+_LONG_PARAGRAPH_TOKENS, _SIMILARITY_MIN = 25, 0.7
+_CHECKBOX = re.compile(r"\[.\] ")
+_KEY_PREFIX = re.compile(r"[^:|]{1,40}:\s")
+
+
+def is_edit_of(first: str, second: str) -> bool:
+    """Return whether one normalized line is an edited version of the other.
+
+    That is so if one is a prefix of the other, both have the same `key:`, only the checkbox
+    differs, or they are long paragraphs that are mostly the same. Overlap proves nothing for short
+    lines, because the lines of a log are all similar.
+    """
+    if not first or not second:
+        return False
+    if first.startswith(second) or second.startswith(first):
+        return True
+    key_prefix = _KEY_PREFIX.match(first)
+    if key_prefix and second.startswith(key_prefix[0]):
+        return True
+    if _CHECKBOX.sub("", first, count=1) == _CHECKBOX.sub("", second, count=1):
+        return True
+    token_counts = Counter(first.split()), Counter(second.split())
+    shorter, longer = sorted(counts.total() for counts in token_counts)
+    return (
+        shorter >= _LONG_PARAGRAPH_TOKENS
+        and (token_counts[0] & token_counts[1]).total() > _SIMILARITY_MIN * longer
+    )

@@ -1,0 +1,204 @@
+"""Apply the change between two texts to a third. A line is lost only if someone deleted it.
+
+A line is kept if both sides have it, or if one side has it and the base does not. An edit therefore
+wins over a deletion, and two edits of one line are both kept, one below the other, until someone
+deletes one.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Mapping, Sequence
+
+from waggle.core.files.textmerge.front_matter import find_front_matter_end, merge_front_matter
+from waggle.core.files.textmerge.lines import (
+    Key,
+    can_be_adjacent,
+    compute_line_keys,
+    find_repeated_lines,
+    join_lines,
+    split_lines,
+)
+from waggle.core.files.textmerge.paragraphs import merge_paragraphs
+
+MERGE_RULES_VERSION = 2
+"""Increment this when the same saves would merge to a different text."""
+Text = str | None
+"""None means that the file does not exist."""
+
+
+def merge_text(base: Text, current: Text, saved: Text) -> Text:
+    """Return `current` with the changes from `base` to `saved` applied.
+
+    A file that one side deleted and the other changed is restored in full.
+    """
+    if saved in (base, current):
+        return current
+    if current == base or current is None:
+        return saved
+    if saved is None:
+        return current
+    (base_lines, base_layout), (ours, our_layout) = split_lines(base or ""), split_lines(current)
+    theirs, their_layout = split_lines(saved)
+    body_starts = [find_front_matter_end(lines) + 1 for lines in (base_lines, ours, theirs)]
+    lines = [
+        *merge_front_matter(
+            base_lines[: body_starts[0]], ours[: body_starts[1]], theirs[: body_starts[2]]
+        ),
+        *_merge_lines(
+            base_lines[body_starts[0] :], ours[body_starts[1] :], theirs[body_starts[2] :]
+        ),
+    ]
+    return join_lines(lines, their_layout if base and base_layout != their_layout else our_layout)
+
+
+def _merge_lines(base: Sequence[str], ours: Sequence[str], theirs: Sequence[str]) -> Sequence[str]:
+    if ours in (base, theirs):
+        return theirs
+    if base == theirs:
+        return ours
+    merged_paragraphs = merge_paragraphs(base, ours, theirs, _merge_lines)
+    ours, theirs = (
+        tuple(merged_paragraphs.get(line, line) for line in lines) for lines in (ours, theirs)
+    )
+    repeated = find_repeated_lines((base, ours, theirs))
+    base_lines, our_lines, their_lines = (
+        dict(zip(compute_line_keys(lines, repeated), lines, strict=True))
+        for lines in (base, ours, theirs)
+    )
+    kept_keys = {
+        key
+        for key in {**our_lines, **their_lines}
+        if (key in our_lines) == (key in their_lines) or key not in base_lines
+    }
+    # Use the order of the side that reordered the lines.
+    they_reordered = [key for key in base_lines if key in their_lines] != [
+        key for key in their_lines if key in base_lines
+    ]
+    skeleton, other = (
+        (list(their_lines), list(our_lines))
+        if they_reordered
+        else (list(our_lines), list(their_lines))
+    )
+    insertions = _find_insertion_points(skeleton, other, base_lines, kept_keys)
+    order = insertions.get(-1, [])[:]
+    for position, key in enumerate(skeleton):
+        order += [key, *insertions.get(position, ())]
+    inserted = {key for keys in insertions.values() for key in keys}
+    return _render_merged_lines(
+        [key for key in order if key in kept_keys], inserted, base_lines, our_lines, their_lines
+    )
+
+
+def _find_insertion_points(
+    skeleton: Sequence[Key],
+    other: Sequence[Key],
+    base_lines: Mapping[Key, str],
+    kept_keys: set[Key],
+) -> dict[int, list[Key]]:
+    """Return, for each skeleton position, the other side's new lines that follow it.
+
+    A new line follows the line that it followed before. If that line was moved and the next one was
+    not, it stays before the next one.
+    """
+    anchors = _map_lines_to_skeleton_positions(skeleton, base_lines)
+    other_keys, insertions, position = set(other), dict[int, list[Key]](), -1
+    moved = _find_moved_lines(skeleton, base_lines)
+    next_anchors = _find_next_anchors(other, anchors, len(skeleton))
+    for key, (end, next_key) in zip(other, next_anchors, strict=True):
+        if key in anchors:
+            position = anchors[key]
+            if key in moved and next_key not in moved:
+                position = end - 1
+        elif key in kept_keys:
+            while position + 1 < len(skeleton) and _is_skeleton_addition(
+                skeleton[position + 1], base_lines, other_keys
+            ):
+                position += 1  # lines that both sides added at one position go one after the other
+            insertions.setdefault(position, []).append(key)
+    return insertions
+
+
+def _map_lines_to_skeleton_positions(
+    skeleton: Sequence[Key], base_lines: Mapping[Key, str]
+) -> dict[Key, int]:
+    """Return the position of each line in the skeleton, or of the line that replaced it.
+
+    Between two unchanged lines, the first removed lines map to the first current lines, and the
+    last to the last.
+    """
+    index = {key: position for position, key in enumerate(skeleton)}
+    anchors, removed, previous = dict(index), list[Key](), -1
+    for key in [*base_lines, None]:
+        if key is not None and key not in index:
+            removed.append(key)
+            continue
+        end = len(skeleton) if key is None else index[key]
+        for number, removed_key in enumerate(removed, 1):
+            remaining = len(removed) - number
+            position = previous + number if number <= remaining else end - 1 - remaining
+            anchors[removed_key] = max(previous, min(position, end - 1))
+        removed, previous = [], end
+    return anchors
+
+
+def _find_next_anchors(
+    other: Sequence[Key], anchors: Mapping[Key, int], end: int
+) -> list[tuple[int, Key | None]]:
+    """Return, for each line, the position and key of the next line that the skeleton has."""
+    next_anchors: list[tuple[int, Key | None]] = []
+    next_anchor: tuple[int, Key | None] = (end, None)
+    for key in reversed(other):
+        next_anchors.append(next_anchor)
+        if key in anchors:
+            next_anchor = (anchors[key], key)
+    return next_anchors[::-1]
+
+
+def _find_moved_lines(skeleton: Sequence[Key], base_lines: Mapping[Key, str]) -> set[Key]:
+    """Return the lines that moved: all but the longest subsequence in the original order."""
+    base_index = {key: position for position, key in enumerate(base_lines)}
+    common = [key for key in skeleton if key in base_index]
+    tails: list[int] = []
+    """For each length, the smallest base index at which an increasing subsequence can end."""
+    lengths = []
+    for key in common:
+        position = bisect_left(tails, base_index[key])
+        tails[position : position + 1] = [base_index[key]]
+        lengths.append(position)
+    wanted_length, last, moved = len(tails) - 1, len(base_index), set[Key]()
+    for key, length in zip(reversed(common), reversed(lengths), strict=True):
+        if length == wanted_length and base_index[key] < last:
+            wanted_length, last = wanted_length - 1, base_index[key]
+        else:
+            moved.add(key)
+    return moved
+
+
+def _is_skeleton_addition(key: Key, base_lines: Mapping[Key, str], other_keys: set[Key]) -> bool:
+    return key not in base_lines and key not in other_keys and bool(key[0])
+
+
+def _render_merged_lines(
+    order: Sequence[Key],
+    inserted: set[Key],
+    base_lines: Mapping[Key, str],
+    our_lines: Mapping[Key, str],
+    their_lines: Mapping[Key, str],
+) -> list[str]:
+    lines: list[str] = []
+    last: Key | None = None
+    fenced = False
+    for key in order:
+        ours, theirs, original = our_lines.get(key), their_lines.get(key), base_lines.get(key)
+        is_blank = not key[0]
+        if is_blank and lines and not lines[-1].strip() and (key in inserted or last in inserted):
+            continue  # both sides added an empty line
+        line = theirs if ours is None or (theirs is not None and ours == original) else ours
+        line = line or ""
+        if lines and not (fenced or can_be_adjacent(lines[-1], line)):
+            lines.append("")
+        fenced ^= line.lstrip().startswith(("```", "~~~"))
+        lines.append(line)
+        last = key
+    return lines

@@ -1,0 +1,116 @@
+"""Synchronize shared files while the sync daemon runs, and read each one as soon as it changes."""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.process import start_once_file_exists
+from waggle.base.utils.sqlite import hold_lock
+from waggle.core.files.disk import SharedFiles
+from waggle.core.files.known_versions import DB_FILE, VersionStore
+from waggle.core.files.notifier import create_notifier
+from waggle.core.files.reader import SharedFileReader
+from waggle.core.files.synchronizer import FileSynchronizer
+from waggle.core.log.space import LocalSpace
+
+LOCK_NAME = "files"
+"""Held by the process that synchronizes the files. Other processes leave the work to it."""
+TICK_S = 0.2
+IDLE_POLL_S = 1.0
+"""How often to check whether any files are shared."""
+
+
+def require_main_worktree(repository: Repository) -> None:
+    """Raise `invalid` in a linked worktree, because the shared files are in the main one."""
+    if repository.is_secondary_worktree:
+        raise WaggleError(
+            "invalid",
+            "files can only be shared from the main working tree",
+            "Run the command there. `git worktree list` names it first.",
+        )
+
+
+@contextmanager
+def open_synchronizer(
+    space: LocalSpace, *, long_running: bool, wait_ms: int = 0
+) -> Iterator[FileSynchronizer]:
+    """Yield the synchronizer for a working tree, or raise `busy` if another process has it.
+
+    A `long_running` synchronizer also tracks whether the files are read.
+    """
+    root, store_dir = space.repository.work_tree, space.store_dir
+    if root is None:
+        raise WaggleError(
+            "environment", "this repository has no working tree", "Use a clone that is not bare."
+        )
+    require_main_worktree(space.repository)  # elsewhere, every shared file would look deleted
+    with hold_lock(store_dir, LOCK_NAME, wait_ms), closing(VersionStore(store_dir)) as store:
+        last_texts = {path: reader.text for path, reader in store.load_file_states().items()}
+        files = SharedFiles(root, store_dir)
+        with closing(
+            SharedFileReader(
+                files, last_texts, lambda: space.runtime.now_ms() / 1000, long_running=long_running
+            )
+        ) as reader:
+            yield FileSynchronizer(space, store, reader)
+
+
+def start_watcher(
+    store_dir: str, open_space: Callable[[], LocalSpace], report: Callable[[str], None]
+) -> Callable[[], None]:
+    """Start a thread that synchronizes files once any are shared, and return its stop function."""
+
+    def run_watcher(stopped: threading.Event) -> None:
+        last_error = ""
+        while not stopped.is_set():
+            try:
+                with (
+                    closing(open_space()) as space,
+                    open_synchronizer(space, long_running=True, wait_ms=5000) as synchronizer,
+                ):
+                    _sync_until_stopped(synchronizer, stopped)
+            except (
+                WaggleError,
+                OSError,
+                sqlite3.Error,
+            ) as error:  # may be temporary, such as a full disk
+                if str(error) != last_error:
+                    last_error = str(error)
+                    report(f"shared files are not syncing: {last_error}")
+                stopped.wait(IDLE_POLL_S)
+
+    return start_once_file_exists(os.path.join(store_dir, DB_FILE), IDLE_POLL_S, run_watcher)
+
+
+def _sync_until_stopped(synchronizer: FileSynchronizer, stopped: threading.Event) -> None:
+    """Save and write back in this thread, while another thread reads changes immediately."""
+    shared_paths = synchronizer.store.list_shared_paths()
+    finished, errors = threading.Event(), list[BaseException]()
+
+    def read_changes() -> None:
+        try:
+            with closing(create_notifier(TICK_S)) as notifier:
+                while not finished.is_set():
+                    notifier.watch(synchronizer.files.list_watch_dirs(shared_paths))
+                    synchronizer.reader.scan_for_changes(shared_paths)
+                    notifier.wait()
+        except OSError as error:
+            errors.append(error)
+
+    thread = threading.Thread(target=read_changes, name="waggle-read", daemon=True)
+    thread.start()
+    try:
+        while not stopped.wait(TICK_S) and not errors:
+            synchronizer.sync_files(synchronizer.space.runtime.now_ms() / 1000)
+            shared_paths[:] = synchronizer.store.list_shared_paths()
+        if errors:
+            raise errors[0]
+    finally:
+        finished.set()
+        thread.join()

@@ -1,0 +1,150 @@
+"""The ledger interface: a key-value map whose writes have the same order on all devices."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext
+from typing import Protocol
+
+from waggle.base.errors import WaggleError
+from waggle.core.state.effects import KEY_CHARS_MAX
+
+ConflictResolver = Callable[[str, bytes, bytes], bytes]
+"""Returns the value to keep for a key on which two copies of a ledger differ."""
+
+
+class WriteConflictError(Exception):
+    """Another write came first. `current` is the key's current value."""
+
+    def __init__(self, current: bytes | None) -> None:
+        super().__init__("another write came first")
+        self.current = current
+
+
+def validate_name(name: str) -> str:
+    """Return the name of an effect or a lock, or raise `invalid` if it is not allowed."""
+    if not (0 < len(name) <= KEY_CHARS_MAX and name.isprintable()):
+        raise WaggleError(
+            "invalid",
+            f"{name[:40]!r} is not a valid name for an effect or a lock; nothing was run",
+            f"Use 1 to {KEY_CHARS_MAX} printable characters.",
+        )
+    return name
+
+
+def make_moved_error(old: str, new: str) -> WaggleError:
+    """Return the error for a ledger that was closed and moved to a new address."""
+    return WaggleError(
+        "environment",
+        f"the ledger moved from {old} to {new}; nothing was written",
+        f"Switch to the new address with `waggle ledger move {new}`.",
+    )
+
+
+def make_closed_address_reuse_error(address: str) -> WaggleError:
+    """Return the error for reusing a closed ledger's address, which could revive old values."""
+    return WaggleError(
+        "environment",
+        f"{address} hosted this ledger before and is permanently closed; nothing was changed",
+        "Choose a remote, repository or etcd cluster that has never hosted it.",
+    )
+
+
+def make_missing_error(address: str, recovery_hint: str) -> WaggleError:
+    """Return the error for an address with no ledger. `recovery_hint` says how to restore one."""
+    return WaggleError(
+        "not_initialised",
+        f"there is no ledger at {address}; nothing was done",
+        f"If there was one, {recovery_hint}. Otherwise run `waggle ledger init`, once for all "
+        "devices.",
+    )
+
+
+def make_no_response_error(address: str, reason: str, code: str) -> WaggleError:
+    """Return the error for an unresponsive ledger. `code` says whether it may have written."""
+    return WaggleError(
+        code,
+        f"the ledger at {address} did not respond: {reason}",
+        "Repeat the command when the ledger is reachable. It checks what happened.",
+    )
+
+
+def to_not_run_error(error: WaggleError) -> WaggleError:
+    """Return the `not_run` error for something that did not run because of a ledger error."""
+    reason = error.message.partition("; nothing was ")[0]
+    return WaggleError("not_run", f"{reason}; nothing was run", error.next_step)
+
+
+class Ledger(Protocol):
+    """A compare-and-swap store in which every write names the value that it expects to replace.
+
+    A value that recurs is distinguished by a random token inside it, never by the backend's
+    revision counter, because that counter starts over after a restore from a backup.
+    """
+
+    address: str
+    """The ledger's location, in the form that users type."""
+    poll_interval_s: float
+    """How long to wait between two polls."""
+
+    @abstractmethod
+    def get(self, key: str) -> bytes | None:
+        """Return the locally cached value of `key`, or query the ledger if there is no cache.
+
+        The value may be stale. It is safe to pass to `put`, which detects that, but it must not be
+        the reason for refusing a request.
+        """
+
+    def use_short_timeout(self) -> AbstractContextManager[None]:
+        """Return a context in which requests time out sooner, if the normal timeout is long.
+
+        Use it once the important work is done: a lock that is not released expires, and outcomes
+        are also recorded in the log.
+        """
+        return nullcontext()
+
+    def guess_value(self, key: str) -> bytes | None:
+        """Return a likely value of `key` to pass to `put`, without contacting the ledger."""
+        return self.get(key)
+
+    def get_cached_values(self, prefix: str) -> Mapping[str, bytes]:  # noqa: ARG002 - used by backends with a cache
+        """Return the locally cached values whose keys start with `prefix`, if there is a cache."""
+        return {}
+
+    @abstractmethod
+    def fetch_values(self, prefix: str) -> Mapping[str, bytes]:
+        """Query the ledger for all values whose keys start with `prefix`.
+
+        Raises `unreachable`.
+        """
+
+    def fetch_value(self, key: str) -> bytes | None:
+        """Query the ledger for the current value of `key`."""
+        return self.fetch_values(key).get(key)
+
+    @abstractmethod
+    def put(self, key: str, value: bytes, expected: bytes | None) -> None:
+        """Set `key` if its value is `expected` (None if absent), or raise `WriteConflictError`.
+
+        Raises `unreachable`, or `in_doubt` if there was no response. In that case the
+        write may still take effect, and repeating the call finds out. A key that already has
+        `value` therefore counts as written, so include a random token if two writers must not both
+        succeed.
+        """
+
+    @abstractmethod
+    def check_move_target(self) -> None:
+        """Raise if a ledger cannot be moved here. Call this before closing the old ledger."""
+
+    @abstractmethod
+    def close_and_redirect(self, address: str) -> Mapping[str, bytes]:
+        """Reject all further writes, record `address` as the successor, and return all values."""
+
+    @abstractmethod
+    def initialize(self, values: Mapping[str, bytes]) -> None:
+        """Create the ledger with `values`, or add those that are missing. This is idempotent."""
+
+    @abstractmethod
+    def restore(self, resolve_conflict: ConflictResolver) -> int:
+        """Merge this device's copy into the ledger and return how many values differed."""

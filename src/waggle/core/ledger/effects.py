@@ -1,0 +1,131 @@
+"""The state machine of an external effect. It is pure, and each transition is one ledger write.
+
+    none, open  -> running    an attempt begins; the command starts only after this write
+    running     -> done       the command succeeded
+    running     -> open       nothing happened, so it may be retried
+    running     -> in doubt   it ended in any other way, or its outcome is unknown
+    in doubt    -> done, open resolved by a person, a probe or a late report from the runner
+    in doubt    -> running    it is retried because the external system deduplicates its key
+
+The state `done` is final. An outcome applies only to its own attempt.
+"""
+
+from __future__ import annotations
+
+import shlex
+
+import msgspec
+
+from waggle.core.state.effects import EffectOutcome, State
+
+EXIT_NOTHING_HAPPENED = 75
+"""The exit status by which a command reports that it had no effect (EX_TEMPFAIL in sysexits.h)."""
+CLOCK_SKEW_MS = 5 * 60 * 1000
+"""The largest tolerated difference between the clocks of two devices."""
+PREFIX = "effect/"
+
+
+class Effect(EffectOutcome, frozen=True, kw_only=True, omit_defaults=True):
+    """The ledger's record of an effect: its latest attempt and that attempt's outcome."""
+
+    ended_ms: int = 0
+    said: str = ""  # a reason given by a person may be long
+    what: str
+    """A digest of the command. A key is bound to one command."""
+    run: str
+    """A random id that makes each attempt unique."""
+    runner: str
+    """The replica that runs or ran the attempt."""
+    by: str
+    """Who requested the effect."""
+    attempt: int = 1
+    first_ms: int
+    """When the first attempt began. External systems forget idempotency keys after a while."""
+    until_ms: int = 0
+    """The attempt's deadline, or 0 if it has none."""
+
+
+def format_resolve_commands(key: str, not_done_options: str = "") -> str:
+    """Return the commands that resolve an effect as done or not done, for use in a hint."""
+    return f"`waggle effects resolve {shlex.quote(key)} --done`, or `--not-done{not_done_options}`"
+
+
+def classify_exit_status(exit_status: int) -> State:
+    """Return the effect state that an exit status implies."""
+    return {0: "done", EXIT_NOTHING_HAPPENED: "open"}.get(exit_status, "in doubt")  # type: ignore[return-value]
+
+
+def build_next_attempt(
+    previous: Effect | None,
+    *,
+    command_digest: str,
+    run: str,
+    runner: str,
+    by: str,
+    now_ms: int,
+    limit_s: float,
+) -> Effect:
+    """Return the record of a new attempt. `previous` must be open, in doubt or None."""
+    return Effect(
+        state="running",
+        what=command_digest,
+        run=run,
+        runner=runner,
+        by=by,
+        attempt=previous.attempt + 1 if previous else 1,
+        first_ms=previous.first_ms if previous and previous.state != "open" else now_ms,
+        until_ms=now_ms + int(limit_s * 1000) if limit_s else 0,
+    )
+
+
+def apply_outcome(effect: Effect, outcome: EffectOutcome) -> Effect:
+    """Return `effect` updated with the outcome of its attempt."""
+    fields = {name: getattr(outcome, name) for name in EffectOutcome.__struct_fields__}
+    return msgspec.structs.replace(effect, **fields)
+
+
+def is_overdue(effect: Effect, now_ms: int) -> bool:
+    """Return whether a running effect is past its deadline, allowing for clock skew."""
+    return 0 < effect.until_ms < now_ms - CLOCK_SKEW_MS
+
+
+def merge_effects(first: Effect, second: Effect) -> Effect:
+    """Merge two diverged records of an effect so that nothing that may be done runs again."""
+    for effect in (first, second):
+        if effect.state == "done":
+            return effect
+    latest = max(first, second, key=lambda effect: (effect.attempt, effect.run))
+    return msgspec.structs.replace(latest, state="in doubt", said="two copies of the ledger differ")
+
+
+_decoder = msgspec.json.Decoder(Effect)
+_UNREADABLE = Effect(
+    state="in doubt",
+    what="",
+    run="",
+    runner="",
+    by="nobody/unknown",
+    first_ms=0,
+    said="this version of waggle cannot read the ledger record",
+)
+
+
+def decode_effect(value: bytes) -> Effect:
+    """Decode a ledger value as an effect.
+
+    An invalid value, or one from a later version, is treated as in doubt. It causes no error, and
+    the effect does not run.
+    """
+    try:
+        return _decoder.decode(value)
+    except msgspec.DecodeError:
+        return _UNREADABLE
+
+
+def decode_optional_effect(value: bytes | None) -> Effect | None:
+    """Decode a ledger value as an effect, or return None if there is no value."""
+    return None if value is None else decode_effect(value)
+
+
+def encode_effect(effect: Effect) -> bytes:
+    return msgspec.json.encode(effect)

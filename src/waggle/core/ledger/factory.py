@@ -1,0 +1,153 @@
+"""Locate a space's ledger: at the configured address, on the sync remote, or in this repository."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.remote import Remote, compute_project_id, get_remote_url, normalize_url
+from waggle.core.ledger import effects
+from waggle.core.ledger.base import Ledger
+from waggle.core.ledger.git_backend import LOCAL_ADDRESS, GitLedger
+from waggle.core.log.journal import config
+from waggle.core.log.space import LocalSpace
+from waggle.core.sync.rate_limit import LOCAL_INTERVAL_S, compute_sync_interval_s
+
+ETCD_SCHEMES = ("etcd://", "etcds://")
+
+
+def open_ledger(space: LocalSpace, address: str = "") -> Ledger:
+    """Return the ledger at `address`, or the space's own ledger, without contacting it."""
+    settings = _load_ledger_settings(space)
+    requested_address = address or settings.get("at", "")
+    if requested_address.startswith(ETCD_SCHEMES):
+        from waggle.core.ledger.etcd_backend import EtcdLedger
+
+        return EtcdLedger(_add_project_to_address(space, requested_address), space.name, settings)
+    remote = _find_ledger_remote(space, requested_address)
+    if remote is None:
+        return _open_local_ledger(space)
+    url = get_remote_url(space.objects.git, remote)
+    repo_root = space.repository.work_tree or space.repository.common_dir
+    path = os.path.realpath(os.path.join(repo_root, url.removeprefix("file://")))
+    location = path if os.path.exists(path) else normalize_url(url)
+    ledger = GitLedger(
+        space,
+        remote,
+        location,
+        is_explicit=bool(requested_address),
+        poll_interval_s=compute_sync_interval_s(url, 1) / 2,
+    )
+    if (
+        not requested_address
+        and ledger.get_verified_tip() is None
+        and _open_local_ledger(space).exists_locally()
+    ):
+        raise WaggleError(
+            "environment",
+            f"the ledger is in this repository, where devices that use {remote.name} cannot see it",
+            f"Move it once with `waggle ledger move {remote.name}`.",
+        )
+    return ledger
+
+
+def _open_local_ledger(space: LocalSpace) -> GitLedger:
+    """Return the ledger in this repository, whether or not it exists yet."""
+    directory = space.repository.common_dir
+    remote = Remote(
+        name=LOCAL_ADDRESS, location=directory, cache_key="here", prefix=space.config.prefix
+    )
+    location = os.path.realpath(
+        directory.removesuffix(f"{os.sep}.git")
+    )  # the path that a clone would use
+    return GitLedger(
+        space, remote, location, is_explicit=True, poll_interval_s=LOCAL_INTERVAL_S / 10
+    )
+
+
+def _add_project_to_address(space: LocalSpace, address: str) -> str:
+    """Return an etcd address that includes the project, since projects may share a cluster."""
+    if "/" in address.partition("://")[2].rstrip("/"):
+        return address
+    project = space.config.project or compute_project_id(space.objects.git)
+    return f"{address.rstrip('/')}/{project}"
+
+
+def _find_ledger_remote(space: LocalSpace, requested_address: str) -> Remote | None:
+    """Return the remote that hosts the ledger, which is the first one that logs are pushed to."""
+    if requested_address == LOCAL_ADDRESS:
+        return None
+    try:
+        remotes = space.resolve_remotes(
+            [requested_address] if requested_address else [], os.getcwd()
+        )
+    except WaggleError as error:
+        if error.code == "environment" and not requested_address:
+            return None  # there is no remote
+        raise
+    return next((remote for remote in remotes if remote.can_push), remotes[0])
+
+
+def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
+    """Create the ledger if it does not exist, and save its address if one was given."""
+    ledger = open_ledger(space, address)
+    ledger.initialize({})
+    if address:
+        _save_address(space, ledger)
+    return ledger
+
+
+def move_ledger(space: LocalSpace, new_address: str) -> int:
+    """Close the ledger, copy it to `new_address`, and return the number of values.
+
+    If the move is interrupted, the old ledger stays closed. Repeating the move completes it, on
+    this device or on any other that finds the old ledger closed.
+    """
+    local = _open_local_ledger(space)
+    old_ledger = (
+        local
+        if "at" not in _load_ledger_settings(space) and local.exists_locally()
+        else open_ledger(space)
+    )
+    new_ledger = open_ledger(space, new_address)
+    if old_ledger.address == new_ledger.address:
+        raise WaggleError(
+            "usage",
+            f"the ledger is already at {new_address}",
+            "Run `waggle effects` to see its contents.",
+        )
+    new_ledger.check_move_target()
+    values = old_ledger.close_and_redirect(new_ledger.address)
+    new_ledger.initialize(values)
+    _save_address(space, new_ledger)
+    return len(values)
+
+
+def restore_ledger(space: LocalSpace) -> int:
+    """Merge this device's copy into the ledger and return how many values differed.
+
+    An effect that is done in either copy is done. Any other effect that differs is in doubt.
+    """
+    return open_ledger(space).restore(_merge_diverged_values)
+
+
+def _merge_diverged_values(key: str, first: bytes, second: bytes) -> bytes:
+    if key.startswith(effects.PREFIX):
+        return effects.encode_effect(
+            effects.merge_effects(effects.decode_effect(first), effects.decode_effect(second))
+        )
+    return max(
+        first, second
+    )  # for locks and decisions either value will do, if all devices pick the same
+
+
+def _save_address(space: LocalSpace, ledger: Ledger) -> None:
+    config.update_config(
+        space.store_dir, ledger={**_load_ledger_settings(space), "at": ledger.address}
+    )
+
+
+def _load_ledger_settings(space: LocalSpace) -> Mapping[str, str]:
+    """Read the ledger settings from disk, because another process may have moved the ledger."""
+    return config.load_config(space.store_dir).ledger

@@ -1,0 +1,517 @@
+"""A ledger on a git remote, or in this repository if there is no remote. It needs no server.
+
+The ledger is one ref, and each write is a signed commit on its tip. The commit is pushed on the
+condition that the ref still points to that tip (`--force-with-lease`), which the host checks under
+its lock. Whatever git or the host reports, the state of the ref afterwards decides the outcome:
+
+    its history contains the commit  the write succeeded
+    it advanced without the commit   the write can never succeed, as the ref never moves back
+    it has not moved                 the same commit is pushed again until the timeout
+
+Every writer verifies the commit that it builds on. The tip, signed by a trusted device, therefore
+vouches for all its ancestors, provided that it descends from the last tip that this device saw.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from hashlib import blake2b
+from typing import NoReturn
+
+import msgspec
+from msgspec import Struct
+
+from waggle.base.errors import WaggleError
+from waggle.base.git import transport
+from waggle.base.git.private_refs import format_private_ref
+from waggle.base.git.remote import Remote
+from waggle.base.git.remote_errors import FailureKind, RemoteProblem, classify_remote_failure
+from waggle.base.git.repo import BLOB_MODE, TREE_MODE, TreeEntries, encode_tree, parse_tree
+from waggle.base.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, Git, MissingObjectError
+from waggle.base.utils.parsing import decode_json
+from waggle.base.utils.process import ProcessResult
+from waggle.base.utils.sqlite import hold_lock
+from waggle.core.ledger.base import (
+    ConflictResolver,
+    Ledger,
+    WriteConflictError,
+    make_closed_address_reuse_error,
+    make_missing_error,
+    make_moved_error,
+    make_no_response_error,
+)
+from waggle.core.log.format.segment import (
+    add_commit_signature,
+    encode_commit,
+    format_commit_identity,
+)
+from waggle.core.log.format.sshsig import sign_message
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.storage.segments import get_commit_signer
+from waggle.core.log.view import trust
+
+LOCAL_ADDRESS = "this repository"
+REFS = "refs/waggle-ledger"
+METADATA_FILE = b"ledger.json"
+VALUE_BYTES_MAX = 256 * 1024
+TIMEOUT_S = 60.0
+SHORT_TIMEOUT_S = 10.0
+"""The timeout under `use_short_timeout`, which is enough to push a few hundred bytes."""
+REFUSALS: frozenset[FailureKind] = frozenset({"denied", "readonly", "layout", "full", "shallow"})
+"""The kinds of failure that mean that nothing was written and that retrying will not help."""
+BACKOFF_S_MAX = 2.0
+"""The longest delay between two tries of a write."""
+
+
+class LedgerMetadata(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The contents of a ledger's `ledger.json`."""
+
+    at: str
+    """Where the ledger was created. A mirror has a different address and must not be written to."""
+    closed: str = ""
+    """The address of the successor ledger."""
+
+
+class GitLedger(Ledger):
+    """A space's ledger on a git remote."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        remote: Remote,
+        expected_address: str,
+        *,
+        is_explicit: bool,
+        poll_interval_s: float,
+        name: str = "",
+    ) -> None:
+        """Open the ledger. Unless `is_explicit`, it must originate at `expected_address`.
+
+        `name` selects a separate ledger that waggle keeps for a purpose of its own.
+        """
+        self.address = remote.location if remote.cache_key.startswith("url-") else remote.name
+        self.poll_interval_s = poll_interval_s
+        self._space = space
+        self._remote = remote
+        self._expected_address = expected_address
+        self._is_explicit = is_explicit
+        self._now_ms = space.runtime.now_ms
+        self._timeout_s = TIMEOUT_S
+        ref_prefix = "refs/heads/waggle-ledger" if remote.prefix.startswith("refs/heads/") else REFS
+        suffix = f"-{name}" if name else ""
+        self._ref = f"{ref_prefix}{suffix}/{space.name}"
+        ref_parts = (space.name, remote.cache_key, *([name] if name else []))
+        self._verified_ref = format_private_ref("ledger", *ref_parts)
+        self._fetched_ref = format_private_ref("ledger", *ref_parts, "there")
+        common_dir = space.repository.common_dir
+        self._git = Git(common_dir, environ=transport.build_noninteractive_env(os.environ))
+
+    # --- reading ----------------------------------------------------------------------------------
+
+    @contextmanager
+    def use_short_timeout(self) -> Iterator[None]:
+        """Give up on an unresponsive host sooner within this context."""
+        self._timeout_s = SHORT_TIMEOUT_S
+        try:
+            yield
+        finally:
+            self._timeout_s = TIMEOUT_S
+
+    def get(self, key: str) -> bytes | None:
+        """Return the value of `key` as of this device's last fetch."""
+        return self._read_value(self.get_verified_tip(), key)
+
+    def fetch_values(self, prefix: str) -> Mapping[str, bytes]:
+        """Fetch the ledger and return all values whose keys start with `prefix`."""
+        with self._lock_locally():
+            tip = self._fetch_verified_tip()
+        return {key: value for key, value in self._iter_values(tip) if key.startswith(prefix)}
+
+    def get_cached_values(self, prefix: str) -> Mapping[str, bytes]:
+        """Return the values whose keys start with `prefix`, as of this device's last fetch."""
+        return {
+            key: value
+            for key, value in self._iter_values(self.get_verified_tip())
+            if key.startswith(prefix)
+        }
+
+    def get_verified_tip(self) -> str | None:
+        """Return the newest locally verified commit, or None if absent or closed.
+
+        The successor of a closed ledger is a different ledger with its own history.
+        """
+        objects = self._space.objects
+        tip = objects.refs.get(self._verified_ref)
+        return None if tip is None or self._read_metadata(tip).closed else tip
+
+    def exists_locally(self) -> bool:
+        """Return whether the ledger's ref exists in this repository."""
+        return self._space.objects.refs.get(self._ref) is not None
+
+    def _read_value(self, tip: str | None, key: str) -> bytes | None:
+        if tip is None:
+            return None
+        directory, name = _hash_key_to_path(key)
+        objects = self._space.objects
+        root = self._read_root_tree(tip)
+        if directory not in root:
+            return None
+        tree_entry = parse_tree(objects.read_bytes(root[directory][1])).get(name)
+        return (
+            None
+            if tree_entry is None
+            else objects.read_bytes(tree_entry[1], VALUE_BYTES_MAX).partition(b"\n")[2]
+        )
+
+    def _iter_values(self, tip: str | None) -> Iterator[tuple[str, bytes]]:
+        if tip is None:
+            return
+        objects = self._space.objects
+        for mode, directory in self._read_root_tree(tip).values():
+            if mode == TREE_MODE:
+                for _, file in parse_tree(objects.read_bytes(directory)).values():
+                    key, _, value = objects.read_bytes(file, VALUE_BYTES_MAX).partition(b"\n")
+                    yield key.decode(), value
+
+    def _read_root_tree(self, tip: str) -> TreeEntries:
+        objects = self._space.objects
+        return parse_tree(
+            objects.read_bytes(objects.read_bytes(tip, SEGMENT_OBJECT_BYTES_MAX)[5:45].decode())
+        )
+
+    def _read_metadata(self, tip: str) -> LedgerMetadata:
+        return decode_json(
+            self._space.objects.read_file(tip, METADATA_FILE.decode()), LedgerMetadata
+        )
+
+    # --- writing ----------------------------------------------------------------------------------
+
+    def put(self, key: str, value: bytes, expected: bytes | None) -> None:
+        """Set `key` on the remote by compare-and-swap."""
+        with self._lock_locally():
+            tip = self.get_verified_tip()
+            if tip is None:
+                tip = self._fetch_verified_tip()
+            else:  # the remote's address may have changed since
+                self._raise_if_address_changed(self._read_metadata(tip))
+            deadline_ms, backoff_s = self._compute_deadline_ms(), 0.0
+            while True:
+                current = self._read_value(tip, key)
+                if tip and current != expected:
+                    self._save_verified_tip(tip)
+                if current == value:
+                    return  # an earlier try succeeded
+                if current != expected:
+                    raise WriteConflictError(current)
+                commit, started_ms = (
+                    self._create_commit([tip] if tip else [], {key: value}),
+                    self._now_ms(),
+                )
+                new_tip = self._push_until_settled(commit, tip, deadline_ms)
+                if new_tip is None:
+                    return
+                tip = new_tip
+                # Another write came first. There may be many more writers, so back off
+                # exponentially.
+                backoff_s = 2 * backoff_s or (self._now_ms() - started_ms) / 1000
+                self._sleep_with_jitter(backoff_s)
+
+    def _sleep_with_jitter(self, backoff_s: float) -> None:
+        """Sleep for a random time up to `backoff_s`, so that writers do not retry in lockstep."""
+        jitter = self._space.runtime.entropy(1)[0] / 255
+        time.sleep(min(BACKOFF_S_MAX, max(0.0, backoff_s)) * jitter)
+
+    def _push_until_settled(self, commit: str, tip: str | None, deadline_ms: int) -> str | None:
+        """Push `commit` onto `tip`. Return None once it is written, or the tip that won the race.
+
+        Raises `unreachable` if the host refuses the push, and `unreachable` or
+        `in_doubt` at the deadline.
+        """
+        is_response_lost = False
+        while True:
+            push_result = self._push_commit(commit, tip)
+            if push_result.status == 0:
+                self._save_verified_tip(commit)
+                return None
+            remote_tip = self._fetch_tip("in_doubt")
+            if remote_tip is not None and self._space.objects.is_ancestor(commit, remote_tip):
+                self._save_verified_tip(self._verify_tip(remote_tip))
+                return None
+            if remote_tip != tip:
+                return self._verify_tip(remote_tip)
+            failure = transport.classify_push_failure(push_result)
+            is_refused = failure.kind in REFUSALS
+            is_response_lost = is_response_lost or not is_refused  # the write may have succeeded
+            if is_refused or self._now_ms() > deadline_ms:
+                self._raise_remote_error(failure, "in_doubt" if is_response_lost else "unreachable")
+            self._sleep_with_jitter(BACKOFF_S_MAX / 2)
+
+    def _push_commit(self, commit: str, tip: str | None) -> ProcessResult:
+        """Push `commit` onto `tip`. On success, git itself moves the verified ref to it."""
+        destination, settings = self._remote.location, list[str]()
+        if destination != self._remote.name:
+            destination = "waggle-ledger"  # only a named remote has tracking refs
+            settings = ["-c", f"remote.{destination}.url={self._remote.location}"]
+        if "=" not in destination:  # a `-c` key cannot contain "="
+            settings += ["-c", f"remote.{destination}.fetch=+{self._ref}:{self._verified_ref}"]
+        return self._run_git(
+            *settings,
+            *transport.PUSH_ARGS,
+            f"--force-with-lease={self._ref}:{tip or ''}",
+            "--",
+            destination,
+            f"{commit}:{self._ref}",
+        )
+
+    def _create_commit(
+        self, parents: Sequence[str], values: Mapping[str, bytes], closed: str = ""
+    ) -> str:
+        """Write a commit that applies `values` to the first of `parents`, and return its id."""
+        objects, now_ms = self._space.objects, self._now_ms()
+        root = self._read_root_tree(parents[0]) if parents else {}
+        if closed or not parents:
+            created_at = self._read_metadata(parents[0]).at if parents else self._expected_address
+            root[METADATA_FILE] = (
+                BLOB_MODE,
+                objects.write_blob(
+                    msgspec.json.encode(LedgerMetadata(at=created_at, closed=closed))
+                ),
+            )
+        for key, value in values.items():
+            directory, name = _hash_key_to_path(key)
+            subtree = (
+                parse_tree(objects.read_bytes(root[directory][1])) if directory in root else {}
+            )
+            subtree[name] = (BLOB_MODE, objects.write_blob(key.encode() + b"\n" + value))
+            root[directory] = (TREE_MODE, objects.write_object("tree", encode_tree(subtree)))
+        unsigned = encode_commit(
+            tree=objects.write_object("tree", encode_tree(root)),
+            parents=parents,
+            author=format_commit_identity(self._space.replica, now_ms // 1000),
+            text="waggle ledger\n",
+        )
+        signed = add_commit_signature(
+            unsigned, sign_message(self._space.owner.get_private_key(), unsigned)
+        )
+        commit = objects.write_commit(signed)
+        objects.fsync_objects()
+        return commit
+
+    # --- remote state -----------------------------------------------------------------------------
+
+    def _compute_deadline_ms(self) -> int:
+        return self._now_ms() + int(self._timeout_s * 1000)
+
+    def _fetch_verified_tip(self) -> str | None:
+        """Fetch and verify the tip. Return None if the first write will create the ledger."""
+        remote_tip = self._fetch_tip()
+        if remote_tip is None and self.address == LOCAL_ADDRESS and self.get_verified_tip() is None:
+            return None
+        self._save_verified_tip(self._verify_tip(remote_tip))
+        return remote_tip
+
+    def _fetch_tip(self, code: str = "unreachable") -> str | None:
+        """Return the commit that the ledger's ref points to on the remote, if any.
+
+        Raises an error with `code` if the remote does not respond.
+        """
+        refspec = (
+            f"+{self._ref}*:{self._fetched_ref}*"  # without the glob, a missing ref is an error
+        )
+        for tries_left in reversed(range(transport.HOST_LAG_POLLS)):
+            fetch_result = self._run_git(
+                *transport.FETCH_ARGS, "--prune", "--", self._remote.location, refspec
+            )
+            if fetch_result.status != 0:
+                failure = classify_remote_failure(fetch_result.stderr, fetch_result.status)
+                self._raise_remote_error(failure, code)
+            remote_tip, verified_tip = (
+                self._space.objects.refs.get(self._fetched_ref),
+                self.get_verified_tip(),
+            )
+            if (
+                remote_tip == verified_tip
+                or verified_tip is None
+                or (remote_tip and not self._space.objects.is_ancestor(remote_tip, verified_tip))
+            ):
+                break
+            time.sleep(
+                transport.HOST_LAG_S / transport.HOST_LAG_POLLS if tries_left else 0
+            )  # the host served a stale ref
+        return remote_tip
+
+    def _verify_tip(self, tip: str | None) -> str:
+        """Return `tip` if it is valid as the ledger's newest commit, or raise `damaged`."""
+        if tip is None:
+            self._raise_missing()
+        verified_tip, objects = self.get_verified_tip(), self._space.objects
+        if verified_tip is not None and not self._space.objects.is_ancestor(verified_tip, tip):
+            self._raise_damaged("was rolled back or rewritten")
+        try:
+            signer = get_commit_signer(objects.read_bytes(tip, SEGMENT_OBJECT_BYTES_MAX))
+            metadata = self._read_metadata(tip)
+        except (ValueError, MissingObjectError) as error:
+            self._raise_damaged(f"contains a commit that is not a ledger write ({error})")
+        if not self._is_replica_trusted(signer):
+            self._raise_damaged(
+                f"was last written by {signer[:12]}, which this device does not trust"
+            )
+        if metadata.closed:
+            raise make_moved_error(self.address, metadata.closed)
+        self._raise_if_address_changed(metadata)
+        return tip
+
+    def _raise_if_address_changed(self, metadata: LedgerMetadata) -> None:
+        """Raise if the ledger is not at its original address, unless the user chose this one."""
+        if metadata.at != self._expected_address and not self._is_explicit:
+            raise WaggleError(
+                "environment",
+                f"this ledger was created at {metadata.at}, but {self.address} is a different "
+                "location; a mirror must not be written to",
+                "If it is the same location under another name, or all devices have moved there, "
+                f"run `waggle ledger init {self.address}`.",
+            )
+
+    def _is_replica_trusted(self, replica: str) -> bool:
+        policy, db = self._space.view.policy, self._space.refresh_view()
+        if replica in trust.load_decisions(db).distrusted:
+            return False
+        trusted = policy.trusted | trust.get_trusted_replicas(db, self._space.replica)
+        return not policy.listed or replica in trusted
+
+    def _save_verified_tip(self, tip: str) -> None:
+        refs = self._space.objects.refs
+        if refs.get(self._verified_ref) == tip:
+            refs.fsync_ref(self._verified_ref)
+        else:
+            refs.set_ref(self._verified_ref, tip)
+
+    def _raise_missing(self) -> NoReturn:
+        if self.get_verified_tip() is not None:
+            self._raise_damaged("was deleted (`git push --mirror` does that)")
+        recovery_hint = "it was deleted: run `waggle ledger restore` on a device that used it"
+        raise make_missing_error(self.address, recovery_hint)
+
+    def _raise_damaged(self, problem: str) -> NoReturn:
+        raise WaggleError(
+            "damaged",
+            f"the ledger at {self.address} {problem}; effects and locks are blocked until it is "
+            "restored",
+            "Run `waggle ledger restore` to restore it from this device's copy.",
+        )
+
+    # --- initializing and closing -----------------------------------------------------------------
+
+    def check_move_target(self) -> None:
+        with self._lock_locally():
+            remote_tip = self._fetch_tip()
+        if remote_tip is not None and self._read_metadata(remote_tip).closed:
+            raise make_closed_address_reuse_error(self.address)
+
+    def initialize(self, values: Mapping[str, bytes]) -> None:
+        """Create the ledger if it does not exist, or add the values that it is missing."""
+        with self._lock_locally():
+            deadline_ms, remote_tip = self._compute_deadline_ms(), self._fetch_tip()
+            while True:
+                if remote_tip is not None:
+                    self._save_verified_tip(self._verify_tip(remote_tip))
+                elif self.get_verified_tip() is not None:
+                    self._raise_missing()
+                missing_values = {
+                    key: value
+                    for key, value in values.items()
+                    if remote_tip is None or self._read_value(remote_tip, key) is None
+                }
+                if remote_tip is not None and not missing_values:
+                    return
+                commit = self._create_commit([remote_tip] if remote_tip else [], missing_values)
+                remote_tip = self._push_until_settled(commit, remote_tip, deadline_ms)
+                if remote_tip is None:
+                    return
+
+    def close_and_redirect(self, address: str) -> Mapping[str, bytes]:
+        """Write the final commit, which names the successor ledger."""
+        with self._lock_locally():
+            deadline_ms, tip = self._compute_deadline_ms(), self._fetch_tip()
+            while tip is None or self._read_metadata(tip).closed != address:
+                tip = self._verify_tip(tip)
+                closing_commit = self._create_commit([tip], {}, closed=address)
+                tip = self._push_until_settled(closing_commit, tip, deadline_ms) or closing_commit
+            self._save_verified_tip(tip)
+            return dict(self._iter_values(tip))
+
+    def restore(self, resolve_conflict: ConflictResolver) -> int:
+        with self._lock_locally():
+            verified_tip, remote_tip = self.get_verified_tip(), self._fetch_tip()
+            if remote_tip is not None and self._read_metadata(remote_tip).closed:
+                raise make_moved_error(self.address, self._read_metadata(remote_tip).closed)
+            if verified_tip is None:
+                self._raise_missing()
+            local_values, changed, conflict_count = (
+                dict(self._iter_values(verified_tip)),
+                dict[str, bytes](),
+                0,
+            )
+            for key, value in self._iter_values(remote_tip) if remote_tip else ():
+                if key not in local_values:
+                    changed[key] = value
+                elif local_values[key] != value:
+                    changed[key], conflict_count = (
+                        resolve_conflict(key, local_values[key], value),
+                        conflict_count + 1,
+                    )
+            # The commit has both histories as parents, so it descends from any tip that a device
+            # has seen.
+            commit = self._create_commit(
+                [verified_tip, remote_tip] if remote_tip else [verified_tip], changed
+            )
+            if (
+                self._push_until_settled(commit, remote_tip, self._compute_deadline_ms())
+                is not None
+            ):
+                raise WaggleError(
+                    "busy",
+                    "another device is also restoring the ledger",
+                    "Run `waggle ledger restore` again.",
+                )
+            return conflict_count
+
+    # --- running git ------------------------------------------------------------------------------
+
+    def _lock_locally(self) -> AbstractContextManager[None]:
+        return hold_lock(self._space.store_dir, "ledger")
+
+    def _run_git(self, *args: str) -> ProcessResult:
+        with transport.create_remote_job(self._git, self._timeout_s) as job:
+            return transport.run_remote_command(job, self._git, self._remote, args)
+
+    def _raise_remote_error(self, failure: RemoteProblem, code: str) -> NoReturn:
+        if failure.kind in REFUSALS:
+            raise WaggleError(
+                code,
+                f"the ledger at {self.address} refused the request: {failure.text}",
+                self._get_refusal_next_step(failure),
+            )
+        raise make_no_response_error(self.address, failure.text, code)
+
+    def _get_refusal_next_step(self, failure: RemoteProblem) -> str:
+        see_link = f" See {failure.link}" if failure.link else ""
+        if failure.kind in {"full", "readonly"}:
+            remedy = "Free some space on it" if failure.kind == "full" else "Make it writable"
+            return f"{remedy}; effects and locks are blocked until then.{see_link}"
+        if failure.kind != "denied" or failure.refusal is None:
+            return failure.next_step
+        return (
+            f"Ask the host's administrator to allow this, or to exempt {self._ref} from the rule. "
+            "A new ledger can also be kept in another repository: `waggle ledger init URL`."
+            f"{see_link}"
+        )
+
+
+def _hash_key_to_path(key: str) -> tuple[bytes, bytes]:
+    """Return the directory and file name of `key`. Sharding keeps each write small."""
+    name = blake2b(key.encode(), digest_size=16).hexdigest().encode()
+    return name[:2], name[2:]

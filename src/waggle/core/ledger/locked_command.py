@@ -1,0 +1,54 @@
+"""Runs a command for as long as a lock is held."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from subprocess import Popen
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.keep_awake import keep_awake
+from waggle.base.utils.process import defer_interrupts, terminate_process, watch_exit
+from waggle.core.ledger.locks import Lock
+
+
+def run_with_lock(
+    held_lock: Lock,
+    lease_s: int,
+    fence: int,
+    argv: Sequence[str],
+    cwd: str,
+    environ: Mapping[str, str],
+) -> int:
+    """Run `argv` and return its exit status. Stop it if `held_lock` cannot be renewed."""
+    process = None
+    renew_in_s = lease_s / 2
+    try:
+        with defer_interrupts():
+            process = _spawn_with_fence(held_lock, fence, argv, cwd, environ)
+        exited = watch_exit(process)
+        with keep_awake():
+            while not exited.wait(renew_in_s):
+                renew_in_s = held_lock.renew(lease_s)
+    except BaseException:  # Ctrl-C or a lost lock: the command must not outlive the lock.
+        if process is not None:
+            terminate_process(process)
+            # The command was cut short, so its children may still be doing the protected work.
+            held_lock.leave_to_children()
+        raise
+    return process.returncode
+
+
+def _spawn_with_fence(
+    held_lock: Lock, fence: int, argv: Sequence[str], cwd: str, environ: Mapping[str, str]
+) -> Popen[bytes]:
+    try:
+        return Popen(
+            argv,
+            cwd=cwd,
+            env={**environ, "WAGGLE_FENCE": str(fence)},
+            pass_fds=[held_lock.lock_fd] if held_lock.lock_fd is not None else [],
+        )
+    except OSError as error:
+        raise WaggleError(
+            "not_run", f"cannot start {argv[0]}: {error.strerror}", "Check its name and PATH."
+        ) from error

@@ -1,0 +1,420 @@
+"""Run an effect on this device, at most once.
+
+    with EffectDirectory(space, ledger, key).acquire() as effect_dir:  # excludes local callers
+        effect = effect_dir.begin(request)      # already done, or running and ours
+        effect_dir.mark_launched(effect)        # from here on it may have happened
+        ...                                     # perform the effect
+        effect_dir.finish(effect, outcome, by)
+
+Wherever the process is killed, the next holder of the directory can determine what happened.
+`begin` creates an empty marker file for the attempt, and `mark_launched` writes to it. If the
+marker is empty, nothing has happened. If it is not empty or is missing, and the log has no outcome,
+the effect is in doubt.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from hashlib import blake2b
+
+import msgspec
+from msgspec import Struct
+
+from waggle.base.errors import BusyError, WaggleError
+from waggle.base.utils.files import (
+    fsync_descriptor,
+    read_cache_file,
+    remove_if_present,
+    write_cache_file,
+    write_private_file,
+)
+from waggle.core.ledger import effects
+from waggle.core.ledger.base import Ledger, WriteConflictError, validate_name
+from waggle.core.ledger.effects import PREFIX, Effect
+from waggle.core.log.format.entry import Agent, format_writer
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.effects import (
+    MESSAGE_CHARS_MAX,
+    OUT_CHARS_MAX,
+    EffectEnd,
+    EffectOutcome,
+    State,
+    find_attempt_outcome,
+    find_first_done_outcome,
+)
+
+EFFECTS_DIR = "effects"
+_MARKER_SUFFIX = ".begun"
+_DONE_FILE = "done"
+PROBE_GRACE_MS = 60_000
+"""How long after a runner has ended its requests may still reach the external system."""
+
+
+class OnceRequest(Struct, frozen=True, kw_only=True):
+    """A request to run an effect at most once."""
+
+    key: str
+    command_digest: str
+    """A digest of the command."""
+    by: Agent
+    limit_s: float = 0.0
+    """The time after which the attempt is over, whatever happened to its device. 0 means no limit.
+    """
+    wait_s: float = 0.0
+    """How long to wait for another device that is running the effect."""
+    idempotency_window_s: float = 0.0
+    """How long after the first attempt the external system deduplicates the key. 0 if it does not.
+    """
+    probe: Callable[[], bool | None] | None = None
+    """Checks whether the effect has happened, and returns None if it cannot tell."""
+    check_start: Callable[[], None] | None = None
+    """Raises if a new attempt must not begin. The ledger then stays as it is."""
+
+
+def compute_command_digest(*parts: str) -> str:
+    """Return the digest that identifies a command."""
+    return blake2b("\0".join(parts).encode(errors="surrogateescape"), digest_size=16).hexdigest()
+
+
+def acquire_file_lock(path: str, *, wait: bool = False) -> int | None:
+    """Lock a file and return its descriptor, or None if it is already locked.
+
+    Child processes may inherit the descriptor. The lock is released when all its holders have
+    exited.
+    """
+    import fcntl
+
+    fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
+    except OSError:
+        os.close(fd)
+        return None
+    return fd
+
+
+def revoke_file_lock(fd: int) -> None:
+    """Release the lock on `fd` for every process that has inherited it, such as a service."""
+    import fcntl
+
+    fcntl.flock(fd, fcntl.LOCK_UN)
+
+
+def _get_effect_dir(store_dir: str, space: str, key: str) -> str:
+    name = blake2b(validate_name(key).encode(), digest_size=12).hexdigest()
+    return os.path.join(store_dir, EFFECTS_DIR, space, name)
+
+
+def read_cached_done_effect(store_dir: str, space: str, request: OnceRequest) -> Effect | None:
+    """Return the effect if this device has seen it done. That is final, so no ledger is queried."""
+    effect = read_cache_file(
+        os.path.join(_get_effect_dir(store_dir, space, request.key), _DONE_FILE), Effect
+    )
+    return effect if effect is not None and effect.what == request.command_digest else None
+
+
+class EffectDirectory:
+    """The directory that holds this device's attempts at one effect."""
+
+    def __init__(self, space: LocalSpace, ledger: Ledger, key: str) -> None:
+        self.directory = _get_effect_dir(space.store_dir, space.name, key)
+        os.makedirs(self.directory, mode=0o700, exist_ok=True)
+        self.lock_fd: int | None = None
+        self._space = space
+        self._ledger = ledger
+        self._key = key
+        self._has_attempt_ended = False
+        self._now_ms = space.runtime.now_ms
+
+    def get_path(self, name: str) -> str:
+        return os.path.join(self.directory, name)
+
+    @contextmanager
+    def acquire(self, *, wait: bool = False) -> Iterator[EffectDirectory]:
+        """Lock out other callers on this device. If one holds the lock, wait or raise `busy`."""
+        self.lock_fd = acquire_file_lock(self.get_path("lock"), wait=wait)
+        if self.lock_fd is None:
+            raise WaggleError(
+                "busy",
+                f"{self._key} is already running on this device",
+                "Repeat the command to wait for it.",
+            )
+        self._has_attempt_ended = False
+        try:
+            yield self
+        finally:
+            if self._has_attempt_ended:
+                revoke_file_lock(self.lock_fd)
+            os.close(self.lock_fd)
+            self.lock_fd = None
+
+    def find_running_attempt_id(self) -> str | None:
+        """Return the id of the attempt that is running here, once its output files exist."""
+        names = set(os.listdir(self.directory))
+        runs = (
+            name.removesuffix(_MARKER_SUFFIX) for name in names if name.endswith(_MARKER_SUFFIX)
+        )
+        return next((run for run in runs if f"{run}.err" in names), None)
+
+    # --- beginning an attempt ---------------------------------------------------------------------
+
+    def begin(self, request: OnceRequest) -> Effect:
+        """Return the effect, either already done or newly running and ours to launch.
+
+        Raises `not_run` if another device is running it or the ledger does not respond, `undecided`
+        if it may have happened, and `invalid` if the key belongs to a different command.
+        """
+        value, is_fresh = self._ledger.guess_value(PREFIX + request.key), False
+        deadline_ms = self._now_ms() + int(request.wait_s * 1000)
+        while True:
+            effect = effects.decode_optional_effect(value)
+            if effect and effect.state in {"running", "in doubt"} and not is_fresh:
+                value, is_fresh = self._ledger.fetch_value(PREFIX + request.key), True
+                continue
+            if (
+                effect
+                and effect.state != "open"
+                and effect.what not in {request.command_digest, ""}
+            ):
+                raise WaggleError(
+                    "invalid",
+                    f"the key {request.key!r} was used for a different command by "
+                    f"{format_writer(effect.by)}; nothing was run",
+                    "Use a new key for the new command. Each key identifies one action.",
+                )
+            if effect is not None and effect.state == "done":
+                self._cache_done_effect(effect)
+                return effect
+            reconciled = effect and self._reconcile_attempt(effect, request, deadline_ms)
+            if effect is None or reconciled is None or reconciled.state == "open":
+                updated = self._prepare_next_attempt(reconciled or effect, request)
+            elif reconciled != effect:
+                updated = reconciled  # the attempt has ended, but the ledger does not know yet
+            elif effect.state == "in doubt":
+                raise make_undecided_error(request.key, effect)
+            else:
+                value = self._poll_running_effect(effect, deadline_ms)
+                continue
+            try:
+                self._ledger.put(PREFIX + request.key, effects.encode_effect(updated), value)
+            except WriteConflictError as conflict:
+                value, is_fresh = conflict.current, True
+                continue
+            if updated.state == "running" and updated.runner == self._space.replica:
+                return updated
+            value, is_fresh = effects.encode_effect(updated), True
+
+    def _prepare_next_attempt(self, previous: Effect | None, request: OnceRequest) -> Effect:
+        """Return a new attempt, or the finished earlier attempt if the logs record one."""
+        attempt = effects.build_next_attempt(
+            previous,
+            command_digest=request.command_digest,
+            run=self._space.runtime.entropy(8).hex(),
+            runner=self._space.replica,
+            by=f"{self._space.replica}/{request.by.name}",
+            now_ms=self._now_ms(),
+            limit_s=request.limit_s,
+        )
+        logged = find_first_done_outcome(self._space.refresh_view(), self._key)
+        if logged is None:
+            if request.check_start is not None:
+                request.check_start()
+            with open(self.get_path(attempt.run + _MARKER_SUFFIX), "xb"):
+                pass
+            return attempt
+        runner, end = logged  # the ledger was restored from a backup or recreated
+        return effects.apply_outcome(
+            msgspec.structs.replace(attempt, run=end.run, runner=runner), end
+        )
+
+    def _poll_running_effect(self, effect: Effect, deadline_ms: int) -> bytes | None:
+        """Sleep and fetch the effect again, or raise `not_run` if the deadline has passed."""
+        remaining_s = (deadline_ms - self._now_ms()) / 1000
+        if remaining_s > 0:
+            time.sleep(min(self._ledger.poll_interval_s, remaining_s))
+            return self._ledger.fetch_value(PREFIX + self._key)
+        expires_at = datetime.fromtimestamp((effect.until_ms + effects.CLOCK_SKEW_MS) / 1000, UTC)
+        expiry_text = f"the attempt expires at {expires_at:%Y-%m-%d %H:%MZ}"
+        raise WaggleError(
+            "not_run",
+            f"{self._key} is running on device {effect.runner[:8]} for "
+            f"{format_writer(effect.by)}; if that device is gone, "
+            f"{expiry_text if effect.until_ms else 'the outcome stays unknown'}",
+            "Use `--wait S` to wait. The device reports the outcome as soon as it is back. If it "
+            "never returns, check whether the effect happened and run "
+            f"{effects.format_resolve_commands(self._key, ' --gone')}.",
+        )
+
+    # --- reconciling an earlier attempt -----------------------------------------------------------
+
+    def settle(self, value: bytes) -> Effect:
+        """Record the known end of the attempt in the ledger's `value`, without starting another."""
+        effect = effects.decode_effect(value)
+        try:
+            with self.acquire():
+                settled = self._apply_known_outcome(effect)
+                if settled != effect:
+                    self._ledger.put(PREFIX + self._key, effects.encode_effect(settled), value)
+                return settled
+        except BusyError:  # it is running on this device
+            return effect
+        except WriteConflictError as conflict:
+            return effects.decode_optional_effect(conflict.current) or effect
+
+    def _apply_known_outcome(self, effect: Effect) -> Effect:
+        outcome = self._find_outcome(effect)
+        if outcome is not None:
+            return effects.apply_outcome(effect, outcome)
+        if effect.state == "running" and effects.is_overdue(effect, self._now_ms()):
+            reason = "its device did not report back in time"
+            return effects.apply_outcome(
+                effect, EffectOutcome(state="in doubt", ended_ms=0, said=reason)
+            )
+        return effect
+
+    def _reconcile_attempt(
+        self, effect: Effect, request: OnceRequest, deadline_ms: int
+    ) -> Effect | None:
+        """Return `effect` with what is known of its last attempt, or None to run it again."""
+        if effect.state == "open":
+            return effect
+        effect = self._apply_known_outcome(effect)
+        if effect.state != "in doubt":  # it is running elsewhere, or its device is gone
+            is_due = effect.state == "running" and self._now_ms() >= deadline_ms
+            is_done = is_due and request.probe is not None and request.probe()
+            return (
+                self._build_resolved_effect(effect, "done", "a probe confirmed that it happened")
+                if is_done
+                else effect
+            )
+        if self._now_ms() < effect.first_ms + request.idempotency_window_s * 1000:
+            return None
+        has_happened = request.probe() if request.probe is not None else None
+        if has_happened:
+            return self._build_resolved_effect(effect, "done", "a probe confirmed that it happened")
+        is_past_grace = effect.ended_ms and self._now_ms() > effect.ended_ms + PROBE_GRACE_MS
+        if has_happened is False and is_past_grace:
+            return self._build_resolved_effect(
+                effect, "open", "a probe found that it did not happen"
+            )
+        return effect
+
+    def _find_outcome(self, effect: Effect) -> EffectOutcome | None:
+        """Return the outcome of a running or in-doubt attempt, from the log or the local marker."""
+        logged = find_attempt_outcome(
+            self._space.refresh_view(), self._key, effect.run, effect.runner
+        )
+        if logged is not None:
+            return None if logged.state == effect.state else logged
+        if effect.runner != self._space.replica or effect.state != "running":
+            return None
+        # We hold the directory's lock, so the attempt's runner and command have exited.
+        marker_path, now_ms = self.get_path(effect.run + _MARKER_SUFFIX), self._now_ms()
+        if os.path.exists(marker_path) and not os.path.getsize(marker_path):
+            return EffectOutcome(state="open", ended_ms=now_ms)
+        return EffectOutcome(state="in doubt", ended_ms=now_ms, said="it was killed while running")
+
+    def _build_resolved_effect(self, effect: Effect, state: State, reason: str) -> Effect:
+        return effects.apply_outcome(
+            effect, EffectOutcome(state=state, ended_ms=self._now_ms(), said=reason)
+        )
+
+    # --- running an attempt -----------------------------------------------------------------------
+
+    def mark_launched(self, effect: Effect) -> None:
+        """Record durably that the effect may have happened from now on.
+
+        Raises `not_run` if this device slept for so long that others may have given up on the
+        attempt.
+        """
+        if 0 < effect.until_ms <= self._now_ms():
+            raise WaggleError(
+                "not_run",
+                f"the time limit for {self._key} expired while this device was asleep; nothing "
+                "was run",
+                "Repeat the command.",
+            )
+        for name in os.listdir(self.directory):  # remove the files of earlier attempts
+            if name != "lock" and not name.startswith(effect.run):
+                os.remove(self.get_path(name))
+        with open(self.get_path(effect.run + _MARKER_SUFFIX), "ab") as file:
+            file.write(b"launched")
+            file.flush()
+            fsync_descriptor(file.fileno())
+
+    def _redact_outcome(self, outcome: EffectOutcome) -> EffectOutcome:
+        """Return `outcome` without long or secret-looking output, which stays on this device."""
+        is_long = len(outcome.out) > OUT_CHARS_MAX
+        if is_long or (outcome.out and self._space.scan_for_secrets(outcome.out, place="out")):
+            outcome = msgspec.structs.replace(outcome, out="", kept=True)
+        if outcome.said and self._space.scan_for_secrets(outcome.said, place="said"):
+            outcome = msgspec.structs.replace(outcome, said="")
+        return outcome
+
+    def finish(self, effect: Effect, outcome: EffectOutcome, by: Agent) -> tuple[Effect, str]:
+        """Record the outcome, first in the log and then in the ledger.
+
+        Returns the effect and, if the ledger write failed, the reason. Any device that reads the
+        log can complete that write later.
+        """
+        self._has_attempt_ended = True
+        out, outcome = outcome.out, self._redact_outcome(outcome)
+        if outcome.kept and not os.path.exists(output_path := self.get_path(f"{effect.run}.out")):
+            write_private_file(output_path, out)
+        finished = effects.apply_outcome(effect, outcome)
+        fields = {**msgspec.structs.asdict(outcome), "said": outcome.said[-MESSAGE_CHARS_MAX:]}
+        try:
+            self._space.append(
+                Draft(body=EffectEnd(effect=self._key, run=effect.run, **fields)), by
+            )
+        except WaggleError:
+            if self._try_write_outcome_to_ledger(effect, finished):
+                raise  # recorded nowhere, so the effect is in doubt
+            return finished, ""
+        remove_if_present(self.get_path(effect.run + _MARKER_SUFFIX))  # the log has the outcome
+        with self._ledger.use_short_timeout():
+            return finished, self._try_write_outcome_to_ledger(effect, finished)
+
+    def _try_write_outcome_to_ledger(self, effect: Effect, finished: Effect) -> str:
+        """Write an outcome to the ledger. Return why that failed, or an empty string."""
+        expected, value = effects.encode_effect(effect), effects.encode_effect(finished)
+        while True:
+            try:
+                self._ledger.put(PREFIX + self._key, value, expected)
+            except WriteConflictError as conflict:
+                current = effects.decode_optional_effect(conflict.current)
+                if current is None or conflict.current is None or current.run != effect.run:
+                    return (
+                        "another attempt began in the meantime, so the effect may have happened "
+                        "twice"
+                    )
+                if current.state == "done":
+                    return ""
+                expected = (
+                    conflict.current
+                )  # another caller gave up on the attempt, but its runner knows better
+            except WaggleError as error:
+                return f"{error.message}; the outcome is recorded in the log"
+            else:
+                if finished.state == "done":
+                    self._cache_done_effect(finished)
+                return ""
+
+    def _cache_done_effect(self, effect: Effect) -> None:
+        """Cache a finished effect, so that repeating the request needs no ledger query."""
+        write_cache_file(self.get_path(_DONE_FILE), effects.encode_effect(effect))
+
+
+def make_undecided_error(key: str, effect: Effect) -> WaggleError:
+    """Return the error for an effect that may or may not have happened."""
+    reason = f" ({effect.said.strip().splitlines()[-1]})" if effect.said.strip() else ""
+    return WaggleError(
+        "undecided",
+        f"{key} was started by {format_writer(effect.by)} and may have happened{reason}; it was "
+        "not run again",
+        f"Check whether it happened, then run {effects.format_resolve_commands(key)}.",
+    )

@@ -1,0 +1,456 @@
+"""Effects that other devices can only request, and the coordinator that executes them.
+
+A device that runs `waggle up` with an `effects.toml` in its store is a coordinator. It holds the
+secrets and defines which effects can be requested. A request contributes only values that this file
+allows, and they are passed as arguments without a shell. There may be several coordinators and
+there is no election: the ledger write decides which one runs an effect, and `after` gives one of
+them priority.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import sqlite3
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing
+from typing import IO, TYPE_CHECKING, Protocol
+
+import msgspec
+from msgspec import Struct
+
+from waggle.base.errors import NotRunError, WaggleError
+from waggle.base.utils.files import decode_text
+from waggle.base.utils.parsing import (
+    parse_toml,
+    read_limited,
+)
+from waggle.base.utils.process import start_once_file_exists, terminate_process
+from waggle.core.ledger import effects, factory
+from waggle.core.ledger.command import read_tail
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.format.statements import find_rejection_reason, sign_statement
+from waggle.core.log.journal.config import CONFIG_BYTES_MAX
+from waggle.core.log.journal.identity import resolve_agent_fields
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.effect_tasks import TASK_PREFIX, is_task_key, list_current_reports
+from waggle.core.state.effects import (
+    MESSAGE_CHARS_MAX,
+    EffectApproval,
+    EffectEnd,
+    EffectRequest,
+    RecordedRequest,
+    iter_unexpired_requests,
+    list_unverified_decisions,
+)
+from waggle.core.state.start_gate import find_start_block
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+
+OFFERS_FILE = "effects.toml"
+POLL_INTERVAL_S = 1.0
+"""How often a coordinator checks for requests."""
+BACKOFF_MS = 2000
+BACKOFF_MS_MAX = 60_000
+"""The longest delay before a failed effect is retried. The delay doubles each time."""
+CONCURRENT_EFFECTS_MAX = 8
+"""How many effects a coordinator runs concurrently."""
+_OFFER_KEYS = ("run", "approve", "after", "once")
+_PLACEHOLDER = re.compile(r"\{(\w+)\}")
+
+
+class OfferedEffect(Struct, frozen=True, kw_only=True):
+    """An effect that can be requested."""
+
+    run: tuple[str, ...]
+    """The command's arguments, with {name} as the placeholder for a value."""
+    approve: bool = True
+    """Whether an operator must approve each request."""
+    after: int = 0
+    """Seconds to wait so that others can go first: 0 for the primary, 120 for a backup."""
+    once: tuple[str, ...] = ("--timeout", "3600")
+    """Options for `waggle once`. Without a timeout, others never learn that this device is gone."""
+    values: Mapping[str, str] = {}
+    """For each value, the regular expression that it must match in full."""
+
+    @property
+    def can_resolve_doubt(self) -> bool:
+        """Whether its options let `waggle once` resolve a doubt without a person."""
+        return any(option.startswith(("--probe", "--idempotent")) for option in self.once)
+
+
+def load_offered_effects(store_dir: str) -> dict[str, OfferedEffect]:
+    """Return the effects that this device offers, by name, from `effects.toml` if it exists."""
+    path = os.path.join(store_dir, OFFERS_FILE)
+    try:
+        with open(path, "rb") as file:
+            tables = parse_toml(decode_text(read_limited(file, CONFIG_BYTES_MAX)))
+        offers = {}
+        for name, table in tables.items():
+            settings = {key: table.pop(key) for key in _OFFER_KEYS if key in table}
+            offers[name] = msgspec.convert({**settings, "values": table}, OfferedEffect)
+            for pattern in offers[name].values.values():
+                re.compile(pattern)
+    except FileNotFoundError:
+        return {}
+    except (OSError, ValueError, AttributeError, RecursionError, re.error) as error:
+        raise WaggleError("invalid", f"{path}: {error}", "Correct the file.") from error
+    return offers
+
+
+def load_task_offers(space: LocalSpace) -> dict[str, OfferedEffect]:
+    """Return the effects that this device runs for tasks. An invited worker runs none."""
+    offers = load_offered_effects(space.store_dir)
+    if offers and space.is_enrolled:
+        return {}
+    return offers
+
+
+def list_offered_names(space: LocalSpace) -> list[str]:
+    """Return the names in `load_task_offers`. An invalid file is left to `work` and `up`."""
+    try:
+        return list(load_task_offers(space))
+    except WaggleError:
+        return []
+
+
+def require_no_values(name: str, offer: OfferedEffect) -> None:
+    """Raise `invalid` if the effect `name` needs a value, which a task cannot give."""
+    for value, pattern in offer.values.items():
+        if not re.fullmatch(pattern, ""):
+            raise WaggleError(
+                "invalid",
+                f"it was not started: {name} needs the value {value}, which a task cannot give",
+                f"Remove that value from {OFFERS_FILE}; the command can read WAGGLE_COMMIT.",
+            )
+
+
+def build_command(offer: OfferedEffect, arguments: Sequence[str]) -> list[str]:
+    """Return the command for a request, or raise `invalid` if a value is not allowed."""
+    pairs = [argument.partition("=")[::2] for argument in arguments]
+    values = {**dict.fromkeys(offer.values, ""), **dict(pairs)}
+    names = [name for name, _ in pairs]
+    invalid_names = [
+        name
+        for name, value in values.items()
+        if name not in offer.values
+        or names.count(name) > 1
+        or not re.fullmatch(offer.values[name], value)
+    ]
+    if invalid_names:
+        raise WaggleError(
+            "invalid",
+            f"{', '.join(sorted(invalid_names))}: not allowed by {OFFERS_FILE}",
+            "Request it again with an allowed value.",
+        )
+    return [
+        _PLACEHOLDER.sub(lambda field: values.get(field[1], field[0]), template)
+        for template in offer.run
+    ]
+
+
+def validate_request(store_dir: str, name: str, arguments: Sequence[str]) -> None:
+    """Raise `invalid` if this device offers the effect but would reject these arguments."""
+    offer = load_offered_effects(store_dir).get(name)
+    if offer is not None:
+        build_command(offer, arguments)
+
+
+def build_request(
+    store_dir: str, effect: str, arguments: tuple[str, ...], key: str | None, within_s: int
+) -> EffectRequest:
+    """Return a request for `effect`. Without a `key`, it runs once for each list of `arguments`."""
+    validate_request(store_dir, effect, arguments)
+    key = key or "-".join((effect, *arguments))
+    if effect.startswith(TASK_PREFIX) or is_task_key(key):
+        raise WaggleError(
+            "usage",
+            "this name or key is reserved for tasks; nothing was requested",
+            "Use another one, or add a task with `waggle task add TITLE --assignee EFFECT`.",
+        )
+    return EffectRequest(offer=effect, values=arguments, effect=key, within_s=within_s)
+
+
+def iter_open_requests(space: LocalSpace) -> Iterator[RecordedRequest]:
+    """Return the requests that have not expired, without the lapsed ones of tasks."""
+    db = space.refresh_view()
+    in_force = {report.body.request for report in list_current_reports(db, space.replica)}
+    for request in iter_unexpired_requests(db, space.runtime.now_ms()):
+        if request.id in in_force or not request.body.offer.startswith(TASK_PREFIX):
+            yield request
+
+
+def find_open_request(space: LocalSpace, name: str) -> RecordedRequest:
+    """Return the open request with the key or id prefix `name`; raise `not_found`, `ambiguous`."""
+    matches = [
+        request
+        for request in iter_open_requests(space)
+        if request.body.effect == name or request.id.startswith(name)
+    ]
+    if len(matches) != 1:
+        raise WaggleError(
+            "ambiguous" if matches else "not_found",
+            f"{name!r} matches {len(matches) or 'no'} open requests",
+            "See `waggle effects`. A request that has expired or lapsed has to be made again.",
+        )
+    return matches[0]
+
+
+def sign_approval(
+    space: LocalSpace, key: Ed25519PrivateKey, request_id: str, *, is_refused: bool
+) -> EffectApproval:
+    """Return the operator's decision on a request, which overrides all earlier ones."""
+    made_ms = space.next_decision_time(get_last_decision_ms(space, request_id))
+    unsigned = EffectApproval(
+        request=request_id, refused=is_refused, made=made_ms, operator="", signature=""
+    )
+    return sign_statement(key, unsigned, space.name)
+
+
+def is_approved(space: LocalSpace, request_id: str) -> bool | None:
+    """Return whether the latest operator decision approves a request, or None if undecided."""
+    approval = _find_latest_approval(space, request_id)
+    return None if approval is None else not approval.refused
+
+
+def get_last_decision_ms(space: LocalSpace, request_id: str) -> int:
+    """Return when an operator last decided on a request, in milliseconds, or 0 if none did."""
+    approval = _find_latest_approval(space, request_id)
+    return 0 if approval is None else approval.made
+
+
+def _find_latest_approval(space: LocalSpace, request_id: str) -> EffectApproval | None:
+    approvals = list_unverified_decisions(space.refresh_view(), request_id)
+    operators = space.config.operators
+    # An approval that was forged in an operator's name has a rejection reason.
+    valid_approvals = (
+        approval
+        for approval in approvals
+        if find_rejection_reason(approval, approval.get_bytes_to_sign(space.name), operators)
+        is None
+    )
+    return max(
+        valid_approvals, key=lambda approval: (approval.made, approval.refused), default=None
+    )
+
+
+# --- coordinator ----------------------------------------------------------------------------------
+
+
+def spawn_once(
+    space: LocalSpace,
+    offer: OfferedEffect,
+    key: str,
+    argv: Sequence[str],
+    environ: Mapping[str, str],
+    stderr_file: IO[bytes],
+    pass_fds: Sequence[int] = (),
+) -> subprocess.Popen[bytes]:
+    """Start `waggle once` with the options of `offer`. Its command outlives this process."""
+    # Values from other devices come after `--`, so they cannot be options. -P keeps Python from
+    # importing modules from the working tree.
+    once_argv = [sys.executable, "-P", "-m", "waggle", "once", "--space", space.name, *offer.once]
+    return subprocess.Popen(
+        [*once_argv, "--", key, *argv],
+        cwd=space.repository.work_tree or space.repository.common_dir,
+        env=environ,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=stderr_file,
+        pass_fds=pass_fds,
+    )
+
+
+class TaskService(Protocol):
+    """Runs the effects that tasks are assigned to; see workqueue/effects."""
+
+    def sync_logs(self) -> None:
+        """Sync the logs, and raise `not_run` if entries of a trusted device may be missing."""
+
+    def poll(self) -> bool:
+        """Collect finished effects and start those that are due."""
+
+    def detach(self) -> None:
+        """Stop following the running effects."""
+
+
+class Coordinator:
+    """Executes requested and approved effects each time it is polled.
+
+    Each effect is a separate `waggle once`, whose command outlives this process.
+    """
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        environ: Mapping[str, str],
+        report: Callable[[str], None],
+        sync_logs: Callable[[], None],
+    ) -> None:
+        self._space = space
+        self._sync_logs = sync_logs
+        self._environ = dict(environ)
+        self._report = report
+        self._reported: set[str] = set()
+        self._finished: set[str] = set()
+        """The requests whose effect is done, which is final."""
+        self._refused: set[str] = set()
+        self._backoffs: dict[str, tuple[int, int]] = {}
+        """For each failed request, the time of its next try and the current delay."""
+        self._running: dict[str, tuple[RecordedRequest, subprocess.Popen[bytes], IO[bytes]]] = {}
+
+    def poll(self) -> None:
+        """Collect finished effects and start those that are due. Raises `WaggleError`."""
+        for request_id, (request, process, stderr_file) in list(self._running.items()):
+            if process.poll() is not None:
+                del self._running[request_id]
+                with stderr_file:
+                    self._finish_or_schedule_retry(request, process.returncode, stderr_file)
+        offers = load_offered_effects(self._space.store_dir)
+        for request in iter_open_requests(self._space):
+            if len(self._running) >= CONCURRENT_EFFECTS_MAX:
+                return
+            offer = offers.get(request.body.offer)
+            if offer is None:
+                continue  # offered by another coordinator
+            if is_task_key(request.body.effect):
+                self._reject_request(request, "its key belongs to a task")
+                continue
+            try:
+                argv = build_command(offer, request.body.values)
+            except WaggleError as error:
+                self._reject_request(request, error.message)
+                continue
+            if self._may_start(request, offer):
+                self._start_effect(request, offer, argv)
+
+    def _may_start(self, request: RecordedRequest, offer: OfferedEffect) -> bool:
+        """Return whether `request` is due and passes the gate, and report what it waits for."""
+        if not self._is_due(request, offer):
+            return False
+        if block := find_start_block(self._space):
+            self.report_once(f"{request.body.effect}: not started: {block.reason}")
+            return False
+        return True
+
+    def _is_due(self, request: RecordedRequest, offer: OfferedEffect) -> bool:
+        now_ms = self._space.runtime.now_ms()
+        if request.id in self._finished or request.id in self._running:
+            return False
+        if now_ms >= request.until_ms:  # it may have expired during a sync
+            return False
+        if now_ms < max(
+            request.requested_ms + offer.after * 1000, self._backoffs.get(request.id, (0, 0))[0]
+        ):
+            return False
+        approval = _find_latest_approval(self._space, request.id)
+        if approval is None:
+            return not offer.approve
+        return not approval.refused and now_ms >= approval.made + offer.after * 1000
+
+    def _reject_request(self, request: RecordedRequest, reason: str) -> None:
+        """Record the rejection in the log, once, so that the requester sees it."""
+        if request.id not in self._refused:
+            self._refused.add(request.id)
+            self.report_once(f"{request.body.effect}: not run: {reason}")
+            now_ms = self._space.runtime.now_ms()
+            body = EffectEnd(
+                effect=request.body.effect,
+                run=request.rejection_attempt_id,
+                state="open",
+                ended_ms=now_ms,
+                said=reason[:MESSAGE_CHARS_MAX],
+            )
+            by = Agent(**resolve_agent_fields(self._environ))
+            self._space.append(Draft(body=body, key=f"refuse {request.id}"), by)
+
+    def _start_effect(
+        self, request: RecordedRequest, offer: OfferedEffect, argv: Sequence[str]
+    ) -> None:
+        space, key = self._space, request.body.effect
+        effect = effects.decode_optional_effect(
+            factory.open_ledger(space).get(effects.PREFIX + key)
+        )
+        if effect is not None and effect.state == "done":
+            self._finished.add(request.id)
+            return
+        try:
+            # This device may have been off while the operator paused work or refused the request.
+            self._sync_logs()
+        except NotRunError as error:
+            self._schedule_retry(request)
+            self.report_once(f"{key}: {error.message}. {error.next_step}")
+            return
+        if not self._may_start(request, offer):
+            return
+        stderr_file = tempfile.TemporaryFile()  # noqa: SIM115 - closed when the process exits
+        process = spawn_once(space, offer, key, argv, self._environ, stderr_file)
+        self._running[request.id] = request, process, stderr_file
+
+    def _finish_or_schedule_retry(
+        self, request: RecordedRequest, status: int, stderr_file: IO[bytes]
+    ) -> None:
+        if status == 0:
+            self._finished.add(request.id)
+            self.report_once(f"{request.body.effect}: done")
+            return
+        self._schedule_retry(request)
+        stderr_tail = " ".join(read_tail(stderr_file, MESSAGE_CHARS_MAX).split())
+        self.report_once(
+            f"{request.body.effect}: exit status {status}; see `waggle effects`. {stderr_tail}"
+        )
+
+    def _schedule_retry(self, request: RecordedRequest) -> None:
+        _, backoff_ms = self._backoffs.get(request.id, (0, BACKOFF_MS // 2))
+        backoff_ms = min(BACKOFF_MS_MAX, 2 * backoff_ms)
+        self._backoffs[request.id] = self._space.runtime.now_ms() + backoff_ms, backoff_ms
+
+    def report_once(self, message: str) -> None:
+        """Report `message` unless it has been reported before."""
+        if message not in self._reported:
+            self._reported.add(message)
+            self._report(message)
+
+    def detach(self) -> None:
+        """Stop following the running effects. Their commands keep running."""
+        for _, process, stderr_file in self._running.values():
+            terminate_process(process)
+            stderr_file.close()
+
+
+def start_coordinator(
+    store_dir: str,
+    open_space: Callable[[], LocalSpace],
+    environ: Mapping[str, str],
+    report: Callable[[str], None],
+    open_task_service: Callable[[LocalSpace], TaskService],
+) -> Callable[[], None]:
+    """Start a thread that coordinates once `effects.toml` exists, and return its stop function."""
+
+    def run_coordinator(stopped: threading.Event) -> None:
+        with closing(open_space()) as space:
+            task_service = open_task_service(space)
+            coordinator = Coordinator(space, environ, report, task_service.sync_logs)
+            while not stopped.wait(POLL_INTERVAL_S):
+                try:
+                    names = ", ".join(sorted(load_offered_effects(store_dir)))
+                    coordinator.report_once(
+                        f"accepting requests for these effects: {names or 'none'}"
+                    )
+                    coordinator.poll()
+                    task_service.poll()
+                except WaggleError as error:
+                    coordinator.report_once(f"{error.message}. {error.next_step}")
+                except (OSError, sqlite3.Error) as error:  # may be temporary, such as a full disk
+                    coordinator.report_once(f"effects are delayed: {error}")
+            coordinator.detach()
+            task_service.detach()
+
+    offers_path = os.path.join(store_dir, OFFERS_FILE)
+    return start_once_file_exists(offers_path, POLL_INTERVAL_S, run_coordinator)

@@ -1,0 +1,84 @@
+"""Records a person's finding on whether an effect happened, in the ledger and for its tasks."""
+
+from __future__ import annotations
+
+from waggle.base.errors import WaggleError
+from waggle.core.ledger import factory
+from waggle.core.ledger.base import WriteConflictError
+from waggle.core.ledger.effects import (
+    PREFIX,
+    Effect,
+    apply_outcome,
+    decode_optional_effect,
+    encode_effect,
+)
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.effect_tasks import build_completion, build_effect_key, list_current_reports
+from waggle.core.state.effects import EffectOutcome, EffectReport, State
+from waggle.core.state.tasks import find_task
+
+
+def resolve_effect(
+    space: LocalSpace, key: str, by: Agent, note: str, *, is_done: bool, is_runner_gone: bool
+) -> State:
+    """Mark the effect `key` as done, or as open for another attempt, and return its new state.
+
+    Raise `busy` if its record changes meanwhile, and the errors of `require_resolvable`.
+    """
+    ledger = factory.open_ledger(space)
+    ledger_key = PREFIX + key
+    value = ledger.fetch_values(ledger_key).get(ledger_key)
+    stored = require_resolvable(
+        key, decode_optional_effect(value), is_over=is_done or is_runner_gone
+    )
+    outcome = EffectOutcome(
+        state="done" if is_done else "open", ended_ms=space.runtime.now_ms(), said=note
+    )
+    try:
+        ledger.put(ledger_key, encode_effect(apply_outcome(stored, outcome)), value)
+    except WriteConflictError as conflict:
+        raise WaggleError(
+            "busy", f"{key} was changed by someone else", "Check its state with `waggle effects`."
+        ) from conflict
+    if not space.is_enrolled:
+        _report_to_tasks(space, key, by, is_done=is_done)
+    return outcome.state
+
+
+def require_resolvable(key: str, stored: Effect | None, *, is_over: bool) -> Effect:
+    """Return `stored` if a person may resolve it; raise `not_found`, `invalid` or `not_allowed`.
+
+    A running attempt can be resolved only if it `is_over`: it has happened, or its device is gone.
+    """
+    if stored is None or stored.state in {"done", "open"}:
+        raise WaggleError(
+            "not_found" if stored is None else "invalid",
+            f"{key} is {stored.state if stored else 'not a known effect'}; nothing was changed",
+            "See `waggle effects --all`.",
+        )
+    if stored.state == "running" and not is_over:
+        raise WaggleError(
+            "not_allowed",
+            f"according to the ledger, {key} is still running and may yet happen",
+            "Repeat its `waggle once` command on its device to find out. If that device is "
+            "permanently gone, add `--gone`.",
+        )
+    return stored
+
+
+def _report_to_tasks(space: LocalSpace, key: str, by: Agent, *, is_done: bool) -> None:
+    """Record a resolution for the tasks with `key`, since their device may be off or gone."""
+    db = space.refresh_view()
+    offers = {item.body.task: item.body.offer for item in list_current_reports(db, space.replica)}
+    for task, offer in offers.items():
+        if build_effect_key(find_task(db, task)) != key:
+            continue
+        if is_done:
+            report = EffectReport(task=task, offer=offer, state="done")
+            completion = build_completion(space.refresh_view(), task)
+            space.append_all([Draft(body=report), Draft(body=completion)], by)
+        else:
+            reason = "it did not happen, and waits for `waggle work` or `waggle up` to try again"
+            report = EffectReport(task=task, offer=offer, state="waiting", reason=reason)
+            space.append(Draft(body=report), by)

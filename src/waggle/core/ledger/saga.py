@@ -1,0 +1,248 @@
+"""Effects in Python: a function that runs at most once, and sagas with compensating steps.
+
+    with space.saga("trip-7") as trip:
+        trip.step("hotel", book_hotel, undo=cancel_hotel)
+        trip.step("flight", book_flight, undo=cancel_flight)
+
+This follows Garcia-Molina and Salem, "Sagas", SIGMOD 1987. Each step, each undo and the final
+outcome is a separate effect, so the script itself is the plan. When it is run again after a crash,
+it resumes where it stopped, forward or backward.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from types import TracebackType
+from typing import Any, Self, TypeVar, cast
+
+import msgspec
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import read_file
+from waggle.core.ledger import effects, factory
+from waggle.core.ledger.base import WriteConflictError
+from waggle.core.ledger.deferred_calls import finish_call, refuse_async_function_on_loop
+from waggle.core.ledger.effects import PREFIX, Effect
+from waggle.core.ledger.once import (
+    EffectDirectory,
+    OnceRequest,
+    compute_command_digest,
+    read_cached_done_effect,
+)
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.identity import resolve_agent_fields
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.effects import MESSAGE_CHARS_MAX, EffectOutcome
+
+R = TypeVar("R")
+_DONE, _UNDONE = '"done"', '"undone"'
+_PYTHON_CALL_DIGEST = compute_command_digest("a call in Python")
+"""All functions share one digest, so that a lambda or a renamed function matches after a crash."""
+
+
+class NothingHappenedError(Exception):
+    """Raised by a function that knows that it had no effect, so that it may be retried."""
+
+
+def call_once(
+    space: LocalSpace,
+    key: str,
+    function: Callable[..., R],
+    *args: Any,  # noqa: ANN401 - passed to the function
+    idempotent_s: float = 0.0,
+    wait_s: float = 0.0,
+    **named: Any,  # noqa: ANN401 - passed to the function
+) -> R:
+    """Call a function at most once across all devices. Later calls return its recorded result.
+
+    The result must be JSON-serializable and is returned as decoded JSON, so a tuple becomes a list.
+    If the function raises anything but `NothingHappenedError`, the effect is in doubt. With
+    `idempotent_s`, an effect in doubt is retried for that long after the first attempt, so pass the
+    key to the external system. If another process on this device holds the key, this waits for its
+    result. If another device does, this waits up to `wait_s`. Raises the same errors as `waggle
+    once`.
+
+    An awaitable is awaited on a new event loop, and a generator is run to its end and gives a list.
+    On a running event loop, an async function is refused before the key is used.
+    """
+    refuse_async_function_on_loop(key, function)
+    request = OnceRequest(
+        key=key,
+        command_digest=_PYTHON_CALL_DIGEST,
+        by=Agent(**resolve_agent_fields(os.environ)),
+        idempotency_window_s=idempotent_s,
+        wait_s=wait_s,
+    )
+    effect_dir = EffectDirectory(space, factory.open_ledger(space), key)
+    recorded_effect = read_cached_done_effect(space.store_dir, space.name, request)
+    if recorded_effect is not None:
+        return cast("R", _load_result(effect_dir, key, recorded_effect))
+    with effect_dir.acquire(wait=True):
+        effect = effect_dir.begin(request)
+        if effect.state != "running":
+            return cast("R", _load_result(effect_dir, key, effect))
+        effect_dir.mark_launched(effect)
+        now_ms = space.runtime.now_ms
+        try:
+            out = msgspec.json.encode(finish_call(function(*args, **named))).decode()
+        except BaseException as error:
+            had_no_effect = isinstance(error, NothingHappenedError)
+            message = f"{type(error).__name__}: {error}"[:MESSAGE_CHARS_MAX]
+            outcome = EffectOutcome(
+                state="open" if had_no_effect else "in doubt", ended_ms=now_ms(), said=message
+            )
+            effect_dir.finish(effect, outcome, request.by)
+            raise
+        effect_dir.finish(
+            effect, EffectOutcome(state="done", ended_ms=now_ms(), out=out), request.by
+        )
+        return cast("R", msgspec.json.decode(out))
+
+
+def _load_result(effect_dir: EffectDirectory, key: str, effect: Effect) -> Any:  # noqa: ANN401 - any JSON value
+    """Return the recorded result. One that looks like a secret stays on the device that ran it."""
+    out = effect.out
+    if effect.kept:
+        try:
+            out = read_file(effect_dir.get_path(f"{effect.run}.out")).decode()
+        except FileNotFoundError:
+            raise WaggleError(
+                "not_found",
+                f"{key} is done, but its return value was not shared because it is long or looks "
+                "like a secret",
+                "Return something smaller, such as an id by which the rest can be looked up.",
+            ) from None
+    return msgspec.json.decode(out) if out else None
+
+
+class Saga:
+    """A sequence of steps that either all complete or are undone in reverse order.
+
+    The outcome is written once for all devices. One run therefore cannot go forward while another
+    rolls back, and a later error cannot undo a completed saga.
+    """
+
+    def __init__(self, space: LocalSpace, name: str) -> None:
+        self._space = space
+        self._name = name
+        self._ledger = factory.open_ledger(space)
+        self._steps: list[tuple[str, Callable[[Any], object] | None, Any, float]] = []
+        """The steps to undo: key, undo function, result and idempotency window."""
+        self._is_rolling_back = False
+        self._is_step_unresolved = False
+        """Whether a step has no outcome, so that it is unknown whether to continue or roll back."""
+
+    def __enter__(self) -> Self:
+        key = PREFIX + self._name
+        # A cached outcome is final, but its absence is not: another device may have rolled back.
+        value = self._ledger.get(key) or self._ledger.fetch_value(key)
+        recorded_effect = effects.decode_optional_effect(value)
+        if recorded_effect is not None and self._read_outcome(recorded_effect) == _UNDONE:
+            self._is_rolling_back = True
+            self._ledger.fetch_values(PREFIX + self._name)  # fetch the steps that other devices ran
+        return self
+
+    def step(
+        self,
+        name: str,
+        do: Callable[[], R],
+        *,
+        undo: Callable[[R], object] | None = None,
+        idempotent_s: float = 0.0,
+    ) -> R:
+        """Run a step once and return its result, which `undo` receives if a later step fails.
+
+        With `idempotent_s`, both functions are retried for that long if they are in doubt. Their
+        idempotency keys for the external system are SAGA/NAME and SAGA/NAME/undo. Without it, a
+        person must resolve a step that was killed while running, and the saga is blocked until
+        then. `undo` receives None for a step that a person resolved as done.
+        """
+        key = f"{self._name}/{name}"
+        if self._is_rolling_back:
+            recorded_effect = effects.decode_optional_effect(self._ledger.get(PREFIX + key))
+            if recorded_effect is None or recorded_effect.state == "open":
+                raise self._make_rolled_back_error()
+
+        def run_step() -> R:
+            try:
+                return cast("R", finish_call(do()))
+            except Exception as error:
+                self._is_step_unresolved = False
+                if not isinstance(error, NothingHappenedError):
+                    error.add_note(
+                        f"{key} may have happened and was not undone. Check whether it did, run "
+                        f"{effects.format_resolve_commands(key)}, and then run this script again."
+                    )
+                raise
+
+        self._is_step_unresolved = True
+        refuse_async_function_on_loop(key, do)
+        if undo is not None:  # a rollback would be too late to find that it cannot run
+            refuse_async_function_on_loop(key, undo)
+        result = call_once(self._space, key, run_step, idempotent_s=idempotent_s)
+        self._is_step_unresolved = False
+        self._steps.append((key, undo, result, idempotent_s))
+        return result
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        is_stopped = error is not None and not isinstance(error, Exception)
+        if is_stopped or (
+            error is not None and self._is_step_unresolved and not self._is_rolling_back
+        ):
+            return  # a rerun resumes the saga: Ctrl-C stops the script but does not roll back
+        if (
+            self._record_outcome(_DONE if error is None and not self._is_rolling_back else _UNDONE)
+            == _DONE
+        ):
+            return
+        while self._steps:
+            key, undo, result, idempotent_s = self._steps.pop()
+            if undo is not None:
+                call_once(self._space, f"{key}/undo", undo, result, idempotent_s=idempotent_s)
+        if error is None:
+            raise self._make_rolled_back_error()
+
+    def _record_outcome(self, outcome: str) -> str:
+        """Write the saga's outcome and return it, or return the one that was written first."""
+        key, now_ms = PREFIX + self._name, self._space.runtime.now_ms()
+        recorded_effect = effects.decode_optional_effect(self._ledger.get(key))
+        if recorded_effect is None:
+            record = Effect(
+                state="done",
+                what=_PYTHON_CALL_DIGEST,
+                run=self._space.runtime.entropy(8).hex(),
+                runner=self._space.replica,
+                by=f"{self._space.replica}/{resolve_agent_fields(os.environ)['name']}",
+                first_ms=now_ms,
+                ended_ms=now_ms,
+                out=outcome,
+            )
+            try:
+                self._ledger.put(key, effects.encode_effect(record), None)
+            except WriteConflictError as conflict:
+                recorded_effect = effects.decode_optional_effect(conflict.current)
+        return outcome if recorded_effect is None else self._read_outcome(recorded_effect)
+
+    def _read_outcome(self, record: Effect) -> str:
+        """Return the saga's outcome in `record`. Raise `invalid` if it holds anything else."""
+        if record.state != "done" or record.out not in {_DONE, _UNDONE}:
+            raise WaggleError(
+                "invalid",
+                f"the ledger's record of {self._name} is not the outcome of a saga; no further "
+                "step was run or undone",
+                "Use a name that is not the key of another effect.",
+            )
+        return record.out
+
+    def _make_rolled_back_error(self) -> WaggleError:
+        return WaggleError(
+            "failed",
+            f"{self._name} failed earlier, and its completed steps were undone",
+            "Start again under a different name.",
+        )

@@ -1,0 +1,10 @@
+"""Each device's log, from its bytes to the tables that readers query.
+
+format          lines, hashes, segments and signatures, as pure values
+journal         this device's durable appends, its key and its settings
+storage         all devices' logs in git, verified before anything uses them
+view            the tables folded from the logs, which can be rebuilt at any time
+space           one space of a store: append, commit and read
+store_creation  creates a store
+audit           verifies the logs
+"""

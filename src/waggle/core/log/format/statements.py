@@ -1,0 +1,70 @@
+"""The operator's decisions: entries that are valid only if signed by a key that the store lists.
+
+This signature is separate from the segment's. A decision can therefore appear in any log and be
+relayed by any device, but it cannot be forged, altered or replayed in another space.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import TYPE_CHECKING, Annotated, ClassVar, TypeVar
+
+import msgspec
+from msgspec import Meta
+
+from waggle.base.utils.model import make_alias_property
+from waggle.core.log.format.entry import Body, Count
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+SignatureText = Annotated[str, Meta(max_length=1024)]
+
+
+class SignedStatement(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A signed decision of an operator."""
+
+    SEAL: ClassVar[str]
+    """The signature namespace, which keeps a signature from being valid for another kind."""
+    made: Count
+    """The time in milliseconds since 1970. It is signed, so old decisions cannot be replayed."""
+    operator: SignatureText
+    """The operator's public key."""
+    signature: SignatureText
+
+    def get_bytes_to_sign(self, space: str) -> bytes:
+        """Return the bytes that the operator signs for this decision in `space`."""
+        raise NotImplementedError
+
+    said = make_alias_property("get_bytes_to_sign")
+
+
+StatementT = TypeVar("StatementT", bound=SignedStatement)
+
+
+def sign_statement(key: Ed25519PrivateKey, statement: StatementT, space: str) -> StatementT:
+    """Return `statement` with the public key of `key` and a signature that is valid in `space`."""
+    from waggle.core.log.format import sshsig
+
+    operator_key = sshsig.format_public_key(key.public_key().public_bytes_raw())
+    signature = sshsig.sign_message(key, statement.get_bytes_to_sign(space), statement.SEAL)
+    return msgspec.structs.replace(statement, operator=operator_key, signature=signature)
+
+
+def find_rejection_reason(
+    statement: SignedStatement, payload: bytes, operators: Collection[str]
+) -> str | None:
+    """Return why `statement` is not a valid operator decision for `payload`, or None if it is."""
+    from waggle.core.log.format import sshsig
+
+    if statement.operator not in operators:
+        return "its signer is not an operator on this device"
+    try:
+        signer = sshsig.verify_and_get_public_key(statement.signature, payload, statement.SEAL)
+    except ValueError as error:
+        return str(error)
+    return (
+        None
+        if sshsig.format_public_key(signer) == statement.operator
+        else "it was signed with a different key"
+    )

@@ -1,0 +1,223 @@
+"""The operator's key, which belongs to a person and not to a replica, and signs their decisions.
+
+It is an OpenSSH private key in the user's config directory, outside any repository (`ssh-keygen -p
+-f` changes its passphrase). Any program that runs as the same user can read the file, so it is
+protected only by its passphrase, which is prompted for on the terminal. A key without a passphrase,
+created by a script or an older version, works in scripts until its first use on a terminal, which
+offers to set one.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import read_file, translate_write_errors, write_private_file
+from waggle.base.utils.ids import is_hex
+from waggle.base.utils.sqlite import hold_lock
+from waggle.base.utils.user_dirs import get_home_dir
+from waggle.core.log.format.sshsig import format_public_key
+from waggle.core.log.journal.identity import derive_private_key, is_race_agent
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+PASSPHRASE_ATTEMPTS = 3
+PassphrasePrompt = Callable[[str], str]
+
+
+def get_key_path(environ: Mapping[str, str]) -> str:
+    """Return the key's path: WAGGLE_OPERATOR_KEY, or a file in the user's config directory."""
+    configured = environ.get("WAGGLE_OPERATOR_KEY")
+    if configured:
+        return configured
+    config_home = environ.get("XDG_CONFIG_HOME") or os.path.join(get_home_dir(environ), ".config")
+    return os.path.join(config_home, "waggle", "operator.key")
+
+
+def ensure_public_key(
+    environ: Mapping[str, str], new_seed: bytes, prompt: PassphrasePrompt | None = None
+) -> str:
+    """Return the operator's public key without prompting, creating a key pair if there is none.
+
+    Raise `not_allowed` for an agent. If the public key file is missing, the private key is loaded,
+    with the same errors as for `load_private_key`.
+    """
+    _raise_if_race_agent(environ)
+    path = get_key_path(environ)
+    directory = os.path.dirname(path)
+    with suppress(FileNotFoundError):  # not created yet, from an older version, or lost
+        return _read_public_key(path)
+    with translate_write_errors(directory):
+        os.makedirs(directory, mode=0o700, exist_ok=True)
+    with hold_lock(directory, "operator"):  # concurrent first runs must not create two keys
+        with suppress(FileNotFoundError):
+            return _read_public_key(path)
+        if not os.path.exists(path):
+            _write_key_pair(path, derive_private_key(new_seed))
+        key = _load_unencrypted_key(path) or _unlock_key(
+            path, prompt or _make_passphrase_prompter()
+        )
+        write_private_file(f"{path}.pub", f"{derive_public_key(key)}\n")
+        return derive_public_key(key)
+
+
+def _read_public_key(path: str) -> str:
+    """Read the public key that belongs to `path`, or raise FileNotFoundError."""
+    return read_file(f"{path}.pub").decode().strip()
+
+
+def load_private_key(
+    environ: Mapping[str, str], prompt: PassphrasePrompt | None = None
+) -> Ed25519PrivateKey:
+    """Return the operator's private key for signing.
+
+    `prompt` asks for a passphrase without echoing it, and defaults to the terminal if there is one.
+    Raise `not_allowed` for an agent, a missing terminal or a wrong passphrase, and `not_found` if
+    there is no key.
+    """
+    _raise_if_race_agent(environ)
+    path = _require_key_path(environ)
+    prompt = prompt or _make_passphrase_prompter()
+    key = _load_unencrypted_key(path)
+    if key is None:
+        return _unlock_key(path, prompt)
+    if prompt is not None:
+        _offer_passphrase(path, key, prompt)
+    return key
+
+
+def has_passphrase(environ: Mapping[str, str]) -> bool:
+    """Return whether the key has a passphrase. Raise `not_found` if there is no key."""
+    return _load_unencrypted_key(_require_key_path(environ)) is None
+
+
+def load_authorized_key(
+    environ: Mapping[str, str], operators: Collection[str], prompt: PassphrasePrompt | None = None
+) -> Ed25519PrivateKey:
+    """Return the operator's private key, provided that it is one of the store's `operators`.
+
+    Raise `not_allowed` if it is not. Other errors are the same as for `load_private_key`.
+    """
+    key = load_private_key(environ, prompt)
+    if derive_public_key(key) not in operators:
+        raise WaggleError(
+            "not_allowed",
+            "your operator key is not listed as an operator of this store",
+            "Run `waggle init` here as the operator to add your key to config.toml.",
+        )
+    return key
+
+
+def _require_key_path(environ: Mapping[str, str]) -> str:
+    path = get_key_path(environ)
+    if not os.path.exists(path):
+        raise WaggleError(
+            "not_found", f"there is no operator key at {path}", "Run `waggle init` as the operator."
+        )
+    return path
+
+
+def derive_public_key(key: Ed25519PrivateKey) -> str:
+    return format_public_key(key.public_key().public_bytes_raw())
+
+
+def _make_passphrase_prompter() -> PassphrasePrompt | None:
+    """Return a function that prompts on the terminal, or None if there is no terminal."""
+    import getpass
+
+    return getpass.getpass if sys.stdin.isatty() and sys.stderr.isatty() else None
+
+
+def _raise_if_race_agent(environ: Mapping[str, str]) -> None:
+    """Raise `not_allowed` if this process is an agent in a race."""
+    if is_race_agent(environ):
+        raise WaggleError(
+            "not_allowed",
+            "an agent in a race cannot act as the operator",
+            "Vote instead with `waggle vote CANDIDATE --up`; only the operator decides.",
+        )
+
+
+def _load_unencrypted_key(path: str) -> Ed25519PrivateKey | None:
+    """Return the key if it has no passphrase, or None if it has one. May raise `damaged`."""
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+    from cryptography.hazmat.primitives.serialization import load_ssh_private_key
+
+    data = read_file(path)
+    seed = data.decode("ascii", "replace").strip()
+    if is_hex(seed, 64):  # the format of older versions
+        return derive_private_key(bytes.fromhex(seed))
+    try:
+        key = load_ssh_private_key(data, None)
+    except TypeError:  # it needs a passphrase
+        return None
+    except ValueError:
+        key = None
+    if not isinstance(key, Ed25519PrivateKey):
+        raise WaggleError(
+            "damaged",
+            f"{path} does not contain a valid operator key",
+            "Move the file aside and run `waggle init` again.",
+        )
+    return key
+
+
+def _unlock_key(path: str, prompt: PassphrasePrompt | None) -> Ed25519PrivateKey:
+    """Prompt for the passphrase and return the decrypted key."""
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+    from cryptography.hazmat.primitives.serialization import load_ssh_private_key
+
+    if prompt is None:
+        raise WaggleError(
+            "not_allowed",
+            "the operator key has a passphrase, but there is no terminal to prompt for it",
+            "Run this command in your own terminal; nothing was written.",
+        )
+    data = read_file(path)
+    for _ in range(PASSPHRASE_ATTEMPTS):
+        try:
+            key = load_ssh_private_key(data, prompt("Passphrase for the operator key: ").encode())
+        except (TypeError, ValueError):  # an empty or wrong passphrase
+            continue
+        if isinstance(key, Ed25519PrivateKey):
+            return key
+    raise WaggleError(
+        "not_allowed",
+        "incorrect passphrase for the operator key",
+        f"Try again; nothing was written. To create a new key, move {path} aside first.",
+    )
+
+
+def _offer_passphrase(path: str, key: Ed25519PrivateKey, prompt: PassphrasePrompt) -> None:
+    """Offer to set a passphrase, without which any agent could sign decisions."""
+    passphrase = prompt(
+        "Your operator key has no passphrase, so any program you run could sign decisions with "
+        "it.\nNew passphrase (leave empty to skip): "
+    )
+    if not passphrase:
+        return
+    if prompt("Repeat the passphrase: ") != passphrase:
+        raise WaggleError(
+            "usage", "the passphrases do not match", "Run the command again; nothing was written."
+        )
+    _write_key_pair(path, key, passphrase)
+
+
+def _write_key_pair(path: str, key: Ed25519PrivateKey, passphrase: str = "") -> None:
+    from cryptography.hazmat.primitives import serialization
+
+    encryption = (
+        serialization.BestAvailableEncryption(passphrase.encode())
+        if passphrase
+        else serialization.NoEncryption()
+    )
+    text = key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, encryption
+    ).decode()
+    write_private_file(path, text)
+    write_private_file(f"{path}.pub", f"{derive_public_key(key)}\n")

@@ -1,0 +1,47 @@
+"""The view's accepted vector: how far each log is folded."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator
+
+from waggle.base.utils.sqlite import query_int
+
+SCHEMA = """
+CREATE TABLE admitted(replica TEXT PRIMARY KEY, seq INTEGER, id TEXT, at INTEGER) WITHOUT ROWID;
+"""
+"""The accepted vector: the end of the folded prefix of each replica's log."""
+ACCEPTED_SEQ_JOIN_SQL = "LEFT JOIN (SELECT replica, seq AS accepted FROM admitted) USING(replica)"
+"""Adds the column `accepted` to a table of replicas: the last accepted seq, or NULL."""
+
+
+def iter_accepted_heads(db: sqlite3.Connection) -> Iterator[tuple[str, int, str, int]]:
+    """Return `(replica, seq, id, timestamp)` for the last accepted entry of each log."""
+    return db.execute("SELECT replica, seq, id, at FROM admitted ORDER BY replica")
+
+
+def get_accepted_seqs(db: sqlite3.Connection) -> dict[str, int]:
+    """Return the number of accepted entries in each log, in the table's order: by replica."""
+    # One row is several times faster than one for each replica.
+    query = "SELECT group_concat(replica, ' '), group_concat(seq, ' ') FROM admitted"
+    replicas, seqs = db.execute(query).fetchone()
+    return dict(zip(replicas.split(), map(int, seqs.split()), strict=True)) if replicas else {}
+
+
+def join_accepted_head_ids(db: sqlite3.Connection) -> str:
+    """Return a text that changes with any accepted entry: the last id of each log."""
+    return db.execute("SELECT group_concat(id) FROM admitted").fetchone()[0] or ""
+
+
+def get_latest_timestamp(db: sqlite3.Connection) -> int:
+    """Return the latest timestamp of any folded entry, or 0."""
+    return query_int(db, "SELECT max(at) FROM admitted")
+
+
+def set_accepted_head(
+    db: sqlite3.Connection, replica: str, seq: int, entry_id: str, timestamp: int
+) -> None:
+    """Advance the accepted vector, in the same transaction that folded the entries."""
+    db.execute(
+        "INSERT OR REPLACE INTO admitted VALUES(?,?,?,?)", (replica, seq, entry_id, timestamp)
+    )

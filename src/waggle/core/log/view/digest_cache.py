@@ -1,0 +1,94 @@
+"""The digests of chosen answers, kept so that a question does not reread the chain before it.
+
+They depend on whom the reader trusts, so readers write them and no fold does. The table is a cache,
+and not part of the view's digest. If a question has a row, so has every question that it depends
+on. The rows are valid for the entries up to a cursor of mentions.py.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Mapping
+
+from msgspec import Struct
+
+from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor
+
+SCHEMA = """
+CREATE TABLE chosen_digest(task TEXT PRIMARY KEY, digest TEXT NOT NULL,
+  is_volatile INTEGER NOT NULL, depends TEXT NOT NULL) WITHOUT ROWID;
+CREATE INDEX chosen_digest_volatile ON chosen_digest(task) WHERE is_volatile;
+CREATE TABLE chosen_digest_state(premises TEXT NOT NULL, batch INTEGER NOT NULL,
+  token INTEGER NOT NULL);
+"""
+
+
+class CachedDigest(Struct, frozen=True, gc=False):
+    """What the questions after a question need to know about it."""
+
+    digest: str
+    """That of its chosen answer, or "" if it has none."""
+    is_volatile: bool = False
+    """Whether it can change without an entry that names the question or one of its answers."""
+    depends: str = ""
+    """The ids of its dependencies that had arrived, separated by spaces."""
+
+
+class CacheState(Struct, frozen=True):
+    """What the rows are valid for."""
+
+    premises: str
+    """A hash of the trust that they were read with."""
+    cursor: MentionCursor
+
+
+def read_state(db: sqlite3.Connection) -> CacheState | None:
+    row = db.execute("SELECT * FROM chosen_digest_state").fetchone()
+    return CacheState(row[0], (row[1], row[2])) if row else None
+
+
+def find_digest(db: sqlite3.Connection, task: str) -> CachedDigest | None:
+    query = "SELECT digest, is_volatile, depends FROM chosen_digest WHERE task = ?"
+    row = db.execute(query, (task,)).fetchone()
+    return CachedDigest(row[0], bool(row[1]), row[2]) if row else None
+
+
+def read_suspects(db: sqlite3.Connection, tasks_json: str) -> dict[str, CachedDigest]:
+    """Return the rows of the tasks in the JSON array `tasks_json`, and all volatile ones."""
+    rows = db.execute(
+        """SELECT task, digest, is_volatile, depends FROM json_each(?)
+        CROSS JOIN chosen_digest ON task = value
+        UNION ALL SELECT task, digest, 1, depends FROM chosen_digest WHERE is_volatile""",
+        (tasks_json,),
+    )
+    return {
+        task: CachedDigest(digest, bool(volatile), depends)
+        for task, digest, volatile, depends in rows
+    }
+
+
+def save_digests(
+    db: sqlite3.Connection,
+    before: CacheState | None,
+    after: CacheState,
+    outdated: Iterable[str] | None,
+    digests: Mapping[str, CachedDigest],
+) -> bool:
+    """Delete the `outdated` rows, or all for None, and store `digests`. Needs a transaction.
+
+    Write nothing and return False if entries have arrived since `after`, or if another reader has
+    moved the cache from `before` to a different state.
+    """
+    if get_mention_cursor(db) != after.cursor or read_state(db) not in (before, after):
+        return False
+    if outdated is None:
+        db.execute("DELETE FROM chosen_digest")
+    else:
+        db.executemany("DELETE FROM chosen_digest WHERE task = ?", [(task,) for task in outdated])
+    rows = [
+        (task, item.digest, int(item.is_volatile), item.depends) for task, item in digests.items()
+    ]
+    db.executemany("INSERT OR REPLACE INTO chosen_digest VALUES(?,?,?,?)", rows)
+    db.execute("DELETE FROM chosen_digest_state")
+    db.execute("INSERT INTO chosen_digest_state VALUES(?,?,?)", (after.premises, *after.cursor))
+    return True

@@ -1,0 +1,508 @@
+"""Decide which logs are accepted, and how far, from the operator's trust decisions.
+
+A trust decision is signed by the operator and not only by the replica that appended it, so it is
+valid in any log, even one that is distrusted, forked or in the future. The set of decisions
+therefore depends only on the verified entries and only grows, and acceptance depends on the
+decisions. There is no circularity, and the same entries always give the same result.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Collection, Iterable, Sequence
+from typing import TYPE_CHECKING, Annotated, ClassVar
+
+import msgspec
+from msgspec import Meta, Struct
+
+from waggle.base.utils.clock import MILLIS_MAX, is_in_future
+from waggle.base.utils.grouping import group_pairs
+from waggle.base.utils.sqlite import cache_until_write, query_int
+from waggle.core.log.format import chain
+from waggle.core.log.format.chain import Head, Link
+from waggle.core.log.format.entry import Count, Id, ShortText, build_decoders
+from waggle.core.log.format.invitations import ReplicaId
+from waggle.core.log.format.statements import SignedStatement, find_rejection_reason
+from waggle.core.log.view import pools
+from waggle.core.log.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL
+from waggle.core.log.view.pools import InvitedDevice
+
+if TYPE_CHECKING:
+    from waggle.core.log.storage.reader import LogEnds
+
+
+# --- how much of a log is accepted ---------------------------------------------------------------
+# A log is accepted up to its first entry that is forked, distrusted or in the future. Trust
+# decisions move these limits: `distrust` sets a last seq and `trust` removes it. `admit` accepts
+# the chain up to an entry, which resolves a fork and overrides future timestamps up to there. These
+# functions are pure: the same entries, operators and settings give the same result in any order.
+
+
+class TrustPolicy(Struct, frozen=True, kw_only=True):
+    """Which logs are accepted in the absence of a trust decision, from the store's settings."""
+
+    listed: bool = False
+    """Whether only trusted logs are accepted, rather than every valid log."""
+    trusted: frozenset[str] = frozenset()
+    """The replicas that are trusted without a trust decision."""
+
+    @property
+    def version(self) -> list[str] | None:
+        """The part of the view's version that depends on this policy."""
+        return sorted(self.trusted) if self.listed else None
+
+
+TRUST_ON_FIRST_USE = TrustPolicy()
+"""Accepts every valid log."""
+
+
+class TrustLimits(Struct, frozen=True):
+    """The limits on how much of a log may be accepted."""
+
+    limit: int
+    """The last trusted seq."""
+    admits: tuple[str, ...]
+    """The entries whose chains were explicitly admitted, most recent decision first."""
+
+
+def compute_trust_limits(
+    policy: TrustPolicy, decisions: TrustDecisions, replica: str, own_replica: str
+) -> TrustLimits:
+    """Return the limits for `replica`. The log of `own_replica` is implicitly listed."""
+    decision = decisions.effective.get(replica)
+    if decision is not None:
+        limit = decision.limit
+    elif (invited := decisions.invited.get(replica)) is not None:
+        limit = UNLIMITED_SEQ if invited.last_seq is None else invited.last_seq
+    elif policy.listed and replica != own_replica and replica not in policy.trusted:
+        limit = 0
+    else:
+        limit = UNLIMITED_SEQ
+    return TrustLimits(limit, decisions.admitted.get(replica, ()))
+
+
+def resolve_fork(
+    chains: Sequence[Sequence[Link]], admits: Sequence[str]
+) -> tuple[list[Link], bool]:
+    """Return the accepted part of a log's histories, and whether they still conflict.
+
+    Each admitted entry rules out the histories that lack it, unless none would remain. The common
+    prefix of the remaining histories is accepted.
+    """
+    for entry_id in admits:
+        containing = [history for history in chains if any(link.id == entry_id for link in history)]
+        chains = containing or chains
+    end = chain.count_ids_before_fork([[link.id for link in history] for history in chains])
+    longest = max(chains, key=len)
+    return list(longest[:end]), end < len(longest)
+
+
+def count_accepted_entries(links: Sequence[Link], limits: TrustLimits, wall_ms: int) -> int:
+    """Return the number of leading entries that are trusted and either due or admitted.
+
+    If any entry is explicitly admitted, `links` must extend to the end of the log.
+    """
+    due_count = chain.count_links_before_future(links, wall_ms)
+    if due_count < len(links) and limits.admits:
+        due_count = max(due_count, _count_through_last(links, limits.admits))
+    return min(due_count, max(0, limits.limit + 1 - links[0].seq)) if links else 0
+
+
+def _count_through_last(links: Sequence[Link], entry_ids: Collection[str]) -> int:
+    """Return the number of entries up to and including the last one in `entry_ids`."""
+    return max(
+        (position for position, link in enumerate(links, 1) if link.id in entry_ids), default=0
+    )
+
+
+UNLIMITED_SEQ = 2**63 - 1
+"""The limit of a fully trusted log, which is above every seq."""
+
+
+class TrustDecision(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
+    """The fields of every trust decision: the replica, reason, time and operator."""
+
+    SEAL: ClassVar[str] = "waggle-decree"
+    TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
+    replica: ReplicaId
+    reason: ShortText = ""
+    made: Annotated[int, Meta(ge=0, le=MILLIS_MAX)]
+
+    @property
+    def detail(self) -> str:
+        """The kind-specific part of the signed payload."""
+        return ""
+
+    def get_bytes_to_sign(self, space: str) -> bytes:
+        """Return the bytes that the operator signs. Only the last field may contain newlines."""
+        fields = (self.KIND, space, self.replica, self.detail, str(self.made), self.reason)
+        return "\n".join(("waggle decree", *fields)).encode()
+
+
+class Trust(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
+    """Accepts a replica's whole log, overriding earlier decisions."""
+
+    KIND: ClassVar[str] = "member.trust"
+
+
+class Distrust(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
+    """Rejects everything in a replica's log after a given entry."""
+
+    KIND: ClassVar[str] = "member.distrust"
+    last: Count
+    """The last seq that is still accepted, or 0 for none."""
+
+    @property
+    def detail(self) -> str:
+        """The last seq that is still accepted."""
+        return str(self.last)
+
+
+class Admit(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
+    """Accepts a log's chain up to an entry.
+
+    Future timestamps are ignored up to that entry, and a fork is resolved in favor of the history
+    that contains it. This does not override a distrust decision.
+    """
+
+    KIND: ClassVar[str] = "member.admit"
+    entry: Id
+
+    @property
+    def detail(self) -> str:
+        """The id of the admitted entry."""
+        return self.entry
+
+
+class AdoptOperator(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
+    """Makes a replica's operator an operator of this store until the replica is distrusted.
+
+    Only operators listed in the store's settings can delegate. Delegation is not transitive.
+    """
+
+    KIND: ClassVar[str] = "member.hear"
+    signer: Annotated[str, Meta(max_length=1024)] = ""
+    """The operator's public key. If empty, the first key that signs a decision in the log."""
+
+    @property
+    def detail(self) -> str:
+        """The operator's public key."""
+        return self.signer
+
+
+Hear = AdoptOperator  # the released name
+
+
+DECISION_KINDS: tuple[type[TrustDecision], ...] = (Trust, Distrust, Admit, AdoptOperator)
+DECISION_KIND_NAMES = frozenset(kind.KIND for kind in DECISION_KINDS)
+_DECODERS = build_decoders(DECISION_KINDS)
+DECISIONS_SCHEMA = """
+CREATE TABLE decree(kind TEXT, replica TEXT, detail TEXT, made INTEGER, operator TEXT, reason TEXT,
+  PRIMARY KEY(kind, replica, detail, made, operator, reason)) WITHOUT ROWID;
+CREATE TABLE signer(replica TEXT PRIMARY KEY, seq INTEGER NOT NULL, key TEXT NOT NULL)
+  WITHOUT ROWID;
+"""
+"""`signer` has the key that signed the first operator decision in each log."""
+
+
+def decode_decision(link: Link) -> TrustDecision | None:
+    """Return the unverified trust decision in an entry, or None if it is not one."""
+    if link.envelope.kind not in DECISION_KIND_NAMES:
+        return None
+    try:
+        body = _DECODERS[link.envelope.kind](link.line)
+    except msgspec.DecodeError:
+        # A malformed entry is skipped like any other, and `waggle verify` reports it.
+        return None
+    return body if isinstance(body, TrustDecision) else None
+
+
+class EffectiveDecision(Struct, frozen=True):
+    """The decision that currently determines whether a log is accepted."""
+
+    limit: int
+    """The last accepted seq, or UNLIMITED_SEQ if the log is trusted."""
+    made_ms: int
+    operator: str
+    reason: str
+
+
+class TrustDecisions(Struct, frozen=True):
+    """The known trust decisions of a space's operators."""
+
+    effective: dict[str, EffectiveDecision]
+    """The latest trust or distrust decision, by replica. In a tie the stricter one wins."""
+    admitted: dict[str, tuple[str, ...]]
+    """The explicitly admitted entries, by replica, most recent decision first."""
+    invited: dict[str, InvitedDevice] = {}
+    """The invited workers. A decision about one of them takes precedence over its invitation."""
+
+    @property
+    def distrusted(self) -> frozenset[str]:
+        """The replicas whose logs are rejected entirely."""
+        limits = {replica: device.last_seq for replica, device in self.invited.items()}
+        limits.update((replica, decision.limit) for replica, decision in self.effective.items())
+        return frozenset(replica for replica, limit in limits.items() if limit == 0)
+
+
+def record_decisions(
+    db: sqlite3.Connection, space: str, operators: frozenset[str], links: Sequence[Link]
+) -> bool:
+    """Store the valid trust decisions among `links` and return whether any was new."""
+    inserted = 0
+    for link in links:
+        decision = decode_decision(link)
+        if (
+            decision is not None
+            and find_rejection_reason(decision, decision.get_bytes_to_sign(space), operators)
+            is None
+        ):
+            row = (
+                decision.KIND,
+                decision.replica,
+                decision.detail,
+                decision.made,
+                decision.operator,
+                decision.reason,
+            )
+            inserted += db.execute("INSERT OR IGNORE INTO decree VALUES(?,?,?,?,?,?)", row).rowcount
+    return bool(inserted)
+
+
+def load_decisions(db: sqlite3.Connection, replica: str | None = None) -> TrustDecisions:
+    """Return the trust decisions stored in the view, with all invited workers or only `replica`."""
+    invited = pools.load_invited_devices(db, replica)
+    return msgspec.structs.replace(_load_device_decisions(db), invited=invited)
+
+
+def _load_device_decisions(db: sqlite3.Connection) -> TrustDecisions:
+    return resolve_decisions(
+        db.execute("SELECT kind, replica, detail, made, operator, reason FROM decree")
+    )
+
+
+def resolve_decisions(rows: Iterable[tuple[str, str, str, int, str, str]]) -> TrustDecisions:
+    """Combine trust decisions into their effective result, independent of their order."""
+    effective: dict[str, EffectiveDecision] = {}
+    admits: dict[str, list[tuple[int, str]]] = {}
+    for kind, replica, detail, made_ms, operator, reason in rows:
+        if kind == AdoptOperator.KIND:
+            continue
+        if kind == Admit.KIND:
+            admits.setdefault(replica, []).append((made_ms, detail))
+            continue
+        limit = int(detail) if kind == Distrust.KIND else UNLIMITED_SEQ
+        decision, current = (
+            EffectiveDecision(limit, made_ms, operator, reason),
+            effective.get(replica),
+        )
+        if current is None or _get_precedence(decision) > _get_precedence(current):
+            effective[replica] = decision
+    latest_first = {
+        replica: tuple(dict.fromkeys(entry_id for _, entry_id in sorted(admissions, reverse=True)))
+        for replica, admissions in admits.items()
+    }
+    return TrustDecisions(effective, latest_first)
+
+
+def _get_precedence(decision: EffectiveDecision) -> tuple[int, int, str, str]:
+    return decision.made_ms, -decision.limit, decision.operator, decision.reason
+
+
+_UPSERT_SIGNER = """INSERT INTO signer VALUES(?,?,?) ON CONFLICT(replica) DO UPDATE
+  SET seq=excluded.seq, key=excluded.key WHERE (excluded.seq, excluded.key) < (seq, key)"""
+_SIGNATURE_FIELD = b'"signature":'
+
+
+class _SignedFields(Struct):
+    """The field that every operator decision has."""
+
+    operator: str = ""
+
+
+_signed_fields_decoder = msgspec.json.Decoder(_SignedFields)
+
+
+def _record_device_operator_key(
+    db: sqlite3.Connection, replica: str, links: Sequence[Link]
+) -> None:
+    """Store the key that signed the log's first operator decision, as its device's operator."""
+    for link in links:
+        if _SIGNATURE_FIELD in link.line and (key := _parse_operator_key(link.line)):
+            db.execute(_UPSERT_SIGNER, (replica, link.seq, key))
+            return
+
+
+def _parse_operator_key(line: bytes) -> str:
+    try:
+        return _signed_fields_decoder.decode(line).operator
+    except msgspec.DecodeError:  # another kind of entry that merely contains the field name
+        return ""
+
+
+def get_device_operator_key(db: sqlite3.Connection, replica: str) -> str:
+    """Return the key of a device's operator according to its log, or "" if it is not known yet."""
+    row = db.execute("SELECT key FROM signer WHERE replica=?", (replica,)).fetchone()
+    return row[0] if row else ""
+
+
+def get_delegated_operators(
+    db: sqlite3.Connection, configured_operators: frozenset[str]
+) -> dict[str, str]:
+    """Return the operator key of each device to which `configured_operators` have delegated.
+
+    The key is "" if the device's log does not reveal it yet.
+    """
+    latest_by_replica: dict[str, tuple[int, bool, str]] = {}
+    rows = db.execute(
+        "SELECT replica, made, kind, detail, operator FROM decree WHERE kind IN (?,?)",
+        (AdoptOperator.KIND, Distrust.KIND),
+    )
+    for replica, made_ms, kind, detail, operator in rows:
+        if operator in configured_operators:
+            is_revoked = kind == Distrust.KIND
+            decision = (made_ms, is_revoked, "" if is_revoked else detail)
+            latest_by_replica[replica] = max(decision, latest_by_replica.get(replica, decision))
+    return {
+        replica: key or get_device_operator_key(db, replica)
+        for replica, (_, is_revoked, key) in latest_by_replica.items()
+        if not is_revoked
+    }
+
+
+def get_effective_operators(
+    db: sqlite3.Connection, configured_operators: frozenset[str]
+) -> frozenset[str]:
+    """Return the configured operators together with those to whom they have delegated."""
+    return configured_operators | (
+        {*get_delegated_operators(db, configured_operators).values()} - {""}
+    )
+
+
+def get_trusted_replicas(db: sqlite3.Connection, own_replica: str) -> frozenset[str]:
+    """Return the replicas whose test results are accepted: this one and the trusted ones.
+
+    This requires the operator's signed decision or invitation. A log that is accepted only by the
+    trust-on-first-use policy still belongs to an untrusted device. A revoked pool's workers stay
+    trusted for the part of their logs that is accepted.
+    """
+    return _get_trusted_by_decision(db).union((own_replica,))
+
+
+@cache_until_write  # one command asks for it many times
+def _get_trusted_by_decision(db: sqlite3.Connection) -> frozenset[str]:
+    effective = _load_device_decisions(db).effective
+    trusted = (
+        replica for replica, decision in effective.items() if decision.limit == UNLIMITED_SEQ
+    )
+    invited = pools.get_invited_replicas(db)
+    if effective:
+        invited = invited.difference(effective)
+    return invited.union(trusted)
+
+
+def format_trust_command(replica: str) -> str:
+    """Return the command that trusts `replica` on another device, even one that has not seen it."""
+    return f"waggle members trust {replica} --operator"
+
+
+def get_last_decision_time(db: sqlite3.Connection, replica: str) -> int:
+    """Return the time of the last trust decision on `replica` in milliseconds, or 0."""
+    return query_int(db, "SELECT max(made) FROM decree WHERE replica=?", replica)
+
+
+# --- scan progress -------------------------------------------------------------------------------
+# Trust decisions are valid in any log, so every verified entry is scanned once, accepted or not.
+# The view stores the results next to the folds' tables: the decisions, the agent names, and how far
+# each log was read and why it stopped. None of this is part of the digest, because it depends on
+# what is available locally and not on what is accepted.
+
+SCANNED_SCHEMA = f"""{DECISIONS_SCHEMA}{pools.SCHEMA}
+CREATE TABLE agent(replica TEXT, name TEXT, PRIMARY KEY(replica, name)) WITHOUT ROWID;
+CREATE TABLE scanned(replica TEXT PRIMARY KEY, seq INTEGER, id TEXT, at INTEGER, ends TEXT,
+  reach INTEGER, admits TEXT, wakes INTEGER, forked INTEGER) WITHOUT ROWID;
+"""
+
+
+class LogScan(Struct, frozen=True, kw_only=True):
+    """The result of scanning one log: how far it got, its inputs and its findings."""
+
+    head: Head
+    """The last scanned entry. For a forked log, the end of its longest history."""
+    ends: str
+    """The log's ends at that time; see `encode_log_ends`."""
+    limits: TrustLimits
+    """The trust limits at that time."""
+    wake_timestamp: int
+    """The timestamp of the first unaccepted entry that is in the future, or 0."""
+    forked: bool
+    """Whether the log has a fork that no trust decision has resolved."""
+
+    @property
+    def has_multiple_histories(self) -> bool:
+        """Whether the log has more than one history, resolved or not."""
+        return " " in self.ends
+
+    def is_current(self, ends: LogEnds, limits: TrustLimits, wall_ms: int) -> bool:
+        """Return whether scanning the log again would give the same result."""
+        is_due = self.wake_timestamp and not is_in_future(self.wake_timestamp, wall_ms)
+        return not is_due and self.limits == limits and self.ends == encode_log_ends(ends)
+
+
+def encode_log_ends(ends: LogEnds) -> str:
+    """Encode a log's ends for storage: the newest segment and last seq of each history."""
+    return " ".join(f"{oid or ''}:{seq}" for oid, seq in ends)
+
+
+def count_unaccepted_entries(db: sqlite3.Connection) -> dict[str, int]:
+    """Return the number of scanned entries that are not accepted, for each log that has any."""
+    # Only a limit, the time or a fork holds entries back. The cast stops at the first end.
+    query = f"""SELECT replica,
+      CAST(substr(ends, instr(ends, ':') + 1) AS INTEGER) - coalesce(accepted, 0) AS count
+      FROM scanned {ACCEPTED_SEQ_JOIN_SQL}
+      WHERE (reach < {UNLIMITED_SEQ} OR wakes OR instr(ends, ' ')) AND count > 0 ORDER BY replica"""
+    return dict(db.execute(query))
+
+
+def load_scans(db: sqlite3.Connection) -> dict[str, LogScan]:
+    """Return the latest scan of each log, by replica."""
+    query = "SELECT replica, seq, id, at, ends, reach, admits, wakes, forked FROM scanned"
+    rows = db.execute(f"{query} ORDER BY replica")
+    return {
+        replica: LogScan(
+            head=Head(seq, entry_id, timestamp),
+            ends=ends,
+            limits=TrustLimits(limit, tuple(admits.split())),
+            wake_timestamp=wake_timestamp,
+            forked=bool(forked),
+        )
+        for replica, seq, entry_id, timestamp, ends, limit, admits, wake_timestamp, forked in rows
+    }
+
+
+def load_agent_names(db: sqlite3.Connection) -> dict[str, list[str]]:
+    """Return the sorted agent names that appear in each log, by replica."""
+    return group_pairs(db.execute("SELECT replica, name FROM agent ORDER BY replica, name"))
+
+
+def save_scan(db: sqlite3.Connection, replica: str, scan: LogScan) -> None:
+    """Store a log's scan, in the same transaction that folds its entries."""
+    head, limits = scan.head, scan.limits
+    row = (replica, head.seq, head.id, head.at, scan.ends, limits.limit, " ".join(limits.admits),
+           scan.wake_timestamp, scan.forked)  # fmt: skip
+    db.execute("INSERT OR REPLACE INTO scanned VALUES(?,?,?,?,?,?,?,?,?)", row)
+
+
+def record_authors_and_decisions(
+    db: sqlite3.Connection,
+    space: str,
+    operators: frozenset[str],
+    replica: str,
+    links: Sequence[Link],
+) -> bool:
+    """Record the authors and trust decisions in `links`. Return whether any decision is new."""
+    names = {link.envelope.by.name for link in links}
+    db.executemany("INSERT OR IGNORE INTO agent VALUES(?,?)", [(replica, name) for name in names])
+    _record_device_operator_key(db, replica, links)
+    has_pool_changed = pools.record_pool_entries(db, space, operators, replica, links)
+    return record_decisions(db, space, operators, links) or has_pool_changed

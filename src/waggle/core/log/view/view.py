@@ -1,0 +1,523 @@
+"""The view: disposable tables that are folded from the logs and journal and can always be rebuilt.
+
+Each higher layer contributes folds. A fold declares its entry kinds and tables, and has a function
+that applies a batch of entries. The accepted vector advances in the same transaction, so a crash
+keeps both or neither. Tables contain integers and text but no floats. Long repeated strings (ids,
+writers, families) are interned in the `name` table, and digests never include the interned numbers.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sqlite3
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import cached_property
+from hashlib import blake2b
+from importlib import import_module
+from typing import Protocol
+
+import msgspec
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.sqlite import (
+    NON_CORRUPTION_ERRORS,
+    DisposableDatabase,
+    open_transaction,
+)
+from waggle.core.log.format.chain import Head
+from waggle.core.log.format.entry import Body, Entry, build_decoders
+from waggle.core.log.format.invitations import POOL_KINDS
+from waggle.core.log.format.statements import SignedStatement, find_rejection_reason
+from waggle.core.log.view import accepted_vector, digest_cache, mentions, pools, trust
+from waggle.core.log.view.trust import TRUST_ON_FIRST_USE, TrustPolicy
+
+VIEW_DIR = "view"
+READ_CACHE_KIB = 4 * 1024
+"""SQLite's page cache for a connection that mostly reads. A worker has several of those."""
+FOLD_CACHE_KIB = 64 * 1024
+"""The page cache once an update has FOLD_CACHE_ENTRIES_MIN entries, which touch random pages."""
+FOLD_CACHE_ENTRIES_MIN = 500
+CHECKPOINT_PAGES = 16_384
+_VERSION = 9
+_SCHEMA = """
+CREATE TABLE meta(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
+CREATE TABLE name(n INTEGER PRIMARY KEY, text TEXT NOT NULL UNIQUE);
+CREATE TABLE moved(id TEXT PRIMARY KEY, was TEXT NOT NULL) WITHOUT ROWID;
+CREATE TABLE skipped(replica TEXT, seq INTEGER, kind TEXT, reason TEXT, PRIMARY KEY(replica, seq))
+  WITHOUT ROWID;
+"""
+_DIGEST_QUERIES = {
+    "moved": "SELECT id, was FROM moved ORDER BY id",
+    "skipped": "SELECT replica, seq, kind FROM skipped ORDER BY replica, seq",
+}
+"""Skip reasons are excluded, because their wording varies with Python and library versions."""
+_STORAGE_ERROR_NAMES = (
+    *NON_CORRUPTION_ERRORS,
+    "SQLITE_CORRUPT",
+    "SQLITE_NOTADB",
+    "SQLITE_INTERRUPT",
+)
+"""SQLite errors that are caused by the disk or the file rather than by an entry."""
+
+
+def get_view_path(store_dir: str, space: str) -> str:
+    return os.path.join(store_dir, VIEW_DIR, f"{space}.db")
+
+
+class FaultyEntryError(Exception):
+    """A fold failed because of the content of an entry."""
+
+
+class Tables:
+    """The context of a fold: the open transaction, interned names and the operators' keys."""
+
+    def __init__(self, db: sqlite3.Connection, space: str, operators: frozenset[str]) -> None:
+        self.db = db
+        self.space = space
+        self.operators = operators
+        """All operators, including delegated ones that are not in the store's settings."""
+        self._configured_operators = operators
+        self._intern_cache: dict[str, int] = {}
+
+    def intern_name(self, text: str) -> int:
+        """Return the number for `text`, assigning one if it is new."""
+        if text not in self._intern_cache:
+            row = self.db.execute("SELECT n FROM name WHERE text=?", (text,)).fetchone()
+            self._intern_cache[text] = (
+                row[0]
+                if row
+                else self.db.execute("INSERT INTO name(text) VALUES(?)", (text,)).lastrowid or 0
+            )
+        return self._intern_cache[text]
+
+    def is_signed_by_operator(self, statement: SignedStatement, payload: bytes) -> bool:
+        """Return whether an operator signed `statement`. `waggle log` shows it either way."""
+        return find_rejection_reason(statement, payload, self.operators) is None
+
+    def refresh_operators(self) -> bool:
+        """Recompute the set of operators and return whether it changed."""
+        before, self.operators = (
+            self.operators,
+            trust.get_effective_operators(self.db, self._configured_operators),
+        )
+        return before != self.operators
+
+    def clear_intern_cache(self) -> None:
+        """Forget the interned names, which a rollback or another process may have changed."""
+        self._intern_cache.clear()
+
+
+class Fold(Protocol):
+    """A layer's fold. Its tables must not depend on batching, order or repeats of entries."""
+
+    @property
+    def name(self) -> str:
+        """The fold's name, which is part of the view's version."""
+
+    @property
+    def version(self) -> int:
+        """Increased whenever the tables or their meaning change, which rebuilds the view."""
+
+    @property
+    def kinds(self) -> tuple[type[Body], ...]:
+        """The entry kinds that it folds."""
+
+    @property
+    def schema(self) -> str:
+        """The SQL that creates its tables. Each statement ends with a semicolon at a line's end."""
+
+    @property
+    def digest_queries_by_table(self) -> Mapping[str, str]:
+        """For each table, a SELECT of its rows in a fixed order, without interned numbers."""
+
+    def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
+        """Fold a batch of entries of this fold's kinds, in any order."""
+
+
+class LazyFold:
+    """A fold that is imported only when it is needed."""
+
+    def __init__(
+        self, name: str, version: int, schema_hash: str, kind_prefixes: str, import_path: str
+    ) -> None:
+        """Describe a fold without importing it.
+
+        `kind_prefixes` lists the first components of its kinds, separated by spaces. `import_path`
+        is `module:attribute`, relative to the waggle package.
+        """
+        self.name = name
+        self.version = version
+        self.schema_hash = schema_hash
+        self.kind_prefixes = frozenset(kind_prefixes.split())
+        self._import_path = import_path
+
+    @cached_property
+    def loaded_fold(self) -> Fold:
+        module, _, attribute = self._import_path.partition(":")
+        fold: Fold = getattr(import_module(f"waggle.{module}"), attribute)
+        return fold
+
+    @property
+    def kinds(self) -> tuple[type[Body], ...]:
+        return self.loaded_fold.kinds
+
+    @property
+    def schema(self) -> str:
+        return self.loaded_fold.schema
+
+    @property
+    def digest_queries_by_table(self) -> Mapping[str, str]:
+        return self.loaded_fold.digest_queries_by_table
+
+    def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
+        self.loaded_fold.apply(tables, entries)
+
+
+def hash_fold_schema(fold: Fold) -> str:
+    """Return a hash of the fold's tables, so that a view with other tables is always rebuilt."""
+    if isinstance(fold, LazyFold):
+        return fold.schema_hash
+    return blake2b(fold.schema.encode(), digest_size=4).hexdigest()
+
+
+def _may_handle_kind(fold: Fold, kind: str) -> bool:
+    """Return whether `fold` might handle `kind`, without importing it."""
+    return not isinstance(fold, LazyFold) or kind.partition(".")[0] in fold.kind_prefixes
+
+
+class Decoders:
+    """The decoders for all entry kinds, by name."""
+
+    def __init__(self, folds: Sequence[Fold]) -> None:
+        self._unloaded_folds = list(folds)
+        self._decoders = build_decoders((*trust.DECISION_KINDS, *POOL_KINDS))
+
+    def get(self, kind: str) -> Callable[[bytes], Body] | None:
+        """Return the decoder for `kind`, or None if the kind is unknown."""
+        if kind not in self._decoders:
+            for fold in [
+                unloaded for unloaded in self._unloaded_folds if _may_handle_kind(unloaded, kind)
+            ]:
+                self._unloaded_folds.remove(fold)
+                self._decoders.update(build_decoders(fold.kinds))
+        return self._decoders.get(kind)
+
+    def __getitem__(self, kind: str) -> Callable[[bytes], Body]:
+        return self.get(kind) or self._decoders[kind]  # raises KeyError for an unknown kind
+
+
+class View:
+    """The view of one space. Use from one thread at a time."""
+
+    def __init__(
+        self,
+        store_dir: str,
+        space: str,
+        folds: Sequence[Fold],
+        operators: frozenset[str],
+        policy: TrustPolicy = TRUST_ON_FIRST_USE,
+        *,
+        copy: bool = False,
+    ) -> None:
+        """Open the view. With `copy`, fold into a temporary in-memory copy."""
+        self.path = get_view_path(store_dir, space)
+        self.folds = tuple(folds)
+        self.policy = policy
+        names = [[fold.name, fold.version, hash_fold_schema(fold)] for fold in folds]
+        self.version = json.dumps([_VERSION, names, sorted(operators), policy.version])
+        self.db = DisposableDatabase(
+            self.path,
+            self._ensure_schema,
+            "synchronous=NORMAL",
+            # Votes on many candidates touch many pages, so checkpoint rarely.
+            f"wal_autocheckpoint={CHECKPOINT_PAGES}",
+            f"cache_size=-{READ_CACHE_KIB}",
+            use_wal=True,
+        ).open(copy=copy)
+        self.tables = Tables(self.db, space, operators)
+        self._folded_count = 0
+
+    def _ensure_schema(self, db: sqlite3.Connection) -> None:
+        """Create the tables, replacing any that belong to another version."""
+        if self._has_matching_version(db):
+            return
+        db.execute("BEGIN IMMEDIATE")
+        if not self._has_matching_version(db):
+            self._recreate_tables(db)
+        db.execute("COMMIT")
+
+    def _has_matching_version(self, db: sqlite3.Connection) -> bool:
+        if not db.execute("SELECT 1 FROM sqlite_master WHERE name='meta'").fetchone():
+            return False
+        row: tuple[str] | None = db.execute(
+            "SELECT value FROM meta WHERE name='version'"
+        ).fetchone()
+        return row == (self.version,)
+
+    def _recreate_tables(self, db: sqlite3.Connection) -> None:
+        _drop_all_tables(db)
+        for schema in (
+            _SCHEMA,
+            accepted_vector.SCHEMA,
+            mentions.SCHEMA,
+            digest_cache.SCHEMA,
+            trust.SCANNED_SCHEMA,
+            *(fold.schema for fold in self.folds),
+        ):
+            for statement in split_sql_statements(schema):
+                db.execute(statement)
+        db.execute("INSERT INTO meta VALUES('version', ?)", (self.version,))
+
+    def is_schema_current(self) -> bool:
+        """Return whether the tables still belong to this version.
+
+        A process with a newer waggle or different operators replaces them with its own.
+        """
+        return self._has_matching_version(self.db)
+
+    def get_data_version(self) -> tuple[int, int]:
+        """Return a value that changes whenever any connection modifies the tables."""
+        (data_version,) = self.db.execute("PRAGMA data_version").fetchone()
+        return data_version, self.db.total_changes
+
+    def close(self) -> None:
+        self.db.close()
+        if self._folded_count >= FOLD_CACHE_ENTRIES_MIN:
+            from waggle.base.utils.memory import release_free_memory
+
+            release_free_memory()
+
+    @contextmanager
+    def transaction(self) -> Iterator[Tables]:
+        """Yield the tables in a transaction that is rolled back on any error."""
+        if self._folded_count < FOLD_CACHE_ENTRIES_MIN:
+            self._folded_count = 0  # many small updates touch few pages each, however many follow
+        with open_transaction(self.db, self.path):
+            if not self.is_schema_current():
+                self._recreate_tables(self.db)
+            self.tables.refresh_operators()
+            yield self.tables
+
+    def get_accepted_heads(self) -> dict[str, Head]:
+        rows = accepted_vector.iter_accepted_heads(self.db)
+        return {
+            replica: Head(seq, entry_id, timestamp) for replica, seq, entry_id, timestamp in rows
+        }
+
+    def get_latest_timestamp(self) -> int:
+        return accepted_vector.get_latest_timestamp(self.db)
+
+    def get_reappended_ids(self) -> dict[str, str]:
+        """Map the id of each entry that was appended again to its original id."""
+        return dict(self.db.execute("SELECT id, was FROM moved").fetchall())
+
+    def record_reappended_ids(self, original_ids: Mapping[str, str]) -> None:
+        """Store the original ids of re-appended entries. Call this within a transaction."""
+        self.db.executemany("INSERT INTO moved VALUES(?,?)", original_ids.items())
+
+    def is_reappended(self, prefix: str) -> bool:
+        """Return whether an entry whose original id starts with `prefix` exists under a new id."""
+        query = "SELECT 1 FROM moved WHERE was >= ? AND was < ?"
+        return self.db.execute(query, (prefix, prefix + "g")).fetchone() is not None
+
+    def clear(self) -> None:
+        """Empty every table before folding everything again. Call this within a transaction."""
+        plain_tables, indexes = _list_tables(self.db)
+        for index in indexes:
+            self.db.execute(f'INSERT INTO "{index}"("{index}") VALUES(\'delete-all\')')
+        for table in plain_tables:
+            if table != "meta":
+                self.db.execute(f'DELETE FROM "{table}"')
+        self.tables.refresh_operators()
+
+    def fold_entries(self, entries: Sequence[Entry]) -> None:
+        """Pass a batch of entries to the folds. Call this within a transaction.
+
+        Raise FaultyEntryError if a fold fails on an entry. The caller must then roll back and retry
+        with `fold_skipping_faulty`.
+        """
+        try:
+            self._apply_folds(entries)
+        except Exception as error:
+            if _is_error_caused_by_entry(error):
+                raise FaultyEntryError from error
+            raise
+
+    def fold_skipping_faulty(self, entries: Sequence[Entry]) -> None:
+        """Fold like `fold_entries`, but skip entries that make a fold fail. This is 50% slower.
+
+        An entry is applied to all folds or to none, and that depends only on its content and not on
+        its batch: a failing batch is bisected until the faulty entries are isolated.
+        """
+        self.db.execute("SAVEPOINT batch")
+        try:
+            self._apply_folds(entries)
+        except Exception as error:
+            if not _is_error_caused_by_entry(error):
+                raise  # rolls back the whole transaction, leaving the view unchanged
+            self.db.execute("ROLLBACK TO batch")
+            if len(entries) == 1:
+                self.record_skipped(entries[0].replica, entries[0].seq, entries[0].body.KIND, error)
+            else:
+                middle = len(entries) // 2
+                self.fold_skipping_faulty(entries[:middle])
+                self.fold_skipping_faulty(entries[middle:])
+        self.db.execute("RELEASE batch")
+
+    def record_skipped(self, replica: str, seq: int, kind: str, error: Exception | None) -> None:
+        """Record that an entry was not folded and why. `error` is None if it is not faulty."""
+        reason = f"{type(error).__name__}: {error}" if error else ""
+        row = (replica, seq, kind, reason)
+        self.db.execute("INSERT OR IGNORE INTO skipped VALUES(?,?,?,?)", row)
+
+    def get_skip_reasons_by_seq(self, replica: str) -> dict[int, str]:
+        """Return the reason for each skipped entry of a log, by seq."""
+        rows = self.db.execute("SELECT seq, reason FROM skipped WHERE replica=?", (replica,))
+        return dict(rows.fetchall())
+
+    def _apply_folds(self, entries: Sequence[Entry]) -> None:
+        if self._folded_count < FOLD_CACHE_ENTRIES_MIN <= self._folded_count + len(entries):
+            self.db.execute(f"PRAGMA cache_size=-{FOLD_CACHE_KIB}")
+        self._folded_count += len(entries)
+        self.tables.clear_intern_cache()
+        by_kind: dict[type[Body], list[Entry]] = {}
+        enrolled = pools.filter_enrolled(self.db, {entry.replica for entry in entries})
+        for entry in entries:
+            if entry.replica in enrolled and pools.find_forbidden_action(entry.body):
+                self.record_skipped(entry.replica, entry.seq, entry.body.KIND, None)
+            else:
+                by_kind.setdefault(type(entry.body), []).append(entry)
+        for fold in self.folds:
+            if not any(_may_handle_kind(fold, kind.KIND) for kind in by_kind):
+                continue
+            batch = [entry for kind in fold.kinds for entry in by_kind.get(kind, ())]
+            if batch:
+                fold.apply(self.tables, batch)
+        mentions.record_mentions(self.db, entries)
+
+    def compute_digest(self) -> str:
+        """Return a digest of all rows that does not depend on the order of the entries."""
+        hasher = blake2b(digest_size=16)
+        queries = dict(_DIGEST_QUERIES)
+        for fold in self.folds:
+            queries.update(
+                {f"{fold.name}.{name}": sql for name, sql in fold.digest_queries_by_table.items()}
+            )
+        for name, sql in sorted(queries.items()):
+            hasher.update(f"\n{name}\n".encode())
+            for row in self.db.execute(sql):
+                hasher.update(json.dumps(row, ensure_ascii=False).encode() + b"\n")
+        return hasher.hexdigest()
+
+
+# --- SQL helpers for folds and their readers -----------------------------------------------------
+
+
+def build_name_join_sql(alias: str, column: str) -> str:
+    """Return a JOIN clause that resolves the interned name in `column`."""
+    return f"JOIN name {alias} ON {alias}.n = {column}"
+
+
+def build_name_id_sql(placeholders: str) -> str:
+    """Return a subquery for the numbers of one or more interned names."""
+    return f"(SELECT n FROM name WHERE text IN ({placeholders}))"
+
+
+def lookup_interned_names(db: sqlite3.Connection, numbers: Iterable[int]) -> dict[int, str]:
+    rows = db.execute(
+        "SELECT n, text FROM json_each(?) JOIN name ON n = value", (encode_json_array(numbers),)
+    )
+    return dict(rows.fetchall())
+
+
+decode_json_strings = msgspec.json.Decoder(tuple[str, ...]).decode
+"""Decodes a column that holds a JSON array of strings."""
+
+
+def encode_json_array(values: Iterable[int | str]) -> str:
+    """Encode `values` as the parameter of `json_each(?)`."""
+    return msgspec.json.encode([*values]).decode()
+
+
+def build_filter_sql(column: str, values: Iterable[str] | None) -> tuple[str, str]:
+    """Return a condition that `column` is in `values`, and its parameter. None allows any value."""
+    if values is None:
+        return "? = ''", ""
+    return f"{column} IN (SELECT value FROM json_each(?))", encode_json_array(values)
+
+
+def encode_json_object(values: Mapping[int, int | str]) -> str:
+    """Encode a mapping as the parameter of `json_each(?)`. The keys become text."""
+    return msgspec.json.encode(values).decode()
+
+
+def build_upsert_sql(table: str, key: str, values: str, order_columns: str = "at") -> str:
+    """Return a statement that writes a row unless a newer row has the same key.
+
+    This implements a last-writer-wins map (Shapiro, Preguica, Baquero, Zawirski, "A comprehensive
+    study of Convergent and Commutative Replicated Data Types", 2011, section 3.2.1).
+    `order_columns` decide which row is newer. The statement's parameters are the key columns, then
+    the values.
+    """
+    columns = [*key.split(", "), *values.split(", ")]
+    assignments = ", ".join(f"{column}=excluded.{column}" for column in values.split(", "))
+    excluded_order = ", ".join(f"excluded.{column}" for column in order_columns.split(", "))
+    placeholders = ",".join("?" * len(columns))
+    return (
+        f"INSERT INTO {table}({', '.join(columns)}) VALUES({placeholders}) ON CONFLICT({key}) DO "
+        f"UPDATE SET {assignments} WHERE ({excluded_order}) > ({order_columns})"
+    )
+
+
+def get_folded_seq_and_faulty_count(db: sqlite3.Connection, replica: str) -> tuple[int, int]:
+    """Return the last folded seq of a log, and the number of faulty entries in the view."""
+    (faulty_count,) = db.execute("SELECT count(*) FROM skipped WHERE reason<>''").fetchone()
+    return accepted_vector.get_accepted_seqs(db).get(replica, 0), faulty_count
+
+
+def _is_error_caused_by_entry(error: Exception) -> bool:
+    """Return whether a fold failed because of an entry rather than the storage."""
+    if isinstance(error, sqlite3.Error):
+        name = getattr(error, "sqlite_errorname", None) or ""
+        return not name.startswith(_STORAGE_ERROR_NAMES) and not str(error).startswith("no such ")
+    return not isinstance(error, (WaggleError, MemoryError, OSError))
+
+
+def split_sql_statements(schema: str) -> Iterator[str]:
+    """Yield the statements of a schema, allowing for the semicolons inside triggers."""
+    collected = ""
+    for row in schema.splitlines():
+        collected += row + "\n"
+        if sqlite3.complete_statement(collected):
+            yield collected
+            collected = ""
+
+
+def _list_tables(db: sqlite3.Connection) -> tuple[list[str], list[str]]:
+    """Return the names of the ordinary tables and of the full-text indexes.
+
+    An index's shadow tables (`<index>_data` and others) are in neither list, because writing to
+    them directly corrupts the index.
+    """
+    tables = db.execute(
+        "SELECT name, sql LIKE 'CREATE VIRTUAL TABLE%' FROM sqlite_master"
+        " WHERE type='table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'"
+    ).fetchall()
+    indexes = [name for name, virtual in tables if virtual]
+    shadow_prefixes = tuple(f"{index}_" for index in indexes)
+    plain_tables = [
+        name for name, virtual in tables if not virtual and not name.startswith(shadow_prefixes)
+    ]
+    return plain_tables, indexes
+
+
+def _drop_all_tables(db: sqlite3.Connection) -> None:
+    for kind, name in db.execute(
+        "SELECT type, name FROM sqlite_master WHERE type IN ('view','trigger')"
+    ).fetchall():
+        db.execute(f'DROP {kind.upper()} IF EXISTS "{name}"')
+    for tables in _list_tables(db):
+        for table in tables:
+            db.execute(f'DROP TABLE "{table}"')

@@ -1,0 +1,122 @@
+"""Signs the operator's decisions on whose logs are accepted, and finds their consequences."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import is_replica_id, normalize_id_prefix, require_unique_match
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.format.statements import sign_statement
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view import trust
+from waggle.core.log.view.trust import Admit, AdoptOperator, Trust, TrustDecision
+from waggle.core.state.replicas import Replica, list_replicas
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+
+def resolve_replica_id(space: LocalSpace, text: str) -> str:
+    """Return a replica's full id. An unknown replica must be specified in full."""
+    prefix = text.lower()
+    if is_replica_id(prefix):
+        return prefix
+    normalize_id_prefix(prefix)
+    matches = [
+        member.replica for member in list_replicas(space) if member.replica.startswith(prefix)
+    ]
+    hint = (
+        "See `waggle members`. A device that has not written anything is not listed: run `waggle "
+        "members` on it, and use its full id."
+    )
+    return require_unique_match(prefix, matches, "replica", hint)
+
+
+def _resolve_entry_id(space: LocalSpace, replica: str, text: str) -> str:
+    """Return the full id of an entry in any of a log's histories."""
+    prefix = normalize_id_prefix(text)
+    matches = {
+        link.id
+        for history in space.updater.reader.read_histories(replica)
+        for link in history
+        if link.id.startswith(prefix)
+    }
+    hint = "See `waggle log`; `waggle verify` shows both entries of a fork."
+    return require_unique_match(prefix, matches, "entry in that log", hint)
+
+
+def sign_trust_decisions(
+    space: LocalSpace,
+    key: Ed25519PrivateKey,
+    kind: type[TrustDecision],
+    replicas: Sequence[str],
+    reason: str,
+    extra_fields: Mapping[str, str | int],
+    *,
+    include_operator: bool = False,
+) -> list[TrustDecision]:
+    """Return a decision of this `kind` on each of `replicas`, which overrides all earlier ones.
+
+    `extra_fields` are the fields that only `kind` has; its `entry` may be an id prefix. With
+    `include_operator`, each decision is followed by one that trusts that device's operator.
+    """
+    if "entry" in extra_fields:
+        entry = _resolve_entry_id(space, replicas[0], str(extra_fields["entry"]))
+        extra_fields = {**extra_fields, "entry": entry}
+    db = space.refresh_view()
+    unsigned = []
+    for replica in replicas:
+        fields: dict[str, Any] = {
+            "replica": replica,
+            "reason": reason,
+            "made": space.next_decision_time(trust.get_last_decision_time(db, replica)),
+            "operator": "",
+            "signature": "",
+        }
+        unsigned.append(kind(**{**fields, **extra_fields}))
+        if include_operator:
+            signer = trust.get_device_operator_key(db, replica)
+            unsigned.append(AdoptOperator(**fields, signer=signer))
+    try:
+        return [sign_statement(key, item, space.name) for item in unsigned]
+    except UnicodeEncodeError as error:
+        raise WaggleError(
+            "invalid", f"the reason is not valid Unicode: {error.reason}", "Write it in UTF-8."
+        ) from error
+
+
+def are_operators_known(space: LocalSpace, replicas: Iterable[str]) -> bool:
+    """Return whether something signed by the operator of each of `replicas` has arrived."""
+    signers = trust.get_delegated_operators(space.refresh_view(), frozenset(space.config.operators))
+    return all(signers.get(replica) for replica in replicas)
+
+
+def list_consequences(
+    space: LocalSpace, decisions: Sequence[TrustDecision], logs: Mapping[str, Replica]
+) -> list[str]:
+    """Return what the operator may not expect of the recorded `decisions` on these `logs`."""
+    distrusted = space.get_distrusted_replicas()
+    notes = []
+    for decision in decisions:
+        subject = f"{shorten_id(decision.replica)}: " if len(decisions) > 1 else ""
+        consequences = _iter_consequences(decision, logs[decision.replica], distrusted)
+        notes += [subject + note for note in consequences]
+    return notes
+
+
+def _iter_consequences(
+    body: TrustDecision, member: Replica, distrusted: frozenset[str]
+) -> Iterator[str]:
+    if isinstance(body, Admit) and member.held_back in {"unlisted", "distrusted"}:
+        yield f"the log is {member.held_back}, so this changes nothing until you trust it"
+    if isinstance(body, Trust) and member.forked == "open":
+        yield "the log is forked: use `waggle members admit` on an entry of the history to keep"
+    if member.own and member.replica in distrusted:
+        yield (
+            "other devices no longer fetch this store's log: make further trust decisions in "
+            "another clone"
+        )
+    if member.decision is not None and member.decision.made_ms > body.made:
+        yield "a later trust decision about this device takes precedence"

@@ -1,0 +1,35 @@
+"""Shared state that needs no consensus: entry kinds, their folds and queries on them.
+
+registers.py         multi-value registers, used for task fields and facts
+tasks.py             tasks and their state
+fields.py            the fields of tasks, and removals
+edit_rules.py        which writes an edit supersedes
+cycles.py            dependency cycles among tasks
+dependency_gaps.py   the dependencies that an import could not give to a task
+task_entries.py      the entry kinds that make up tasks
+task_lists.py        lists and counts of tasks
+duplicate_titles.py  tasks with similar titles
+default_task.py      the task to use when a caller names none
+agent_names.py       agent names that could mean several candidates
+assignees.py         whether an agent may start a task now
+claims.py            who is working on which task
+claim_rules.py       which task an agent claims, and what became of its claims
+fences.py            claims that keep older versions off a task
+voters.py            who decides a task, and by which rule
+question_terms.py    the lead, attempts, check and schema of a question
+answers.py           which answers a change or an effect was based on
+facts.py             facts, with their time and author
+fact_writes.py       which facts a new one supersedes
+fact_import.py       imports facts in batches
+fact_lines.py        the format of their import and export
+members.py           which agents have joined or left
+presence.py          which agents are alive and which are silent
+replicas.py          the replicas whose logs are known
+retirement.py        which devices have finished for good
+pauses.py            whether queue work is paused
+start_gate.py        whether agents and effects may start
+file_saves.py        saves of shared files
+effects.py           requests, approvals and outcomes of external effects
+effect_tasks.py      who ordered a task's effect, and what it waits for
+prompts.py           prompts of any length, and the trusted note on a task
+"""

@@ -1,0 +1,48 @@
+"""Rejects an agent name that could refer to candidates of several tasks."""
+
+from __future__ import annotations
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_truncated_list, quote_untrusted, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import tasks
+from waggle.core.votes import candidates
+
+MAX_CHOICES_SHOWN = 10
+
+
+def refuse_ambiguous_name(
+    space: LocalSpace, name: str, candidate: str, *, newest_race: bool
+) -> None:
+    """Raise `ambiguous` if `name`, the author of `candidate`, also matches another task.
+
+    Closed races are ignored. Queue tasks always match, because their candidates can be rejected
+    even after landing. With `newest_race`, other open races are ignored too.
+    """
+    db = space.refresh_view()
+    author = candidates.get_origin(db, candidate).author
+    by_task = {
+        candidates.get_task_id(db, other): other
+        for other in candidates.list_ids_by_author(db, author)
+    }
+    by_task[candidates.get_task_id(db, candidate)] = candidate
+    choices = [
+        f"{shorten_id(by_task[task.id])} for task {shorten_id(task.id)} "
+        f"{quote_untrusted(task.body.title, 40)}"
+        for task in sorted(tasks.list_tasks_by_id(db, by_task), key=lambda task: -task.at)
+        if by_task[task.id] == candidate
+        or (
+            task.visible
+            and (
+                (task.state == "open" and not newest_race)
+                or candidates.get_origin(db, by_task[task.id]).worked
+            )
+        )
+    ]
+    if len(choices) > 1:
+        raise WaggleError(
+            "ambiguous",
+            f"{name} has candidates for {len(choices)} tasks: "
+            f"{format_truncated_list(choices, MAX_CHOICES_SHOWN)}",
+            "Nothing was changed. Repeat the command with the id of the candidate you want.",
+        )

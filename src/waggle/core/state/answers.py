@@ -1,0 +1,82 @@
+"""Which answers a change or an effect was based on."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Annotated, ClassVar
+
+from msgspec import Meta
+
+from waggle.core.log.format.entry import Body, Entry, Id, TextHash
+from waggle.core.log.view.view import Tables, encode_json_array
+from waggle.core.votes import candidates
+from waggle.workqueue.records.branch import LANDED_MAX, read_landing_records
+
+
+class AnswersUsed(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """The work on a task depends on these answers, directly or through other tasks."""
+
+    KIND: ClassVar[str] = "answers.used"
+    REFS: ClassVar[tuple[str, ...]] = ("task", "candidates")
+    task: Id
+    candidates: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=LANDED_MAX)]
+    text_hash: TextHash | None = None
+    """That of the changes that were made with them, or None for an effect that is starting."""
+
+
+class AnswerUseFold:
+    """The fold of the uses of answers. See view/view.py for the contract of a fold."""
+
+    name = "answer_uses"
+    version = 1
+    kinds: tuple[type[Body], ...] = (AnswersUsed,)
+    schema = """
+CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT,
+  PRIMARY KEY(candidate, task, text_hash, replica)) WITHOUT ROWID;
+"""
+    digest_queries_by_table: Mapping[str, str] = {
+        "answer_use": "SELECT * FROM answer_use ORDER BY 1, 2, 3, 4"
+    }
+
+    def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
+        rows = [
+            (candidate, body.task, body.text_hash or "", entry.replica)
+            for entry in entries
+            if isinstance(body := entry.body, AnswersUsed)
+            for candidate in body.candidates
+        ]
+        tables.db.executemany("INSERT OR IGNORE INTO answer_use VALUES(?,?,?,?)", rows)
+
+
+ANSWER_USE_FOLD = AnswerUseFold()
+
+
+def list_relying_tasks(db: sqlite3.Connection, answer: str, trusted: Iterable[str]) -> list[str]:
+    """Return the tasks whose landed change or started effect is based on `answer`."""
+    uses: list[tuple[str, str]] = db.execute(
+        "SELECT DISTINCT task, text_hash FROM answer_use WHERE candidate = ?"
+        " AND replica IN (SELECT value FROM json_each(?)) ORDER BY task",
+        (answer, encode_json_array(trusted)),
+    ).fetchall()
+    # A landing without an outcome counts, because it may have succeeded.
+    landings = read_landing_records(db, trusted) if uses else {}
+    relying = []
+    for task, text_hash in uses:
+        hashes = candidates.read_text_hashes(db, task)
+        changes = [change for change, digest in hashes.items() if digest == text_hash]
+        if not text_hash or any(map(landings.get, changes)):
+            relying.append(task)
+    return relying
+
+
+def list_used_answers(
+    db: sqlite3.Connection, task: str, change: str, trusted: Iterable[str]
+) -> list[str]:
+    """Return the answers that the candidate `change` of `task` was made with."""
+    rows = db.execute(
+        "SELECT DISTINCT candidate FROM answer_use WHERE task = ? AND text_hash = ?"
+        " AND replica IN (SELECT value FROM json_each(?))",
+        (task, candidates.read_text_hashes(db, task).get(change), encode_json_array(trusted)),
+    )
+    return [answer for (answer,) in rows]

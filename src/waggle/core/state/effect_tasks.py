@@ -1,0 +1,97 @@
+"""What the log says about tasks that are effects: who ordered them, and what they wait for.
+
+Only a device that offers an effect knows that an assignee names one. It therefore claims such a
+task, and reports on it for all other devices. workqueue/effects runs the effects.
+"""
+
+from __future__ import annotations
+
+import re
+import sqlite3
+from collections.abc import Iterable
+
+from waggle.base.utils.clock import NAME_CHARS_MAX
+from waggle.base.utils.ids import get_writer_name
+from waggle.core.log.view.pools import filter_enrolled
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.effects import RecordedReport, list_reports
+from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskEdit
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+
+TASK_PREFIX = "task:"
+"""Starts the name and the key in a task's request, so that older coordinators skip it."""
+_AGENT_PREFIX = "effect:"
+
+
+def build_key_prefix(offer: str) -> str:
+    """Return what the ledger keys of all tasks of the effect `offer` start with."""
+    return f"{TASK_PREFIX}{offer}/"
+
+
+def build_effect_key(task: Task) -> str:
+    """Return the ledger key of `task`, which all tasks from the same imported line share."""
+    return build_key_prefix(task.body.assignee) + (task.body.line_key or task.id)[:16]
+
+
+def is_task_key(key: str) -> bool:
+    """Return whether `key` has the form that is reserved for tasks."""
+    return re.fullmatch(TASK_PREFIX + ".+/[0-9a-f]{16}", key) is not None
+
+
+def build_agent_name(offer: str) -> str:
+    """Return the name under which a device claims and runs the tasks of the effect `offer`."""
+    return f"{_AGENT_PREFIX}{offer}"[:NAME_CHARS_MAX]
+
+
+def is_effect_writer(writer: str) -> bool:
+    """Return whether `writer` stands for an offered effect, and not for an agent at work."""
+    return get_writer_name(writer).startswith(_AGENT_PREFIX)
+
+
+def list_ordering_devices(db: sqlite3.Connection, replica: str) -> frozenset[str]:
+    """Return the devices that may cause effects on `replica`: trusted, and not invited."""
+    trusted = get_trusted_replicas(db, replica)
+    return frozenset(trusted) - filter_enrolled(db, trusted)
+
+
+def is_ordered(db: sqlite3.Connection, task: Task) -> bool:
+    """Return whether the write that set the assignee of `task` allows it to name an effect."""
+    write = read_task_fields(db, task.id)["assignee"].latest_head
+    if write.id == task.id:
+        return task.body.orders_effect
+    return write.mark == "order"
+
+
+def list_all_dependencies(db: sqlite3.Connection, tasks: Iterable[Task]) -> list[str]:
+    """Return the direct and indirect dependencies of `tasks`, nearest first, even unknown ones."""
+    found: dict[str, None] = {}
+    level = list(tasks)
+    while level:
+        needed = dict.fromkeys(other for task in level for other in task.body.depends)
+        level = list_tasks_by_id(db, [other for other in needed if other not in found])
+        found.update(needed)
+    return list(found)
+
+
+def list_current_reports(db: sqlite3.Connection, replica: str) -> list[RecordedReport]:
+    """Return each device's last report on each open effect task, oldest first."""
+    reports = list_reports(db)
+    if not reports:
+        return []
+    devices = list_ordering_devices(db, replica)
+    latest = {(report.body.task, report.replica): report for report in reports}
+    current = []
+    for report in latest.values():
+        if report.replica not in devices or report.body.state in {"done", "withdrawn"}:
+            continue
+        for task in list_tasks_by_id(db, [report.body.task]):
+            is_open = task.visible and task.state == "open"
+            if is_open and task.body.assignee == report.body.offer:
+                current.append(report)
+    return sorted(current, key=lambda report: report.at)
+
+
+def build_completion(db: sqlite3.Connection, task: str) -> TaskEdit:
+    """Return the edit that completes `task`, whose effect has happened."""
+    seen = tuple(head.id for head in read_task_fields(db, task)["state"].heads)
+    return TaskEdit(task=task, over=seen[:SUPERSEDED_MAX], state="done")

@@ -1,0 +1,238 @@
+"""Log entries about effects: requests, the operator's approvals, and outcomes.
+
+Only the ledger decides what runs (see waggle/ledger). The outcome is also written to the log, so
+that any other device can enter it in the ledger if the ledger was unreachable when the attempt
+ended.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Annotated, ClassVar, Literal
+
+import msgspec
+from msgspec import Meta, Struct
+
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import decode_json
+from waggle.core.log.format.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, ShortText
+from waggle.core.log.format.statements import SignedStatement
+from waggle.core.log.view.view import Tables, build_upsert_sql
+
+OUT_CHARS_MAX = 32 * 1024
+MESSAGE_CHARS_MAX = 2048
+VALUES_MAX = 32
+WITHIN_S_MAX = 30 * 24 * 3600
+KEY_CHARS_MAX = 200
+Key = Annotated[str, Meta(min_length=1, max_length=KEY_CHARS_MAX)]
+State = Literal["running", "done", "open", "in doubt"]
+TaskEffectState = Literal[
+    "waiting", "needs approval", "refused", "on hold", "running", "failed", "in doubt", "done",
+    "withdrawn",
+]  # fmt: skip
+"""The state of a task that is an effect. A device withdraws from a task that is no longer one."""
+
+
+class EffectRequest(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A request that the device with the necessary secrets execute an effect."""
+
+    KIND: ClassVar[str] = "effect.request"
+    TEXTS: ClassVar[tuple[str, ...]] = ("values",)
+    offer: Name
+    """The effect's name in the coordinator's settings."""
+    values: Annotated[tuple[ShortText, ...], Meta(max_length=VALUES_MAX)] = ()
+    """Each as NAME=VALUE."""
+    effect: Key
+    """The idempotency key. Two requests with the same key are the same effect."""
+    within_s: Annotated[int, Meta(ge=1, le=WITHIN_S_MAX)]
+    """The request expires after this many seconds."""
+
+
+class EffectApproval(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
+    """An operator approves or refuses a request."""
+
+    KIND: ClassVar[str] = "effect.approval"
+    SEAL: ClassVar[str] = "waggle-effect"
+    REFS: ClassVar[tuple[str, ...]] = ("request",)
+    request: Id
+    refused: bool
+
+    def get_bytes_to_sign(self, space: str) -> bytes:
+        """Return the bytes that the operator signs."""
+        decision = "refused" if self.refused else "allowed"
+        return "\0".join((space, self.request, decision, str(self.made))).encode()
+
+
+class EffectOutcome(Model, frozen=True, kw_only=True, omit_defaults=True):
+    """The outcome of an attempt, as stored in the log and in the ledger."""
+
+    state: State
+    ended_ms: Count
+    exit: ExitStatus | None = None
+    out: Annotated[str, Meta(max_length=OUT_CHARS_MAX)] = ""
+    """Its standard output."""
+    kept: bool = False
+    """Whether the output stays on the runner's device because it is long or looks like a secret."""
+    said: Annotated[str, Meta(max_length=MESSAGE_CHARS_MAX)] = ""
+    """The end of its standard error, or the reason for a manual decision."""
+
+
+class EffectEnd(EffectOutcome, Body, frozen=True, kw_only=True, omit_defaults=True):
+    """The outcome of an attempt, reported by the device that ran it."""
+
+    KIND: ClassVar[str] = "effect.end"
+    TEXTS: ClassVar[tuple[str, ...]] = ("out", "said")
+    effect: Key
+    run: Annotated[str, Meta(pattern=r"^[0-9a-f]{16}\Z")]
+
+
+class EffectReport(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A device that offers an effect says what a task of it waits for. This starts nothing."""
+
+    KIND: ClassVar[str] = "effect.report"
+    TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
+    REFS: ClassVar[tuple[str, ...]] = ("task", "request")
+    task: Id
+    offer: Name
+    state: TaskEffectState
+    reason: Annotated[str, Meta(max_length=MESSAGE_CHARS_MAX)] = ""
+    request: Id | None = None
+    """The request that is in force."""
+    commit: Oid | None = None
+    starts: bool = False
+    """Whether the device is about to run the effect on `commit`."""
+
+
+class RecordedReport(Struct, frozen=True):
+    """A report with its timestamp and writer."""
+
+    at: int
+    by: str
+    body: EffectReport
+
+    @property
+    def replica(self) -> str:
+        """The device that wrote it."""
+        return get_writer_replica(self.by)
+
+
+class RecordedRequest(Struct, frozen=True, kw_only=True):
+    """A request with its creation and expiry times."""
+
+    id: str
+    by: str
+    """`replica/agent`."""
+    body: EffectRequest
+    requested_ms: int
+    until_ms: int
+
+    @property
+    def rejection_attempt_id(self) -> str:
+        """The placeholder attempt id under which a rejection of the request is logged."""
+        return self.id[:16]
+
+
+class EffectFold:
+    """The fold of effect requests, approvals and outcomes."""
+
+    name = "effects"
+    version = 3
+    kinds: tuple[type[Body], ...] = (EffectRequest, EffectApproval, EffectEnd, EffectReport)
+    schema = """
+CREATE TABLE effect_request(id TEXT PRIMARY KEY, by TEXT NOT NULL, at_ms INTEGER NOT NULL,
+  until_ms INTEGER NOT NULL, body TEXT NOT NULL) WITHOUT ROWID;
+CREATE INDEX effect_request_until ON effect_request(until_ms);
+CREATE TABLE effect_approval(request TEXT, id TEXT, body TEXT NOT NULL, PRIMARY KEY(request, id))
+  WITHOUT ROWID;
+CREATE TABLE effect_end(effect TEXT, run TEXT, replica TEXT, at INTEGER NOT NULL,
+  body TEXT NOT NULL, PRIMARY KEY(effect, run, replica)) WITHOUT ROWID;
+CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, body))
+  WITHOUT ROWID;
+"""
+    digest_queries_by_table: Mapping[str, str] = {
+        "effect_request": "SELECT * FROM effect_request ORDER BY id",
+        "effect_approval": "SELECT * FROM effect_approval ORDER BY request, id",
+        "effect_end": "SELECT * FROM effect_end ORDER BY effect, run, replica",
+        "effect_report": "SELECT * FROM effect_report ORDER BY at, by, body",
+    }
+
+    def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
+        for entry in entries:
+            body, body_json = entry.body, msgspec.json.encode(entry.body).decode()
+            if isinstance(body, EffectRequest):
+                at_ms = timestamp_to_millis(entry.at)
+                tables.db.execute(
+                    "INSERT OR IGNORE INTO effect_request VALUES(?,?,?,?,?)",
+                    (entry.id, entry.writer, at_ms, at_ms + body.within_s * 1000, body_json),
+                )
+            elif isinstance(body, EffectApproval):
+                tables.db.execute(
+                    "INSERT OR IGNORE INTO effect_approval VALUES(?,?,?)",
+                    (body.request, entry.id, body_json),
+                )
+            elif isinstance(body, EffectReport):
+                tables.db.execute(
+                    "INSERT OR IGNORE INTO effect_report VALUES(?,?,?)",
+                    (entry.at, entry.writer, body_json),
+                )
+            elif isinstance(body, EffectEnd):
+                tables.db.execute(
+                    _UPSERT_END,
+                    (body.effect, body.run, entry.replica, entry.at, body_json),
+                )
+
+
+_UPSERT_END = build_upsert_sql("effect_end", "effect, run, replica", "at, body")
+EFFECT_FOLD = EffectFold()
+
+
+def iter_unexpired_requests(db: sqlite3.Connection, now_ms: int) -> Iterator[RecordedRequest]:
+    """Yield the requests that have not expired, oldest first."""
+    rows = db.execute(
+        """SELECT id, by, at_ms, until_ms, body FROM effect_request
+        WHERE until_ms > ? ORDER BY at_ms, id""",
+        (now_ms,),
+    )
+    for request_id, by, requested_ms, until_ms, body in rows:
+        request = decode_json(body, EffectRequest)
+        yield RecordedRequest(
+            id=request_id, by=by, body=request, requested_ms=requested_ms, until_ms=until_ms
+        )
+
+
+def list_unverified_decisions(db: sqlite3.Connection, request_id: str) -> list[EffectApproval]:
+    """Return the claimed operator decisions on a request. The caller must verify them."""
+    rows = db.execute("SELECT body FROM effect_approval WHERE request=? ORDER BY id", (request_id,))
+    return [decode_json(body, EffectApproval) for (body,) in rows]
+
+
+def find_attempt_outcome(
+    db: sqlite3.Connection, effect: str, run: str, runner: str
+) -> EffectEnd | None:
+    """Return an attempt's outcome as reported by the replica that ran it, if there is one."""
+    query = "SELECT body FROM effect_end WHERE effect=? AND run=? AND replica=?"
+    row = db.execute(query, (effect, run, runner)).fetchone()
+    return None if row is None else decode_json(row[0], EffectEnd)
+
+
+def find_rejection_reason(db: sqlite3.Connection, request: RecordedRequest) -> str:
+    """Return a coordinator's reason for not executing a request, or an empty string."""
+    query = "SELECT body FROM effect_end WHERE effect=? AND run=? ORDER BY at DESC LIMIT 1"
+    row = db.execute(query, (request.body.effect, request.rejection_attempt_id)).fetchone()
+    return "" if row is None else decode_json(row[0], EffectEnd).said
+
+
+def find_first_done_outcome(db: sqlite3.Connection, effect: str) -> tuple[str, EffectEnd] | None:
+    """Return the oldest `done` outcome of an effect, with the replica that reported it."""
+    rows = db.execute("SELECT replica, body FROM effect_end WHERE effect=? ORDER BY at", (effect,))
+    outcomes = ((replica, decode_json(body, EffectEnd)) for replica, body in rows)
+    return next((outcome for outcome in outcomes if outcome[1].state == "done"), None)
+
+
+def list_reports(db: sqlite3.Connection) -> list[RecordedReport]:
+    """Return the reports of all devices on effect tasks, oldest first."""
+    rows = db.execute("SELECT at, by, body FROM effect_report ORDER BY at, by, body")
+    return [RecordedReport(at, by, decode_json(body, EffectReport)) for at, by, body in rows]

@@ -1,0 +1,109 @@
+"""The terms on which a question is decided: its lead, its attempts, its check and its schema."""
+
+from __future__ import annotations
+
+import re
+
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import SAMPLES_MAX
+from waggle.core.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, TaskAdd
+from waggle.core.votes.answer_rule import Terms
+from waggle.core.votes.question_records import COUNTER_NAME
+from waggle.core.votes.votes import ANY_DEVICE
+
+COUNTER_ELECTORATE = (f"{ANY_DEVICE}/{COUNTER_NAME}",)
+_AHEAD_RULE = re.compile(r"\s*ahead\(([0-9]{1,6})\)\s*")
+
+
+def apply_terms(
+    body: TaskAdd,
+    *,
+    lead: int | None = None,
+    attempts: int | None = None,
+    schema: str = "",
+    check: str | None = None,
+) -> TaskAdd:
+    """Return the new task `body` with these terms. Raise `usage` if they contradict each other.
+
+    `schema` must come from `answer_schemas`, and `check` must be a portable command.
+    """
+    if not body.wants_answer and (lead or schema or check):
+        raise _refuse("--lead, --check and --schema apply to answers", "Add --answer.")
+    if check is not None and not check.strip():
+        raise _refuse("--check is empty", "Give a command that exits with 0 for a right answer.")
+    ahead = _AHEAD_RULE.fullmatch(body.rule or "")
+    if body.wants_answer and ahead and _can_count(body, int(ahead[1]), lead, attempts):
+        lead = int(ahead[1])
+        body = replace(body, rule=None)
+    if check or body.has_check_function:
+        lead = lead or 1
+    body = replace(body, schema=schema, check=check)
+    if lead:
+        return _apply_lead(body, lead, attempts)
+    if attempts and attempts > INDEPENDENT_ATTEMPTS_MAX:
+        raise _refuse(
+            f"--attempts must be at most {INDEPENDENT_ATTEMPTS_MAX} without --lead or --check",
+            "Ask for fewer.",
+        )
+    if schema and not (body.rule or body.electorate):
+        body = replace(body, electorate=COUNTER_ELECTORATE)
+    return replace(body, attempts=attempts or 1)
+
+
+def _can_count(body: TaskAdd, margin: int, lead: int | None, attempts: int | None) -> bool:
+    """Return whether `ahead(margin)` can mean a lead. Otherwise it ranks, as it always has."""
+    is_reachable = 0 < margin <= (attempts or SAMPLES_MAX)
+    return is_reachable and lead in {None, margin} and not body.electorate
+
+
+def _apply_lead(body: TaskAdd, lead: int, attempts: int | None) -> TaskAdd:
+    if body.rule or body.electorate:
+        raise _refuse(
+            "--lead and --check decide by counting, which excludes --rule and --voter",
+            "Omit one side. With --review, the answer also needs your approval.",
+        )
+    attempts = attempts or compute_default_attempts(lead)
+    require_reachable_lead(lead, attempts)
+    return replace(body, lead=lead, attempts=attempts, electorate=COUNTER_ELECTORATE)
+
+
+def compute_default_attempts(lead: int) -> int:
+    """Return the most samples for `lead`. An even contest takes its square on average."""
+    return min(SAMPLES_MAX, max(4 * lead, lead * lead + 2 * lead))
+
+
+def require_reachable_lead(lead: int, attempts: int) -> None:
+    """Raise `usage` unless so many `attempts` are allowed, and can give an answer that `lead`."""
+    if attempts > SAMPLES_MAX:
+        raise _refuse(f"--attempts must be at most {SAMPLES_MAX}", "Ask for fewer.")
+    if not 0 < lead <= attempts:
+        raise _refuse(
+            f"a lead of {lead} is out of reach with --attempts {attempts}",
+            f"Choose a lead from 1 to {attempts}, or omit --attempts.",
+        )
+
+
+def _refuse(problem: str, next_step: str) -> WaggleError:
+    return WaggleError("usage", f"{problem}; nothing was done", next_step)
+
+
+def read_terms(body: TaskAdd) -> Terms:
+    """Return the terms of the question `body`, which any version or program may have written."""
+    has_check = bool(body.check) or body.has_check_function
+    return Terms(
+        lead=max(body.lead, int(has_check)),
+        attempts=min(body.attempts, SAMPLES_MAX),
+        has_check=has_check,
+    )
+
+
+def is_counted(body: TaskAdd) -> bool:
+    """Return whether only a choice of the count completes `body`, and no older version's."""
+    return body.electorate == COUNTER_ELECTORATE or bool(read_terms(body).lead)
+
+
+def list_named_voters(body: TaskAdd) -> tuple[str, ...]:
+    """Return the voters that the user has named for `body`."""
+    return () if is_counted(body) else body.electorate

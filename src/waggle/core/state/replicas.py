@@ -1,0 +1,104 @@
+"""The replicas whose logs are known on this device, and how much of each log is accepted."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.core.log.format.chain import Head
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.storage import fork_proofs
+from waggle.core.log.view import trust
+from waggle.core.log.view.pools import InvitedDevice
+from waggle.core.log.view.trust import EffectiveDecision, LogScan, TrustLimits
+
+HoldReason = Literal["unlisted", "distrusted", "future", "forked"]
+"""Why entries are not accepted: nobody trusts the log, the operator distrusts it from that point
+on, the next entry is dated in the future, or there are two next entries.
+"""
+
+_EMPTY_SCAN = LogScan(
+    head=Head(0, "", 0), ends="", limits=TrustLimits(0, ()), wake_timestamp=0, forked=False
+)
+"""The scan of a replica that is known only by name."""
+
+
+class Replica(Struct, frozen=True, kw_only=True):
+    """One replica and its log, as known on this device."""
+
+    replica: str
+    own: bool
+    entries: int
+    """The number of verified entries. For a forked log, those of its longest history."""
+    admitted: int
+    """How many of them are accepted."""
+    last: str
+    """The id of the last entry, or empty if there is none."""
+    at: int
+    """The timestamp of the last entry, or 0 if there is none."""
+    held_back: HoldReason | None
+    """Why some entries are not accepted, or None if all are."""
+    decision: EffectiveDecision | None
+    """The trust decision in force, if there is one."""
+    invited: InvitedDevice | None
+    """Its pool, if it is an invited worker."""
+    forked: Literal["no", "open", "settled", "heard"]
+    """`heard` means that a fork is proven, one side arrived live, and the git side is accepted."""
+    future: int
+    """The timestamp of the first entry that is dated in the future, or 0 if there is none."""
+    agents: tuple[str, ...]
+    """The agent names in the log, sorted, including those of entries that are not accepted."""
+
+
+def list_replicas(space: LocalSpace) -> list[Replica]:
+    """Return, by id, the replicas that have a log here or that a decision or setting names."""
+    db = space.refresh_view()
+    decisions = trust.load_decisions(db)
+    scans = trust.load_scans(db)
+    agents = trust.load_agent_names(db)
+    admitted = space.view.get_accepted_heads()
+    own = space.journal.replica
+    proven_forks = fork_proofs.get_fork_seqs_by_replica(space.journal, space.name)
+    replicas = []
+    mentioned = {*decisions.effective, *decisions.admitted, *space.view.policy.trusted}
+    for replica in sorted({own, *scans, *mentioned}):
+        scan = scans.get(replica, _EMPTY_SCAN)
+        accepted_count = admitted[replica].seq if replica in admitted else 0
+        decision, invited = decisions.effective.get(replica), decisions.invited.get(replica)
+        reason: HoldReason | None = None
+        if accepted_count < scan.head.seq:
+            limit = scan.limits.limit
+            distrust: HoldReason = "distrusted" if decision or invited else "unlisted"
+            reason = (
+                distrust
+                if accepted_count == limit
+                else "future"
+                if scan.wake_timestamp
+                else "forked"
+            )
+        replicas.append(
+            Replica(
+                replica=replica,
+                own=replica == own,
+                entries=scan.head.seq,
+                admitted=accepted_count,
+                last=scan.head.id,
+                at=scan.head.at,
+                held_back=reason,
+                decision=decision,
+                invited=invited,
+                forked=_classify_fork(scan, is_proven=replica in proven_forks),
+                future=scan.wake_timestamp,
+                agents=tuple(agents.get(replica, ())),
+            )
+        )
+    return replicas
+
+
+def _classify_fork(scan: LogScan, *, is_proven: bool) -> Literal["no", "open", "settled", "heard"]:
+    if scan.forked:
+        return "open"
+    if scan.has_multiple_histories:
+        return "settled"
+    return "heard" if is_proven else "no"

@@ -1,0 +1,80 @@
+"""The gate that agents, effects and landings pass: whether this device may act on its log now."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from waggle.base.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
+from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.pools import is_enrolled
+from waggle.core.log.view.trust import count_unaccepted_entries, get_trusted_replicas
+from waggle.core.state.pauses import find_active_pause
+from waggle.core.state.replicas import Replica, list_replicas
+
+
+class StartBlock(Struct, frozen=True):
+    """Why no agent and no effect starts."""
+
+    reason: str
+    """The cause, and what ends it."""
+    is_pause: bool = False
+    """Whether the operator asked for it. Otherwise this device lacks part of the picture."""
+
+
+def find_start_block(space: LocalSpace) -> StartBlock | None:
+    """Return why no agent and no effect may start in `space` now, or None if they may."""
+    if reason := explain_held_entries(space):
+        return StartBlock(reason)
+    # This comes last, because held entries may have been applied meanwhile.
+    pause = find_active_pause(space.refresh_view())
+    if pause is None:
+        return None
+    reason = sanitize_line(pause.reason) or "no reason given"
+    return StartBlock(f"work is paused: {reason}; `waggle resume` ends the pause", is_pause=True)
+
+
+def explain_held_entries(space: LocalSpace) -> str:
+    """Return which entries of a trusted device are not applied and what ends that, or ""."""
+    db = space.refresh_view()
+    held_back = [item for item in count_unaccepted_entries(db) if has_authority(space, item)]
+    if not held_back:
+        return ""
+    # Any of their entries could be a pause, a rejection or a new dependency.
+    for replica in list_replicas(space):
+        if replica.replica in held_back and (reason := _explain_held_log(replica)):
+            return reason
+    return ""
+
+
+def has_authority(space: LocalSpace, replica: str) -> bool:
+    """Return whether nothing may start while entries of `replica` are missing.
+
+    A stranger or an invited worker must not be able to stop every other device.
+    """
+    db = space.refresh_view()
+    is_trusted = replica in get_trusted_replicas(db, space.replica)
+    is_listed = replica in space.view.policy.trusted
+    return (is_trusted or is_listed) and not is_enrolled(db, replica)
+
+
+def _explain_held_log(replica: Replica) -> str:
+    """Return why entries of `replica` are not applied, or "" if the operator has ruled them out."""
+    device = shorten_id(replica.replica)
+    if replica.held_back == "distrusted":
+        return ""
+    if replica.future:
+        due = format_epoch_ms(timestamp_to_millis(replica.at) - DRIFT_MS_MAX)
+        admit = f"waggle members admit {device} {shorten_id(replica.last)} --reason clock"
+        return (
+            f"entries of device {device} are ahead of this device's clock and are not applied "
+            f"before {due}, so nothing starts or lands. Correct the clock that is wrong; "
+            f"`{admit}` applies them now"
+        )
+    if replica.forked == "open":
+        admit = f"waggle members admit {device} {shorten_id(replica.last)} --reason fork"
+        return (
+            f"device {device} wrote two histories and neither is applied, so nothing starts or "
+            f"lands. `waggle verify` shows the fork; `{admit}` keeps the longest history"
+        )
+    return ""

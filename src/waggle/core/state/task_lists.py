@@ -1,0 +1,416 @@
+"""Lists and counts of tasks, including those that are ready to be worked on."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing
+from typing import Literal
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import decode_json
+from waggle.base.utils.sqlite import query_int
+from waggle.core.log.view.view import build_filter_sql, encode_json_array
+from waggle.core.state import claims
+from waggle.core.state.assignees import find_start_obstacle
+from waggle.core.state.task_entries import State
+from waggle.core.state.tasks import (
+    ASSIGNED,
+    BLOCKED,
+    CHAIN,
+    COLUMNS,
+    HAS_TARGET,
+    IS_STEP,
+    READY,
+    STEP,
+    STEP_KEY,
+    STUCK,
+    WANTS_ANSWER,
+    WANTS_ATTEMPTS,
+    Task,
+    row_to_task,
+)
+from waggle.workqueue.records.forge_entries import ForgeTask
+
+_TITLE = "json_extract(coalesce(now, body), '$.title')"
+_ORDER = "ORDER BY priority, at, id"
+_LABEL_FILTER = " AND n IN (SELECT n FROM task_label WHERE label = ?)"
+DEPENDENTS_MAX = 100
+
+
+class TaskDependency(Model, frozen=True, kw_only=True):
+    """A dependency of a task. Its state is `unknown` if it has not arrived yet."""
+
+    id: str
+    state: Literal["open", "done", "dropped", "removed", "unknown"]
+
+
+Needed = TaskDependency  # the released name
+
+
+class Counts(Model, frozen=True, kw_only=True):
+    """The number of tasks in each state. `ready` and `claimed` tasks are also counted as open."""
+
+    open: int
+    ready: int
+    claimed: int
+    done: int
+    conflicts: int
+    """The tasks that have conflicting values in some field."""
+
+
+def list_ready_tasks(
+    db: sqlite3.Connection,
+    now_ms: int,
+    limit: int,
+    labels: Sequence[str] = (),
+    agent: str | None = None,
+) -> list[Task]:
+    """Return up to `limit` (-1 for all) ready, unclaimed tasks, by priority, age and id.
+
+    With `agent`, return only those that it may start. The cost is proportional to the tasks
+    returned or skipped and, with `labels`, the tasks that have those labels.
+    """
+    condition = f"{READY}{_LABEL_FILTER * len(labels)} AND {claims.UNCLAIMED_SQL}"
+    query = f"SELECT {COLUMNS} FROM task INDEXED BY task_ready WHERE {condition} {_ORDER}"
+    ready: list[Task] = []
+    with closing(db.execute(query, (*labels, now_ms))) as rows:
+        for row in rows:
+            if len(ready) == limit:
+                break
+            task = row_to_task(db, row)
+            if agent is None or find_start_obstacle(agent, task.body.assignee) is None:
+                ready.append(task)
+    return ready
+
+
+def list_open_assigned_tasks(db: sqlite3.Connection) -> list[Task]:
+    """Return the open tasks that have an assignee, by priority and age."""
+    query = f"SELECT {COLUMNS} FROM task INDEXED BY task_assigned WHERE {ASSIGNED} {_ORDER}"
+    return [row_to_task(db, row) for row in db.execute(query)]
+
+
+def list_unstarted_assigned_tasks(db: sqlite3.Connection, now_ms: int) -> list[Task]:
+    """Return the open tasks with an assignee on which nobody is working, by priority and age."""
+    condition = f"{ASSIGNED} AND {claims.UNCLAIMED_SQL}"
+    query = f"SELECT {COLUMNS} FROM task INDEXED BY task_assigned WHERE {condition} {_ORDER}"
+    return [row_to_task(db, row) for row in db.execute(query, (now_ms,))]
+
+
+def list_tasks(
+    db: sqlite3.Connection,
+    limit: int,
+    *,
+    state: State | None = None,
+    labels: Sequence[str] = (),
+    conflicts: bool = False,
+    removed: bool = False,
+    steps: bool = True,
+    ids: Iterable[str] | None = None,
+) -> list[Task]:
+    """Return up to `limit` (-1 for all) tasks that match every filter, by priority and age."""
+    conditions = [] if removed else ["visible = 1"]
+    values: list[object] = [*labels]
+    if state is not None:
+        conditions, values = [*conditions, "state = ?"], [state, *labels]
+    if conflicts:
+        conditions.append("conflicts > 0")
+    if not steps:
+        conditions.append(f"NOT {IS_STEP}")
+    condition = " AND ".join(conditions or ["1"]) + _LABEL_FILTER * len(labels)
+    has_id, id_list = build_filter_sql("id", ids)
+    query = f"SELECT {COLUMNS} FROM task WHERE {condition} AND {has_id} {_ORDER} LIMIT ?"
+    return [row_to_task(db, row) for row in db.execute(query, (*values, id_list, limit))]
+
+
+def iter_task_ids(db: sqlite3.Connection) -> Iterator[str]:
+    """Yield the id of every task, even if it was removed."""
+    return (task for (task,) in db.execute("SELECT id FROM task"))
+
+
+def list_tasks_with_open_title(db: sqlite3.Connection) -> list[Task]:
+    """Return the open tasks, and the other visible ones that have the title of an open one."""
+    titles = f"SELECT {_TITLE} FROM task WHERE visible = 1 AND state = 'open'"
+    query = f"SELECT {COLUMNS} FROM task WHERE +visible = 1 AND {_TITLE} IN ({titles})"
+    return [row_to_task(db, row) for row in db.execute(query)]
+
+
+def add_dependencies_and_parents(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return `tasks` with their direct dependencies and the tasks whose agents added them."""
+    rows = db.execute(
+        """WITH wanted(id) AS (SELECT value FROM json_each(?)) SELECT id FROM wanted
+        UNION SELECT needs FROM task_dep WHERE task IN wanted
+        UNION SELECT json_extract(body, '$.parent') FROM task WHERE id IN wanted""",
+        (encode_json_array(tasks),),
+    )
+    return {task for (task,) in rows if task}
+
+
+def add_dependent_answer_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return `tasks` with the answer tasks that depend on them, also through each other."""
+    rows = db.execute(
+        f"""WITH RECURSIVE found(id) AS (SELECT value FROM json_each(?)
+          UNION SELECT task.id FROM found CROSS JOIN task_dep ON needs = found.id
+          CROSS JOIN task ON task.id = task_dep.task WHERE {WANTS_ANSWER})
+        SELECT id FROM found""",
+        (encode_json_array(tasks),),
+    )
+    return {task for (task,) in rows}
+
+
+def list_assigned_tasks(db: sqlite3.Connection, assignees: Iterable[str]) -> list[Task]:
+    """Return the tasks in any state that are assigned to one of `assignees`, by priority."""
+    assignee = "json_extract(coalesce(now, body), '$.worker')"
+    condition = f"visible = 1 AND {assignee} IN (SELECT value FROM json_each(?))"
+    query = f"SELECT {COLUMNS} FROM task WHERE {condition} {_ORDER}"
+    return [row_to_task(db, row) for row in db.execute(query, (encode_json_array(assignees),))]
+
+
+def list_tasks_with_file_id(db: sqlite3.Connection, file_id: str) -> list[Task]:
+    """Return the tasks in any state that were imported under the name `file_id`, oldest first."""
+    condition = "visible = 1 AND json_extract(body, '$.file_id') = ?"
+    query = f"SELECT {COLUMNS} FROM task WHERE {condition} ORDER BY at, id"
+    return [row_to_task(db, row) for row in db.execute(query, (file_id,))]
+
+
+def list_recently_added_by(db: sqlite3.Connection, writer: str, searched: int) -> list[Task]:
+    """Return those of the newest `searched` tasks that `writer` added, newest first."""
+    newest = "SELECT * FROM task INDEXED BY task_at WHERE visible = 1 ORDER BY at DESC LIMIT ?"
+    query = f"SELECT {COLUMNS} FROM ({newest}) WHERE by = ? ORDER BY at DESC"
+    return [row_to_task(db, row) for row in db.execute(query, (searched, writer))]
+
+
+def list_open_tasks_needing_newer_workers(
+    db: sqlite3.Connection, tasks: Iterable[str] | None = None
+) -> set[str]:
+    """Return the open tasks that ask for an answer or several attempts, or depend on an answer.
+
+    With `tasks`, return only some of those.
+    """
+    if tasks is None:
+        rows = db.execute("SELECT id FROM task WHERE visible = 1 AND state = 'open'")
+        tasks = [task for (task,) in rows]
+    rows = db.execute(
+        f"""SELECT t.id FROM json_each(?) j CROSS JOIN task t ON t.id = j.value
+        WHERE visible = 1 AND state = 'open' AND ({WANTS_ANSWER} OR {WANTS_ATTEMPTS} OR EXISTS (
+          SELECT 1 FROM task_dep d CROSS JOIN task ON task.id = d.needs
+          WHERE d.task = t.id AND {WANTS_ANSWER}))""",
+        (encode_json_array(tasks),),
+    )
+    return {task for (task,) in rows}
+
+
+def list_dependent_questions(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return the tasks that ask for an answer and directly depend on one of `tasks`."""
+    rows = db.execute(
+        f"""SELECT task.id FROM json_each(?) j CROSS JOIN task_dep ON needs = j.value
+        CROSS JOIN task ON task.id = task_dep.task WHERE {WANTS_ANSWER}""",
+        (encode_json_array(tasks),),
+    )
+    return {task for (task,) in rows}
+
+
+def list_dependencies(db: sqlite3.Connection, task: str) -> list[TaskDependency]:
+    """Return the tasks that `task` depends on, ordered by id."""
+    rows = db.execute(
+        """SELECT d.needs, CASE WHEN o.id IS NULL THEN 'unknown' WHEN o.state <> 'open'
+          THEN o.state WHEN o.visible THEN 'open' ELSE 'removed' END
+        FROM task_dep d LEFT JOIN task o ON o.id = d.needs WHERE d.task=? ORDER BY d.needs""",
+        (task,),
+    )
+    return [TaskDependency(id=task_id, state=state) for task_id, state in rows]
+
+
+def list_dependents(db: sqlite3.Connection, task: str) -> list[str]:
+    """Return up to `DEPENDENTS_MAX` tasks that depend on `task`, ordered by id."""
+    rows = db.execute(
+        "SELECT task FROM task_dep WHERE needs=? ORDER BY task LIMIT ?", (task, DEPENDENTS_MAX)
+    )
+    return [task_id for (task_id,) in rows]
+
+
+def list_blockers(db: sqlite3.Connection, task: str) -> list[str]:
+    """Return the open tasks that `task` is waiting for, ordered by id."""
+    rows = db.execute(
+        """SELECT d.needs FROM task_dep d JOIN task o ON o.id = d.needs
+        WHERE d.task=? AND o.visible AND o.state = 'open' ORDER BY d.needs""",
+        (task,),
+    )
+    return [task_id for (task_id,) in rows]
+
+
+def list_blocked_task_ids(db: sqlite3.Connection, limit: int) -> list[str]:
+    """Return up to `limit` open tasks that are waiting for others, by priority and age."""
+    query = f"SELECT id FROM task INDEXED BY task_blocked WHERE {BLOCKED} {_ORDER} LIMIT ?"
+    return [task for (task,) in db.execute(query, (limit,))]
+
+
+def list_tasks_blocked_by_later_ones(db: sqlite3.Connection) -> list[str]:
+    """Return the open tasks that wait for an open task that was not added before them, by age."""
+    rows = db.execute(
+        f"""SELECT id FROM task t INDEXED BY task_blocked WHERE {BLOCKED} AND EXISTS (
+          SELECT 1 FROM task_dep d CROSS JOIN task o ON o.id = d.needs
+          WHERE d.task = t.id AND o.at >= t.at AND o.visible AND o.state = 'open')
+        ORDER BY at, id"""
+    )
+    return [task for (task,) in rows]
+
+
+def list_stuck_tasks(db: sqlite3.Connection, limit: int) -> list[Task]:
+    """Return up to `limit` open tasks that depend on a task that nobody can work on."""
+    query = f"SELECT {COLUMNS} FROM task INDEXED BY task_stuck WHERE {STUCK} {_ORDER} LIMIT ?"
+    return [row_to_task(db, row) for row in db.execute(query, (limit,))]
+
+
+def count_stuck(db: sqlite3.Connection) -> int:
+    return _count_with_index(db, "task_stuck", STUCK)
+
+
+def count_tasks_by_state(db: sqlite3.Connection, now_ms: int) -> Counts:
+    """Count the tasks that were not removed, by their state at `now_ms`."""
+    states = dict(
+        db.execute("SELECT state, count(*) FROM task WHERE visible = 1 GROUP BY state").fetchall()
+    )
+    workable, claimed_workable, claimed = _count_workable_and_claimed(db, now_ms)
+    return Counts(
+        open=states.get("open", 0),
+        ready=workable - claimed_workable,
+        claimed=claimed,
+        done=states.get("done", 0),
+        conflicts=count_conflicts(db),
+    )
+
+
+def count_ready(db: sqlite3.Connection, now_ms: int) -> int:
+    """Count the tasks that are ready and unclaimed."""
+    workable, claimed, _ = _count_workable_and_claimed(db, now_ms)
+    return workable - claimed
+
+
+def count_open_added_by(db: sqlite3.Connection, writer: str, since: int) -> int:
+    """Count the open tasks that `writer` has added since the timestamp `since`."""
+    query = "SELECT count(*) FROM task WHERE by = ? AND at >= ? AND visible = 1 AND state = 'open'"
+    return query_int(db, query, writer, since)
+
+
+def count_conflicts(db: sqlite3.Connection) -> int:
+    return _count_with_index(db, "task_conflict", "visible = 1 AND conflicts > 0")
+
+
+def _count_with_index(db: sqlite3.Connection, index: str, condition: str) -> int:
+    return query_int(db, f"SELECT count(*) FROM task INDEXED BY {index} WHERE {condition}")
+
+
+def _count_workable_and_claimed(db: sqlite3.Connection, now_ms: int) -> tuple[int, int, int]:
+    """Count the workable tasks, the claimed ones among them, and all claimed open tasks."""
+    claimed = [
+        db.execute(
+            f"SELECT {READY} FROM task WHERE id = ? AND visible = 1 AND state = 'open'",
+            (task,),
+        ).fetchone()
+        for task, active in claims.group_active_claims_by_task(db, now_ms).items()
+        if not all(claim.placeholder for claim in active)
+    ]
+    ready_flags = [row[0] for row in claimed if row is not None]
+    return _count_with_index(db, "task_ready", READY), sum(ready_flags), len(ready_flags)
+
+
+def read_open_titles(db: sqlite3.Connection, ids: Iterable[str]) -> dict[str, str]:
+    """Return the titles of those tasks in `ids` that are open."""
+    # CROSS JOIN puts the ids first. Otherwise SQLite scans all open tasks.
+    rows = db.execute(
+        f"SELECT task.id, {_TITLE} FROM json_each(?) j CROSS JOIN task ON task.id = j.value"
+        " WHERE visible = 1 AND state = 'open'",
+        (encode_json_array(ids),),
+    )
+    return dict(rows.fetchall())
+
+
+def read_task_states(db: sqlite3.Connection, ids: Iterable[str]) -> dict[str, State]:
+    """Return the state of each known task in `ids`, ordered by id."""
+    query = "SELECT task.id, state FROM json_each(?) j CROSS JOIN task ON task.id = j.value"
+    return dict(db.execute(f"{query} ORDER BY 1", (encode_json_array(ids),)))
+
+
+def list_added_targets(db: sqlite3.Connection) -> list[tuple[str, int, str]]:
+    """Return the id, timestamp and branch of each task that was added for a branch."""
+    columns = "id, at, json_extract(body, '$.onto')"
+    query = f"SELECT {columns} FROM task INDEXED BY task_onto WHERE {HAS_TARGET}"
+    return db.execute(query).fetchall()
+
+
+def list_open_tasks_matching_prefix(
+    db: sqlite3.Connection, prefix: str, limit: int
+) -> list[tuple[str, str]]:
+    """Return the ids and titles of open tasks that match `prefix`, or the newest if it is empty."""
+    query = f"SELECT id, {_TITLE} FROM task WHERE visible = 1 AND state = 'open'"
+    if not prefix:
+        return db.execute(f"{query} ORDER BY at DESC LIMIT ?", (limit,)).fetchall()
+    parameters = (prefix, prefix + "g", limit)
+    return db.execute(f"{query} AND id >= ? AND id < ? LIMIT ?", parameters).fetchall()
+
+
+# --- Steps of `decide` ---------------------------------------------------------------------------
+
+_WANTED_STEP = f"{IS_STEP} AND +visible = 1 AND +state <> 'dropped'"
+
+
+def list_tasks_of_step(db: sqlite3.Connection, step: str) -> list[Task]:
+    """Return the tasks for `step` that were neither dropped nor removed, oldest first."""
+    query = f"SELECT {COLUMNS} FROM task WHERE {_WANTED_STEP} AND {STEP} = ? ORDER BY +at, +id"
+    return [row_to_task(db, row) for row in db.execute(query, (step,)).fetchall()]
+
+
+def list_open_steps_with_key(db: sqlite3.Connection, chain: str, key: str) -> list[Task]:
+    """Return the open tasks that calls with `key` have added to `chain`."""
+    condition = f"{_WANTED_STEP} AND {CHAIN} = ? AND {STEP_KEY} = ? AND +state = 'open'"
+    rows = db.execute(f"SELECT {COLUMNS} FROM task WHERE {condition}", (chain, key))
+    return [row_to_task(db, row) for row in rows.fetchall()]
+
+
+def list_repeated_steps(db: sqlite3.Connection) -> list[str]:
+    """Return the steps that have several tasks."""
+    query = f"SELECT {STEP} FROM task INDEXED BY task_step WHERE {IS_STEP} GROUP BY 1"
+    return [step for (step,) in db.execute(f"{query} HAVING count(*) > 1")]
+
+
+def list_latest_chains(
+    db: sqlite3.Connection, trusted: Iterable[str], limit: int
+) -> list[tuple[str, str, int]]:
+    """Return the chains that `trusted` devices extended last, newest first.
+
+    Each has its first step, its newest task, and the number of its decided steps.
+    """
+    rows = db.execute(
+        f"""SELECT {CHAIN}, id, max(at), count(DISTINCT iif(state = 'done', {STEP}, NULL))
+        FROM task INDEXED BY task_chain WHERE {_WANTED_STEP}
+        AND substr(by, 1, instr(by, '/') - 1) IN (SELECT value FROM json_each(?))
+        GROUP BY 1 ORDER BY 3 DESC LIMIT ?""",
+        (encode_json_array(trusted), limit),
+    )
+    return [(chain, task, decided) for chain, task, _, decided in rows]
+
+
+# --- Tasks from a forge --------------------------------------------------------------------------
+
+
+def list_forge_tasks(db: sqlite3.Connection, trusted: Iterable[str]) -> list[tuple[str, ForgeTask]]:
+    """Return the id and entry of each task that a `trusted` device made from an issue, by age."""
+    rows = db.execute(
+        "SELECT id, replica, body FROM task_issue CROSS JOIN task ON id = task ORDER BY at, id"
+    )
+    trusted = frozenset(trusted)
+    return [
+        (task, decode_json(body, ForgeTask)) for task, replica, body in rows if replica in trusted
+    ]
+
+
+def is_forge_task(db: sqlite3.Connection, task: str) -> bool:
+    """Return whether a task's text comes from an issue. This restricts it, so any device counts."""
+    return db.execute("SELECT 1 FROM task_issue WHERE task = ?", (task,)).fetchone() is not None
+
+
+def has_forge_tasks(db: sqlite3.Connection) -> bool:
+    """Return whether any task from an issue has not been dropped or removed."""
+    query = "SELECT 1 FROM task_issue JOIN task ON id = task WHERE visible AND state != 'dropped'"
+    return db.execute(query).fetchone() is not None

@@ -1,0 +1,238 @@
+"""Which answer completes a task. Pure, so devices with the same entries agree.
+
+1. The operator's choice applies, and then that of the task's named voters.
+2. Otherwise it is the earliest choice that a device has recorded, so later votes change nothing.
+3. But a choice on which a landed change or an effect relied stands against an earlier one.
+
+Until one is chosen, answer_rule.py says what the question needs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.utils.clock import SAMPLES_MAX, timestamp_to_millis
+from waggle.base.utils.text import shorten_id
+from waggle.core.votes.answer_rule import QuestionAction, RuleProposal, Terms, propose_next_step
+from waggle.core.votes.answer_tally import Tally, adopt_conclusions
+from waggle.core.votes.ballot import Ballot, BallotCandidate
+
+ANSWER_FILE = "waggle-answer.md"
+"""The only file of a candidate whose answer is too long for its entry."""
+
+
+class AnswerEvidence(Struct, frozen=True, kw_only=True):
+    """What the log says about the answers to one task."""
+
+    answers: tuple[BallotCandidate, ...]
+    """Those that can win."""
+    task: str = ""
+    approved: str | None = None
+    """The one that a person has chosen."""
+    approved_ms: int = 0
+    elected: frozenset[str] = frozenset()
+    """Those that enough of the named voters have approved."""
+    chosen_at: Mapping[str, int] = {}
+    """When a trusted device first chose each."""
+    relied_on_by: Mapping[str, str] = {}
+    """For an answer, a task whose landed change or effect is based on it."""
+    needs_approval: bool = False
+    electorate: tuple[str, ...] = ()
+    """Its named voters."""
+    reasons: Mapping[str, str] = {}
+    """Why the rule chose each, where that was recorded."""
+    terms: Terms = Terms()
+    tally: Tally = Tally()
+    malformed: Mapping[str, str] = {}
+    """Why each sample that is not among `answers` for its form cannot win."""
+
+
+class AnswerDecision(Struct, frozen=True):
+    """The state of a task's answers. Without `chosen` or `hold`, a worker has yet to decide."""
+
+    answers: tuple[BallotCandidate, ...] = ()
+    """The answers that can win: trusted, current and not rejected."""
+    chosen: BallotCandidate | None = None
+    hold: str = ""
+    """Why the task stays open until a person or its voters act, with the next step."""
+    late_hold: str = ""
+    """What will hold it if the attempts that it lacks do not come."""
+    conflict: str = ""
+    """How devices have acted on different answers, with the next step."""
+    in_review: BallotCandidate | None = None
+    """The answer that would be chosen if the task needed no approval."""
+    task: str = ""
+    has_choice: bool = False
+    """Whether a choice is recorded, even if it waits for an approval or for named voters."""
+    reason: str = ""
+    """Why the rule chose `chosen`, if that was recorded."""
+    chosen_at: int = 0
+    """The timestamp at which a device first chose it."""
+    approved_ms: int = 0
+    """When a person chose it, or 0."""
+    electorate: tuple[str, ...] = ()
+    terms: Terms = Terms()
+    tally: Tally = Tally()
+    malformed: Mapping[str, str] = {}
+
+    def propose(self, *, is_sampling_over: bool = False) -> RuleProposal:
+        """Return what the question needs next. Once it `has_choice`, that is at most a person."""
+        if self.has_choice:
+            return RuleProposal(QuestionAction.ASK_PERSON, self.hold)
+        return propose_next_step(self.terms, self.tally, is_sampling_over=is_sampling_over)
+
+    def with_attempts(self, attempts: int | None) -> AnswerDecision:
+        """Return this decision for a caller that allows the lead so many `attempts`, if any."""
+        if attempts is None or not self.terms.lead:
+            return self
+        return _add_hold(replace(self, terms=replace(self.terms, attempts=attempts)))
+
+
+def is_answer(candidate: BallotCandidate) -> bool:
+    """Return whether `candidate` is a text, in its entry or attached to it."""
+    is_inline = candidate.content.startswith('"') and candidate.content != '""'
+    return candidate.commit is None and (is_inline or candidate.content == f'["{ANSWER_FILE}"]')
+
+
+def drop_rejected_answers(
+    ballot: Ballot, answers: Sequence[BallotCandidate]
+) -> list[BallotCandidate]:
+    """Return `answers` without those that the operator has rejected, or that agree with one."""
+    if not ballot.rulings and all(answer.rejected is None for answer in answers):
+        return list(answers)
+    digests = {answer.id: answer.result for answer in adopt_conclusions(answers)}
+    rejected = {digests[answer.id] for answer in answers if answer.rejected is not None}
+    blanket_ms = max((item.made for item in ballot.rulings if item.candidate is None), default=0)
+    approved = {ruling.candidate for ruling in ballot.rulings[:1]}
+    kept = []
+    for answer in answers:
+        is_covered = timestamp_to_millis(answer.at) <= blanket_ms
+        is_ruled_out = digests[answer.id] in rejected or is_covered
+        if answer.rejected is None and (answer.id in approved or not is_ruled_out):
+            kept.append(answer)
+    return kept
+
+
+def decide_answer(evidence: AnswerEvidence) -> AnswerDecision:
+    """Apply this module's rules to `evidence`."""
+    undecided = AnswerDecision(
+        evidence.answers,
+        task=evidence.task,
+        electorate=evidence.electorate,
+        terms=evidence.terms,
+        tally=evidence.tally,
+        malformed=evidence.malformed,
+    )
+    for answer in evidence.answers:
+        if answer.id == evidence.approved:
+            return replace(
+                undecided, chosen=answer, has_choice=True, approved_ms=evidence.approved_ms
+            )
+    choices = _list_choices(evidence)
+    if not choices:
+        return _add_hold(undecided)
+    if hold := _explain_held_choice(evidence, choices):
+        in_review = choices[0] if evidence.needs_approval else None
+        return replace(undecided, hold=hold, in_review=in_review, has_choice=True)
+    relied_on = [choice for choice in choices if choice.id in evidence.relied_on_by]
+    chosen = (relied_on or choices)[0]
+    return replace(
+        undecided,
+        chosen=chosen,
+        has_choice=True,
+        reason=evidence.reasons.get(chosen.id, ""),
+        chosen_at=evidence.chosen_at.get(chosen.id, 0),
+        conflict=_find_conflict(evidence, chosen, choices),
+    )
+
+
+def _list_choices(evidence: AnswerEvidence) -> list[BallotCandidate]:
+    """Return the answers that the named voters, or else devices, have chosen, earliest first."""
+    elected = [answer for answer in evidence.answers if answer.id in evidence.elected]
+    if elected:
+        return sorted(elected, key=lambda answer: (answer.at, answer.id))
+    chosen = [answer for answer in evidence.answers if answer.id in evidence.chosen_at]
+    chosen.sort(key=lambda answer: (evidence.chosen_at[answer.id], answer.id))
+    if evidence.reasons:
+        # Older versions take the count's choices for a voter's, and name the oldest that agrees.
+        digests = [answer.result for answer in chosen]
+        chosen.sort(key=lambda answer: (digests.index(answer.result), answer.at, answer.id))
+    return chosen
+
+
+def _add_hold(decision: AnswerDecision) -> AnswerDecision:
+    """Return `decision` with the reason why it waits for a judge or a person, if it does."""
+    if decision.has_choice:
+        return decision
+    tally = decision.tally
+    # Without a lead, attempts that gave nothing to choose are retried like those at a change.
+    if not decision.terms.lead and not tally.conclusions:
+        return decision
+    proposal = decision.propose(is_sampling_over=True)
+    if proposal.action not in {QuestionAction.ASK_JUDGE, QuestionAction.ASK_PERSON}:
+        return replace(decision, hold="")
+    steps = []
+    race = f"waggle race --resume --task {shorten_id(decision.task)}"
+    if proposal.action is QuestionAction.ASK_JUDGE:
+        steps.append(f"`{race} --judge CMD` has a judge vote")
+    elif decision.terms.lead and len(tally.authors) < SAMPLES_MAX:
+        attempts = min(len(tally.authors) + decision.terms.attempts, SAMPLES_MAX)
+        steps.append(f"`{race} --attempts {attempts} --agent CMD` takes more samples")
+    if options := tally.viable or tally.conclusions:
+        steps.append(f"`waggle approve {shorten_id(options[0].first.id)}` accepts one anyway")
+    steps.append("editing the task asks again")
+    if len(steps) > 1:
+        steps[-1] = f"and {steps[-1]}"
+    hold = f"{proposal.reason}; {', '.join(steps)}"
+    if tally.unasked_judges and decision.propose().action is QuestionAction.SAMPLE:
+        return replace(decision, late_hold=hold)  # the judge is not due yet
+    return replace(decision, hold=hold)
+
+
+def _explain_held_choice(evidence: AnswerEvidence, choices: Sequence[BallotCandidate]) -> str:
+    approve = f"`waggle approve {shorten_id(choices[0].id)}`"
+    if evidence.needs_approval:
+        return f"its answer needs your approval: {approve}"
+    if evidence.electorate and choices[0].id not in evidence.elected:
+        return f"it waits for its named voters to `waggle vote`; {approve} decides without them"
+    is_relied_on = any(choice.id in evidence.relied_on_by for choice in choices)
+    elected_texts = {choice.result for choice in choices if choice.id in evidence.elected}
+    if len(elected_texts) > 1 and not is_relied_on:
+        return f"its named voters approved different answers; {approve} chooses the earliest"
+    return ""
+
+
+def _find_conflict(
+    evidence: AnswerEvidence, chosen: BallotCandidate, choices: Sequence[BallotCandidate]
+) -> str:
+    """Return how one of the other `choices` may have been acted on instead of `chosen`, or ""."""
+    differing = [choice for choice in choices if choice.result != chosen.result]
+    relied_on = [choice for choice in differing if choice.id in evidence.relied_on_by]
+    if relied_on or choices[0] in differing:
+        return _describe_conflict(evidence, chosen, (relied_on or choices)[0])
+    # A caller of `decide` goes on with its answer, and the log does not show what it does.
+    if differing and evidence.reasons:
+        name = shorten_id(chosen.id)
+        return (
+            f"conflicting choices: answer {name} stands because it was chosen first, although "
+            f"another device chose {shorten_id(differing[0].id)}. `waggle approve {name}` "
+            "confirms it"
+        )
+    return ""
+
+
+def _describe_conflict(
+    evidence: AnswerEvidence, chosen: BallotCandidate, rival: BallotCandidate
+) -> str:
+    name = shorten_id(chosen.id)
+    text = (
+        f"conflicting choices: answer {name} stands because task "
+        f"{shorten_id(evidence.relied_on_by[chosen.id])} relied on it, although "
+        f"{shorten_id(rival.id)} was chosen too"
+    )
+    if other := evidence.relied_on_by.get(rival.id):
+        text += f" and task {shorten_id(other)} relied on that"
+    return f"{text}. `waggle approve {name}` confirms it"

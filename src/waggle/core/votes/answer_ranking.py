@@ -1,0 +1,178 @@
+"""Rank the answers to a task, and explain the order. answer_choice.py says which one is chosen."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from typing import Literal
+
+from msgspec.structs import replace
+
+from waggle.base.utils.text import format_count
+from waggle.core.votes import outcome
+from waggle.core.votes.answer_choice import AnswerDecision, is_answer
+from waggle.core.votes.answer_rule import QuestionAction
+from waggle.core.votes.answer_tally import Tally, adopt_conclusions
+from waggle.core.votes.ballot import Ballot, BallotCandidate
+from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.outcome import RULED_OUT, Outcome, Place, Stage, Status
+from waggle.core.votes.track_records import UNTRUSTED_GROUP
+
+Exclusion = Literal["not an answer", "out of date", "untrusted", "rejected", "malformed"]
+_LEAD_REASONS = {
+    "support": "the votes favor it",
+    "threshold": "it has the required approvals",
+    "agreement": "more agents gave it",
+    "confidence": "its author is more confident",
+    "lot": "a tie was broken at random",
+}
+
+
+def rank_answers(
+    ballot: Ballot,
+    stages: Sequence[Stage],
+    decision: AnswerDecision,
+    *,
+    first_approvals: Mapping[str, int],
+    forked: bool,
+) -> Outcome:
+    """Rank the chosen answer of `decision` first, then those that can win, and then the rest."""
+    eligible = {answer.id for answer in decision.answers}
+    tally = decision.tally
+    # What failed the check or was voted out is never chosen, so it does not lead either.
+    viable = {answer.id for item in tally.viable or tally.conclusions for answer in item.answers}
+    if chosen := decision.chosen:
+        viable |= {answer.id for answer in decision.answers if answer.result == chosen.result}
+    # The decision has already said which superseded answers still stand.
+    contenders = [replace(item, supersedes=None) for item in ballot.candidates if item.id in viable]
+    ranked = outcome.rank_candidates(
+        replace(ballot, candidates=tuple(adopt_conclusions(contenders))),
+        stages,
+        first_approvals=first_approvals,
+        forked=forked,
+    )
+    is_counted = ranked.rule == format_lead_rule(decision.terms.lead)
+    places = _place_by_count(ranked.places, tally) if is_counted else list(ranked.places)
+    if chosen and places and places[0].candidate.id != chosen.id:
+        places = [place for place in places if place.candidate.id != chosen.id]
+        places.insert(0, _build_place(ballot.get_candidate(chosen.id), "chosen", "it was chosen"))
+    places += _place_the_rest(ballot, decision, eligible - viable)
+    line = _explain_count(decision) if is_counted else _explain_ranking(ranked.places, decision)
+    line = line if places else ""
+    placed = {place.candidate.id for place in places}
+    return replace(
+        ranked,
+        status=_correct_status(ranked.status, decision),
+        places=tuple(replace(place, rank=rank) for rank, place in enumerate(places, 1)),
+        superseded=tuple(item for item in ballot.candidates if item.id not in placed),
+        said=line,
+        finding=RankingFinding(line=line),
+    )
+
+
+def format_lead_rule(lead: int) -> str:
+    """Return the rule that stands for counting until an answer has `lead`."""
+    return f"ahead({lead})"
+
+
+def _correct_status(status: Status, decision: AnswerDecision) -> Status:
+    if decision.chosen:
+        return "leading" if status == "failing" else status
+    if decision.tally.conclusions and not decision.tally.standing:
+        return "failing"
+    return "leading" if status == "decided" else status
+
+
+def _place_by_count(places: Sequence[Place], tally: Tally) -> list[Place]:
+    """Return `places` in the order of `tally`, followed by those that it does not count."""
+    unplaced = {place.candidate.id: place for place in places}
+    counted = []
+    for conclusion in tally.conclusions:
+        reason = f"its conclusion has {format_count(conclusion.samples, 'sample')}"
+        agreeing = [unplaced.pop(item.id) for item in conclusion.answers if item.id in unplaced]
+        counted += [_build_place(place.candidate, "count", reason) for place in agreeing]
+    return [*counted, *unplaced.values()]
+
+
+def _place_the_rest(ballot: Ballot, decision: AnswerDecision, out: set[str]) -> list[Place]:
+    """Return the places of the answers that are `out`, and then of those that cannot win."""
+    places = []
+    for conclusion in decision.tally.conclusions:
+        by, reason = "voted down", "it was voted down"
+        if conclusion.has_passed is False:
+            by, reason = "failed check", "it failed the check"
+        ids = [answer.id for answer in conclusion.answers if answer.id in out]
+        places += [_build_place(ballot.get_candidate(item), by, reason) for item in ids]
+    eligible = {answer.id for answer in decision.answers}
+    excluded = [item for item in ballot.current if item.id not in eligible]
+    places += [
+        _build_place(item, RULED_OUT, classify_exclusion(item, decision)) for item in excluded
+    ]
+    return places
+
+
+def classify_exclusion(candidate: BallotCandidate, decision: AnswerDecision) -> Exclusion:
+    """Return why `candidate`, which `decision` has left out, cannot win."""
+    if candidate.id in decision.malformed:
+        return "malformed"
+    if not is_answer(candidate):
+        return "not an answer"
+    if candidate.is_outdated:
+        return "out of date"
+    if candidate.rejected is None and candidate.group.key == UNTRUSTED_GROUP:
+        return "untrusted"
+    return "rejected"
+
+
+def _explain_count(decision: AnswerDecision) -> str:
+    """Say what `decision` has chosen by counting, or how the count stands."""
+    if decision.chosen and decision.approved_ms:
+        return f"The operator chose {decision.chosen.name}'s answer"
+    if decision.chosen:
+        return f"{decision.chosen.name}'s answer was chosen: {decision.reason}"
+    if decision.hold:
+        return "No answer is chosen"
+    proposal = decision.propose()
+    if proposal.action is QuestionAction.CHOOSE:
+        leader = proposal.conclusions[0].first
+        return f"No answer is chosen yet, but {leader.name}'s is due: {proposal.reason}"
+    return f"No answer is chosen yet: {proposal.reason}"
+
+
+def _build_place(candidate: BallotCandidate, by: str, reason: str) -> Place:
+    return Place(rank=0, candidate=candidate, by=by, explain=lambda: reason)
+
+
+def _explain_ranking(places: Sequence[Place], decision: AnswerDecision) -> str:
+    """Say what `decision` has chosen, and how that relates to the rule's order, `places`."""
+    if not places:
+        return "None of the answers so far can be chosen"
+    first = places[0]
+    leader = first.candidate
+    if first.by == RULED_OUT:
+        return f"No answer leads: {first.reason}"
+    chosen = decision.chosen
+    reason = _explain_lead(places, decision)
+    if chosen is None:
+        return f"No answer is chosen yet; the one by {leader.name} leads because {reason}"
+    if all(place.candidate.id != chosen.id for place in places if _agree(place, first)):
+        return f"{chosen.name}'s answer was chosen, and stands although {leader.name}'s now leads"
+    if leader.ruled > 0:
+        return f"The operator chose {chosen.name}'s answer"
+    return f"{chosen.name}'s answer was chosen; it leads because {reason}"
+
+
+def _agree(place: Place, other: Place) -> bool:
+    return place.candidate.result == other.candidate.result
+
+
+def _explain_lead(places: Sequence[Place], decision: AnswerDecision) -> str:
+    for place, following in pairwise(places):
+        if not _agree(place, following):
+            if reason := _LEAD_REASONS.get(place.by.partition("(")[0]):
+                return reason
+            label = outcome.get_rule_label(place.by)
+            return f"it is ahead on {label}" if label else place.reason
+    if len(places) < len(decision.answers):
+        return "every other answer was voted down"
+    return "no different answer competes with it"

@@ -1,0 +1,201 @@
+"""Count the answers to a question by conclusion, with their checks and the votes on them. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.ids import get_writer_name
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.question_records import RequestedBallot
+from waggle.core.votes.votes import Opinion
+
+JUDGE_SUFFIX = "-judge"
+"""A vote under an author's name would not count for that author's answer, and favor the others."""
+_RUN_NUMBER = re.compile(r"\.[0-9]+\Z")
+
+
+class Conclusion(Struct, frozen=True, kw_only=True):
+    """The answers that agree, and the evidence about them."""
+
+    answers: tuple[BallotCandidate, ...]
+    """The first represents them: it is the one that was checked, or judged, or else the oldest."""
+    samples: int
+    """How many authors have reached it."""
+    has_passed: bool | None = None
+    """The outcome of the question's check, or None if that has not run on it."""
+    voters: frozenset[str] = frozenset()
+    """Everyone who has voted on it or abstained, as `replica/name`."""
+    approvers: frozenset[str] = frozenset()
+    objectors: frozenset[str] = frozenset()
+    is_voted_out: bool = False
+
+    @property
+    def first(self) -> BallotCandidate:
+        """The answer that represents it."""
+        return self.answers[0]
+
+
+class Tally(Struct, frozen=True, kw_only=True):
+    """Everything that the rule for deciding a question reads."""
+
+    conclusions: tuple[Conclusion, ...] = ()
+    """Those with the most samples come first, and among those the oldest."""
+    authors: frozenset[str] = frozenset()
+    """Everyone who has used an attempt, even for a malformed or rejected answer."""
+    request: RequestedBallot | None = None
+    """The latest request for votes on the current answers. It replaces the earlier ones."""
+    named_request: RequestedBallot | None = None
+    """The latest one for a judge that a user has named, which no unnamed judge replaces."""
+    judges: frozenset[str] = frozenset()
+    """Everyone whom any of those requests has named."""
+    announced_judges: tuple[str, ...] = ()
+    """The judges that users have named for the current text, before there was anything to see."""
+
+    @property
+    def standing(self) -> list[Conclusion]:
+        """The conclusions that have not failed the check. They are the ones that judges see."""
+        return [item for item in self.conclusions if item.has_passed is not False]
+
+    @property
+    def viable(self) -> list[Conclusion]:
+        """The conclusions that have neither failed the check nor been voted out."""
+        return [item for item in self.standing if not item.is_voted_out]
+
+    @property
+    def owing_judges(self) -> list[str]:
+        """The judges that were asked and have not voted on every answer that they were to see."""
+        return self.list_owing(self.named_request) or self.list_owing(self.request)
+
+    @property
+    def unasked_judges(self) -> tuple[str, ...]:
+        """The announced judges, until a named judge is asked or one of them has voted."""
+        if self.named_request or any(map(self.has_heard, self.announced_judges)):
+            return ()
+        return self.announced_judges
+
+    @property
+    def needs_named_judge(self) -> bool:
+        """Whether the votes of judges that nobody has named cannot decide the question now."""
+        return bool(self.unasked_judges) or any(map(self.has_abstained, self.viable))
+
+    def list_owing(self, request: RequestedBallot | None) -> list[str]:
+        """Return the judges that owe a vote on `request`."""
+        if request is None:
+            return []
+        shown = [
+            item
+            for item in self.standing
+            if any(answer.id in request.candidates for answer in item.answers)
+        ]
+        return [
+            judge for judge in request.judges if any(judge not in item.voters for item in shown)
+        ]
+
+    def is_judged(self, conclusion: Conclusion) -> bool:
+        """Return whether a judge has voted on `conclusion`, in any of the requested ballots."""
+        return not conclusion.voters.isdisjoint(self.judges)
+
+    def has_abstained(self, conclusion: Conclusion) -> bool:
+        """Return whether the named judge has seen `conclusion`, and is neither for nor against."""
+        named = self.named_request.judges if self.named_request else ()
+        decided = conclusion.approvers | conclusion.objectors
+        return not conclusion.voters.isdisjoint(named) and decided.isdisjoint(named)
+
+    def has_heard(self, voter: str) -> bool:
+        """Return whether `voter`, given as `replica/name`, has voted on all that judges see."""
+        return all(voter in item.voters for item in self.standing)
+
+
+def count_answers(
+    answers: Sequence[BallotCandidate],
+    *,
+    authors: frozenset[str],
+    votes: Iterable[Opinion] = (),
+    outcomes: Mapping[str, bool] | None = None,
+    requests: Sequence[RequestedBallot] = (),
+    announced_judges: Sequence[str] = (),
+) -> Tally:
+    """Count the `answers` that can win, given the trusted evidence about them.
+
+    `outcomes` are those of the check, by answer. The latest of the `requests` comes first.
+    """
+    outcomes = outcomes or {}
+    request = next(iter(requests), None)
+    requested = request.candidates if request else ()
+    votes_by_answer = group_by(votes, lambda vote: vote.candidate)
+    oldest_first = sorted(adopt_conclusions(answers), key=lambda answer: (answer.at, answer.id))
+    # An author has one sample, even if two of its processes have answered concurrently.
+    counted = {answer.author: answer for answer in oldest_first}
+    conclusions = []
+    for agreeing in group_by(oldest_first, lambda answer: answer.result).values():
+        # An author states its own digest, so only an answer that was examined may represent it.
+        agreeing.sort(key=lambda answer: (answer.id not in outcomes, answer.id not in requested))
+        checked = [outcomes[answer.id] for answer in agreeing if answer.id in outcomes]
+        conclusion = Conclusion(
+            answers=tuple(agreeing),
+            samples=sum(counted[answer.author] is answer for answer in agreeing),
+            has_passed=all(checked) if checked else None,
+        )
+        cast = [vote for answer in agreeing for vote in votes_by_answer.get(answer.id, ())]
+        conclusions.append(_add_votes(conclusion, cast) if cast else conclusion)
+    conclusions.sort(key=lambda conclusion: -conclusion.samples)
+    judges = frozenset(judge for item in requests for judge in item.judges)
+    return Tally(
+        conclusions=tuple(conclusions),
+        authors=authors,
+        request=request,
+        named_request=next((item for item in requests if item.is_named), None),
+        judges=judges,
+        announced_judges=tuple(announced_judges),
+    )
+
+
+def adopt_conclusions(answers: Sequence[BallotCandidate]) -> list[BallotCandidate]:
+    """Return `answers` so that those of older versions agree with newer ones of the same text.
+
+    Versions up to 0.7.1 hash the whole text, which differs from the hash of a conclusion.
+    """
+    newer = {
+        answer.content: answer
+        for answer in sorted(answers, key=lambda answer: (answer.at, answer.id), reverse=True)
+        if answer.conclusion and answer.content.startswith('"')
+    }
+    adopted = []
+    for answer in answers:
+        twin = newer.get(answer.content)
+        if answer.conclusion is None and twin:
+            adopted.append(replace(answer, result=twin.result, conclusion=twin.conclusion))
+        else:
+            adopted.append(answer)
+    return adopted
+
+
+def _add_votes(conclusion: Conclusion, votes: Sequence[Opinion]) -> Conclusion:
+    approvers = frozenset(vote.voter for vote in votes if vote.score > 50)
+    objectors = frozenset(vote.voter for vote in votes if vote.score < 50)
+    authors = {voter for voter in approvers | objectors if _is_author(voter, conclusion)}
+    # An author's approval answers no objection: every model tends to prefer its own answer.
+    is_outvoted = len(objectors - authors) > len(approvers - authors)
+    is_only_rejected = bool(objectors) and not approvers
+    return replace(
+        conclusion,
+        voters=frozenset(vote.voter for vote in votes),
+        approvers=approvers,
+        objectors=objectors,
+        is_voted_out=is_outvoted or is_only_rejected,
+    )
+
+
+def _is_author(voter: str, conclusion: Conclusion) -> bool:
+    """Return whether `voter` has reached `conclusion`, or is such an agent acting as a judge."""
+    name = get_writer_name(voter)
+    for answer in conclusion.answers:
+        agent = _RUN_NUMBER.sub("", get_writer_name(answer.author))
+        if voter == answer.author or name == agent + JUDGE_SUFFIX:
+            return True
+    return False

@@ -1,0 +1,519 @@
+"""Load the data needed to rank one task's candidates, without scanning individual votes."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.model import make_alias_property
+from waggle.base.utils.text import escape_confusables
+from waggle.core.log.format.entry import format_writer
+from waggle.core.log.view.view import lookup_interned_names
+from waggle.core.votes import candidates, checks, comparisons, rulings, tiebreak, votes
+from waggle.core.votes.briefings import Briefing, read_briefings
+from waggle.core.votes.candidates import ProposedCandidate
+from waggle.core.votes.checks import MUTATED_TESTS, NEVER, PEER_TESTS, CheckResult
+from waggle.core.votes.comparisons import ComparisonSide
+from waggle.core.votes.families import get_unverified_writer_family
+from waggle.core.votes.rulings import RulingInForce
+from waggle.core.votes.track_records import (
+    EMPTY_TRACK_RECORDS,
+    UNTRUSTED_GROUP,
+    TrackRecords,
+    VoterGroup,
+    compute_track_records,
+)
+from waggle.core.votes.verdicts import NAME_CHARS_MAX, Verdict, read_verdicts
+
+
+class VoteTally(Struct, frozen=True, gc=False):
+    """The aggregated votes of one voter group on a candidate."""
+
+    group: VoterGroup
+    n: int
+    ups: int
+    downs: int
+    pro: int
+    """The sum of `score - 50` over all scores above 50."""
+    con: int
+    """The sum of `50 - score` over all scores below 50."""
+
+    voice = make_alias_property("group")
+
+
+class CheckSummary(Struct, frozen=True):
+    """A candidate's results in the task's own tests, as run by trusted devices."""
+
+    passed: int = 0
+    failed: int = 0
+    flaky: int = 0
+    passed_at: int = 0
+    """When the last command first passed, or 0 if a command fails or none ran."""
+    tests: int = 0
+    """The number of test cases that ran, or 0 if the runner does not report it."""
+    fails: int = 0
+    fixes: int = 0
+    breaks: int = 0
+    breaks_edited: int = 0
+    """How many of the broken tests the candidate itself edits."""
+    restored_paths: tuple[str, ...] = ()
+    """Non-test files that the candidate changed and that were restored to the base for testing."""
+    edited_tests: tuple[str, ...] = ()
+    right_answers: int = 0
+    """The number of tie-break answers that it matches. They are included in `passed`."""
+    wrong_answers: int = 0
+    cheated_test: str = ""
+    """A mutated test that it passes although no honest change can."""
+    failed_peer_test: str = ""
+    """A test from another candidate that it fails and most candidates pass."""
+    skipped_commands: int = 0
+    """The number of commands that ran on other candidates but not on this one."""
+    lacks_cheat_check: bool = False
+    """Whether it passes but, unlike other candidates, did not run the mutated tests."""
+    unaffected_commands: int = 0
+    """How many other commands ran only on other candidates, because it leaves their paths alone."""
+
+    mends = make_alias_property("fixes")
+    taken_back = make_alias_property("restored_paths")
+    right = make_alias_property("right_answers")
+    wrong = make_alias_property("wrong_answers")
+    void = make_alias_property("cheated_test")
+    behind = make_alias_property("failed_peer_test")
+    left_out = make_alias_property("skipped_commands")
+    doubted = make_alias_property("lacks_cheat_check")
+
+
+UNTESTED = CheckSummary()
+_NO_VOTES = VoteTally(VoterGroup(""), 0, 0, 0, 0, 0)
+
+
+class BallotCandidate(ProposedCandidate, frozen=True):
+    """A candidate with all the data that the ranking rules use."""
+
+    group: VoterGroup
+    """The author's voter group."""
+    votes: tuple[VoteTally, ...] = ()
+    opinions: tuple[VoteTally, ...] = ()
+    """Implicit votes of groups that ran their own commands on the candidate but cast no vote."""
+    checks: CheckSummary = UNTESTED
+    rejected: str | None = None
+    """The operator's reason for rejecting it, or None if it is not rejected."""
+    local_replica: str | None = None
+    """The reader's replica, or None to treat every author as local."""
+    verdict: Verdict | None = None
+    """The latest verdict of a trusted device; None if there is none."""
+    claimed_family: str = ""
+    """The family that its author names, unless invented names could beat a race agent."""
+    comparisons: tuple[ComparisonSide, ...] = ()
+    """Its side of each comparison with another candidate, by trusted devices."""
+    is_outdated: bool = False
+    """Whether the task's text has changed since it was made, and the task has not landed."""
+    briefing: Briefing = Briefing()
+    conclusion: tuple[int, int] | None = None
+    """Where the conclusion is in an answer, or None if an older version has made it."""
+    malformed: str = ""
+    """Why this sample cannot win."""
+
+    @property
+    def family(self) -> str:
+        """The model family by which agreement is counted."""
+        return self.claimed_family or self.group.key
+
+    @property
+    def name(self) -> str:
+        """The author's display name on this device."""
+        local_replica = (
+            get_writer_replica(self.author) if self.local_replica is None else self.local_replica
+        )
+        return format_writer(self.author, local_replica)
+
+    @property
+    def vote_count(self) -> int:
+        return sum(tally.n for tally in self.votes)
+
+    voice = make_alias_property("group")
+    exams = make_alias_property("checks")
+    here = make_alias_property("local_replica")
+    n_votes = make_alias_property("vote_count")
+
+
+Standing = BallotCandidate  # the released name
+
+
+class Ballot(Struct, frozen=True):
+    """All candidates of a task, and its rulings with the newest first."""
+
+    task: str
+    candidates: tuple[BallotCandidate, ...]
+    rulings: tuple[RulingInForce, ...] = ()
+    track_records: TrackRecords = EMPTY_TRACK_RECORDS
+
+    def get_candidate(self, candidate_id: str) -> BallotCandidate:
+        return next(entry for entry in self.candidates if entry.id == candidate_id)
+
+    @property
+    def current(self) -> tuple[BallotCandidate, ...]:
+        """The candidates that their authors have not superseded, plus the one a ruling selects."""
+        by_id = {candidate.id: candidate for candidate in self.candidates}
+        ruled_for = {ruling.candidate for ruling in self.rulings[:1]}
+        superseded = {
+            older.id
+            for candidate in self.candidates
+            if candidate.supersedes
+            and (older := by_id.get(candidate.supersedes))
+            and older.author == candidate.author
+            # Outside a race, anyone can publish under an agent's name.
+            and older.raced <= candidate.raced
+        }
+        superseded -= ruled_for
+        return tuple(candidate for candidate in self.candidates if candidate.id not in superseded)
+
+
+_ANSWER_ENVIRONMENT = "answer"
+"""The environment name for checks against tie-break answers. Older logs use it too."""
+_decode_names = msgspec.json.Decoder(list[str]).decode
+
+
+def read_ballot(
+    db: sqlite3.Connection,
+    task: str,
+    trusted_replicas: Iterable[str] = (),
+    local_replica: str | None = None,
+    *,
+    with_track_records: bool = True,
+    with_tests: bool = True,
+) -> Ballot:
+    """Read a task's ballot from an up-to-date view. The same entries give the same ballot.
+
+    Only test runs by `trusted_replicas` are used as evidence. `local_replica` is the reader's own.
+    Without track records, which take a candidate of each device to compute, all are newcomers.
+    Without tests, candidates have only their votes and the operator's decisions.
+    """
+    # Use one transaction, since another process may update or rebuild the view between queries.
+    db.execute("SAVEPOINT ballot")
+    try:
+        trusted = frozenset(trusted_replicas)
+        track_records = (
+            compute_track_records(db, trusted, task)
+            if with_track_records
+            else replace(EMPTY_TRACK_RECORDS, trusted_replicas=trusted)
+        )
+        rows = candidates.list_for_task(db, task, trusted)
+        entries = _read_candidates(db, task, rows, track_records, local_replica)
+        if with_tests:
+            numbered = list(zip(rows, entries, strict=True))
+            entries = _add_tests_and_reviews(db, task, numbered, trusted, track_records)
+        return Ballot(task, entries, tuple(rulings.list_for_task(db, task)), track_records)
+    finally:
+        if db.in_transaction:  # some errors end it
+            db.execute("RELEASE ballot")
+
+
+def _read_candidates(
+    db: sqlite3.Connection,
+    task: str,
+    rows: Sequence[candidates.NumberedCandidate],
+    track_records: TrackRecords,
+    local_replica: str | None,
+) -> tuple[BallotCandidate, ...]:
+    rejections = rulings.get_rejections(db, task)
+    tallies_by_number = _read_vote_tallies(db, [row.number for row in rows], track_records)
+    entries = []
+    for row in rows:
+        tallies = tuple(tallies_by_number.get(row.number, ()))
+        fields: tuple[Any, ...] = (*row.fields, track_records.get_group(row.family), tallies)
+        rejection = rejections.get(row.fields[0])
+        entries.append(
+            replace(
+                BallotCandidate(*fields),
+                rejected=rejection.reason if rejection else None,
+                local_replica=local_replica,
+                conclusion=row.conclusion,
+                malformed=row.malformed,
+            )
+        )
+    if any(item.raced and item.group.key != UNTRUSTED_GROUP for item in entries):
+        return tuple(entries)
+    return tuple(
+        item if item.group.key == UNTRUSTED_GROUP else replace(item, claimed_family=row.family)
+        for item, row in zip(entries, rows, strict=True)
+    )
+
+
+def _add_tests_and_reviews(
+    db: sqlite3.Connection,
+    task: str,
+    numbered: Sequence[tuple[candidates.NumberedCandidate, BallotCandidate]],
+    trusted_replicas: frozenset[str],
+    track_records: TrackRecords,
+) -> tuple[BallotCandidate, ...]:
+    rows = [row for row, _ in numbered]
+    runs = checks.read_non_author_checks(db, {row.number: row.author for row in rows})
+    for number, answers in _read_tie_break_checks(
+        db, {row.number: task for row in rows}, trusted_replicas
+    ).items():
+        runs.setdefault(number, []).extend(answers)
+    test_runs_by_number = {
+        number: [
+            item
+            for item in results
+            if item.is_test_run and get_writer_replica(item.checker) in trusted_replicas
+        ]
+        for number, results in runs.items()
+    }
+    expected_checks = frozenset(
+        [
+            _get_comparable_check_name(item)
+            for test_runs in test_runs_by_number.values()
+            for item in test_runs
+        ]
+    )
+    ids = [row.fields[0] for row in rows]
+    verdicts = read_verdicts(db, ids, trusted_replicas)
+    briefings = read_briefings(db, ids, trusted_replicas)
+    sides = comparisons.split_into_sides(
+        comparisons.read_comparisons(db, ids, trusted_replicas).values()
+    )
+    entries = []
+    for row, item in numbered:
+        test_runs = test_runs_by_number.get(row.number, ())
+        other_runs = [run for run in runs.get(row.number, ()) if run not in test_runs]
+        voted = {tally.group.key for tally in item.votes}
+        opinions = _derive_implicit_votes(other_runs, track_records)
+        verdict = verdicts.get(item.id)
+        entries.append(
+            replace(
+                item,
+                opinions=tuple(opinion for opinion in opinions if opinion.group.key not in voted),
+                checks=summarize_checks(test_runs, expected_checks, verdict)
+                if test_runs
+                else UNTESTED,
+                verdict=verdict,
+                briefing=briefings[item.id],
+                comparisons=tuple(sides.get(item.id, ())),
+            )
+        )
+    return tuple(entries)
+
+
+def _read_vote_tallies(
+    db: sqlite3.Connection, candidate_numbers: Sequence[int], track_records: TrackRecords
+) -> dict[int, list[VoteTally]]:
+    """Return one tally per voter group for each candidate, keyed by candidate number."""
+    rows = votes.read_tallies(db, candidate_numbers)
+    groups = {
+        number: track_records.get_group(text)
+        for number, text in lookup_interned_names(db, {row[1] for row in rows}).items()
+    }
+    tallies: dict[int, dict[str, VoteTally]] = defaultdict(dict)
+    for number, family, n, ups, downs, pro, con in rows:
+        group, cells = groups[family], tallies[number]
+        previous = cells.get(group.key, _NO_VOTES)  # several families can share a group
+        cells[group.key] = VoteTally(
+            group,
+            previous.n + n,
+            previous.ups + ups,
+            previous.downs + downs,
+            previous.pro + pro,
+            previous.con + con,
+        )
+    return {
+        number: [tally for _, tally in sorted(cells.items())] for number, cells in tallies.items()
+    }
+
+
+def _read_tie_break_checks(
+    db: sqlite3.Connection, tasks: Mapping[int, str], trusted_replicas: frozenset[str]
+) -> dict[int, list[CheckResult]]:
+    """Return the checks against tie-break answers. An operator's answers override a judge's."""
+    results: dict[int, tuple[list[CheckResult], list[CheckResult]]] = {}
+    for graded in tiebreak.grade_values_against_answers(db, tasks):
+        if graded.device in trusted_replicas:
+            right = graded.right
+            run = CheckResult(
+                graded.device,
+                1,
+                graded.call,
+                _ANSWER_ENVIRONMENT,
+                right,
+                0 if right else NEVER,
+                graded.at,
+            )
+            results.setdefault(graded.candidate, ([], []))[graded.signed].append(run)
+    return {
+        number: operator_results or judge_results
+        for number, (judge_results, operator_results) in results.items()
+    }
+
+
+def _derive_implicit_votes(
+    runs: Iterable[CheckResult], track_records: TrackRecords
+) -> tuple[VoteTally, ...]:
+    failed: dict[str, tuple[VoterGroup, bool]] = {}
+    for run in runs:
+        group = track_records.get_group(get_unverified_writer_family(run.checker))
+        failed_before = failed.get(group.key, (group, False))[1]
+        failed[group.key] = group, failed_before or run.failed > run.passed * run.first_pass
+    return tuple(
+        VoteTally(
+            group, 1, int(not has_failed), int(has_failed), 50 * (not has_failed), 50 * has_failed
+        )
+        for _, (group, has_failed) in sorted(failed.items())
+    )
+
+
+def _get_comparable_check_name(run: CheckResult) -> str:
+    """Return the name by which a run is compared across candidates, or "" if only some get it."""
+    if run.environment == MUTATED_TESTS:
+        return MUTATED_TESTS
+    return "" if run.environment in {_ANSWER_ENVIRONMENT, PEER_TESTS} else run.command
+
+
+def summarize_checks(
+    runs: Sequence[CheckResult], expected_checks: frozenset[str], verdict: Verdict | None
+) -> CheckSummary:
+    """Summarize a candidate's test runs by command.
+
+    `expected_checks` names the checks of all candidates. A command that ran in several environments
+    is counted once, with its worst result.
+    """
+    commands: dict[str, dict[str, list[CheckResult]]] = {}
+    for run in runs:
+        if run.environment not in {MUTATED_TESTS, PEER_TESTS}:
+            commands.setdefault(run.command, {}).setdefault(run.environment, []).append(run)
+    cheated_test, failed_peer_test = (
+        _find_failing_test_name(runs, environment) for environment in (MUTATED_TESTS, PEER_TESTS)
+    )
+    passed = failed = flaky = passed_at = 0
+    answers = [0, 0]
+    counted: list[CheckResult] = []
+    worst: list[CheckResult] = []
+    for environments in commands.values():
+        outcomes = [
+            _summarize_command_runs(environment_runs) for environment_runs in environments.values()
+        ]
+        fails = any(outcome.fails for outcome in outcomes)
+        passed += not fails
+        failed += fails
+        flaky += any(outcome.flaky for outcome in outcomes)
+        passed_at = max(passed_at, *[outcome.since for outcome in outcomes])
+        answers[fails] += _ANSWER_ENVIRONMENT in environments
+        command_runs = [run for outcome in outcomes for run in outcome.runs]
+        counted += command_runs
+        worst.append(min(command_runs, key=_run_sort_key))
+    failed += bool(cheated_test)
+    skipped = expected_checks - {"", *map(_get_comparable_check_name, runs)}
+    by_paths = verdict.skipped_commands if verdict else ()
+    unaffected = {command for command in skipped if command[:NAME_CHARS_MAX] in by_paths}
+    return CheckSummary(
+        passed,
+        failed,
+        flaky,
+        0 if failed else passed_at,
+        sum([result.tests or 0 for result in worst]),
+        sum([result.fails for result in worst]),
+        sum([result.fixes for result in worst]),
+        sum([result.breaks for result in worst]),
+        sum([result.breaks_edited for result in worst]),
+        _merge_path_lists([result.restored_paths for result in counted]),
+        _merge_path_lists([result.edited_tests for result in counted]),
+        right_answers=answers[0],
+        wrong_answers=answers[1],
+        cheated_test=cheated_test,
+        failed_peer_test=failed_peer_test,
+        skipped_commands=len(skipped - unaffected - {MUTATED_TESTS}),
+        unaffected_commands=len(unaffected),
+        lacks_cheat_check=MUTATED_TESTS in skipped and not failed,
+    )
+
+
+class _CommandOutcome(Struct, frozen=True):
+    """The outcome of a command in one environment, with the runs that determine it."""
+
+    fails: bool
+    flaky: bool
+    since: int
+    """When it first passed, or 0 if it never did."""
+    runs: Sequence[CheckResult]
+
+
+def _summarize_command_runs(runs: Sequence[CheckResult]) -> _CommandOutcome:
+    """Summarize the runs of one command in one environment.
+
+    A command that failed and has passed ever since is treated as fixed: a service was down, or the
+    task's limits were too tight. A command that fails after passing is flaky and is treated as
+    failed.
+    """
+    passing = [run for run in runs if run.passed]
+    since = min([run.first_pass for run in passing], default=0)
+    fails = max([run.failed for run in runs]) > since
+    return _CommandOutcome(fails, fails and bool(passing), since, runs if fails else passing)
+
+
+def _run_sort_key(run: CheckResult) -> tuple[int, ...]:
+    """Return a key that sorts the worst run first. Equal keys imply equal summed fields."""
+    return -run.breaks, run.fixes, run.breaks_edited, -run.fails, run.tests or 0
+
+
+def _merge_path_lists(json_lists: Iterable[str]) -> tuple[str, ...]:
+    """Return the distinct paths in several JSON-encoded lists."""
+    distinct = sorted({*json_lists} - {"[]"})
+    return tuple(dict.fromkeys([path for text in distinct for path in _decode_names(text)]))
+
+
+def _find_failing_test_name(runs: Iterable[CheckResult], environment: str) -> str:
+    """Return a test that counts against the candidate in `environment`, or "" if there is none."""
+    names = [
+        _decode_names(run.failing) for run in runs if run.failed and run.environment == environment
+    ]
+    return (
+        min((name for run_names in names for name in run_names), default="a test") if names else ""
+    )
+
+
+def count_first_approvals(
+    db: sqlite3.Connection, task: str, electorate: Sequence[str], devices: Iterable[str] = ()
+) -> dict[str, int]:
+    """Count, for each candidate, the voters in `electorate` whose first vote approved it."""
+    ids = candidates.get_ids_by_number(db, task)
+    counts = votes.count_approving_first_votes(db, ids, electorate, devices)
+    return {ids[number]: count for number, count in counts.items()}
+
+
+def find_candidate_by_agent(
+    db: sqlite3.Connection, task: str, name: str, local_replica: str
+) -> str | None:
+    """Return the id of the named agent's candidate for a task, or None if it has none.
+
+    An agent on another device must be named with its device, because anyone who can write there
+    chooses the names. Raise `ambiguous` if several candidates match, such as those of a race agent
+    and of someone who uses the same name.
+    """
+    name, current = (
+        escape_confusables(name),
+        read_ballot(db, task, local_replica=local_replica).current,
+    )
+    matches = [item.id for item in current if item.name == name]
+    remote_names = [item.name for item in current if item.name.rpartition("@")[0] == name]
+    if remote_names and not matches:
+        raise WaggleError(
+            "not_found",
+            f"agent {name} has no candidate for this task on this device",
+            f"For an agent on another device, use its full name: {', '.join(remote_names[:5])}.",
+        )
+    if len(matches) > 1:
+        raise WaggleError(
+            "ambiguous",
+            f"there are {len(matches)} candidates by {name}: "
+            f"{', '.join(item[:8] for item in matches)}",
+            "Specify one of them by its id.",
+        )
+    return matches[0] if matches else None

@@ -1,0 +1,508 @@
+"""Compose ranking rules into an order, a status and an explanation for every rank.
+
+Irreversible actions must not rely on these statuses: they need a final decision, which only the
+strongly consistent ledger can give.
+
+   open       there is no candidate, or all are rejected
+   leading    the best candidate given the local entries; more entries may change it
+   failing    every candidate fails the task's tests; none leads, and the first is the best of them
+   decided    a monotone condition holds for the first votes of the task's electorate, or an
+              operator ruled; more entries cannot undo it
+   contested  decided, but so is another candidate, or operators disagree, or a log was forked
+
+Only monotone conditions can be decided without coordination (Hellerstein and Alvaro, "Keeping
+CALM", CACM 2020). Reaching a threshold of first approvals is monotone. Being ahead, having the most
+weight or being the earliest is not, so those rules can lead but never decide.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache, partial
+from hashlib import blake2b
+from itertools import pairwise
+from typing import Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model, make_alias_property
+from waggle.core.votes.ballot import UNTESTED, Ballot, BallotCandidate
+from waggle.core.votes.findings import RankingFinding, compute_finding
+from waggle.core.votes.rivals import get_rival_tests_sort_key
+from waggle.core.votes.rules import (
+    ADVICE_RULE,
+    ALIASES,
+    DEFAULT_RULE,
+    RULES,
+    Rule,
+    Scores,
+    describe_test_result,
+    format_test_summary,
+    get_test_result_sort_key,
+    has_failed,
+    index_passing,
+    is_untrusted,
+)
+from waggle.core.votes.verdicts import format_verdict
+
+Status = Literal["open", "leading", "failing", "decided", "contested"]
+RULED_OUT = "ruled out"
+REJECTED = "rejected"
+NEXT_REJECTED = "left"
+ON_BRANCH = "branch"
+LISTED_NAMES_MAX = 6
+_ON_BRANCH_REASON = "the merge queue has accepted it, and other changes may be based on it"
+_DECIDED_REASON = "the task's designated voters approved it"
+_TRUST_REASON = "the next candidate is from a device that is not trusted here"
+_STAGE = re.compile(r"([a-z_]+)(?:\(([0-9]{1,6})\))?")
+
+
+class Stage(Struct, frozen=True):
+    """One stage of a rule expression: a rule and its numeric argument."""
+
+    rule: Rule
+    number: int
+
+    def __str__(self) -> str:
+        return f"{self.rule.name}({self.number})" if self.rule.takes else self.rule.name
+
+
+class Place(Struct, frozen=True, kw_only=True):
+    """A candidate's rank, and the reason that it ranks above the next candidate."""
+
+    rank: int
+    candidate: BallotCandidate
+    by: str
+    """The stage that separates it from the next candidate, or `ruling`, `ruled out`, `only`,
+    `last`, `lot` (a complete tie), `rejected` or `left` (the next candidate is rejected).
+    """
+    explain: Callable[[], str]
+    """Computes `reason` lazily: few ranks are shown, and formatting costs more than sorting."""
+
+    @property
+    def reason(self) -> str:
+        """Why it ranks above the next candidate, or "" for the last rank."""
+        return self.explain()
+
+    tell = make_alias_property("explain")
+    why = make_alias_property("reason")
+
+
+class Outcome(Model, frozen=True, kw_only=True):
+    """The ranking of a task's candidates under a rule, with its status and explanation."""
+
+    task: str
+    rule: str
+    status: Status
+    places: tuple[Place, ...]
+    said: str = ""
+    """The line of `finding`."""
+    superseded: tuple[BallotCandidate, ...] = ()
+    finding: RankingFinding = RankingFinding()
+
+    @property
+    def equals(self) -> tuple[BallotCandidate, ...]:
+        """The distinct candidates that pass the task's and each other's tests as the first does."""
+        first = self.places[0].candidate if self.places else None
+        if first is None or not first.checks.passed or self.status != "leading":
+            return ()
+        passing = index_passing(place.candidate for place in self.places)
+        keys = {
+            item.id: (get_test_result_sort_key(item), get_rival_tests_sort_key(item, passing))
+            for item in passing.values()
+        }
+        tied = (item for item in passing.values() if keys[item.id] == keys.get(first.id))
+        by_digest: dict[str, BallotCandidate] = {}
+        for item in tied:
+            by_digest.setdefault(item.result, item)
+        return tuple(by_digest.values()) if len(by_digest) > 1 else ()
+
+    @property
+    def winner(self) -> BallotCandidate | None:
+        """The first candidate, or None if there is none, all fail, or it is ruled out."""
+        if not self.places or self.places[0].by == RULED_OUT or self.status == "failing":
+            return None
+        return self.places[0].candidate
+
+
+@lru_cache(maxsize=256)
+def parse_rule_expression(expression: str) -> tuple[Stage, ...]:
+    """Parse an expression such as `checks > threshold(2) > size`, or raise `invalid`."""
+    stages = []
+    for part in expression.split(">"):
+        match = _STAGE.fullmatch(part.strip())
+        rule = RULES.get(ALIASES.get(match[1], match[1])) if match else None
+        if match is None or rule is None or bool(rule.takes) != bool(match[2]):
+            available = ", ".join(
+                f"{available_rule.name}({available_rule.takes})"
+                if available_rule.takes
+                else available_rule.name
+                for available_rule in RULES.values()
+            )
+            raise WaggleError(
+                "invalid",
+                f"{part.strip()!r} is not a ranking rule",
+                f"Combine these rules with '>': {available}. The default is '{DEFAULT_RULE}'.",
+            )
+        stages.append(Stage(rule, int(match[2] or 0)))
+    return tuple(stages)
+
+
+def rank_candidates(
+    ballot: Ballot,
+    stages: Sequence[Stage],
+    *,
+    first_approvals: Mapping[str, int] | None = None,
+    forked: bool = False,
+    on_branch: str | None = None,
+) -> Outcome:
+    """Rank the candidates of a ballot.
+
+    `first_approvals` holds the first votes of the electorate, if the task names one. `forked` means
+    that the log of one of the task's authors or voters has two histories. `on_branch` is the
+    candidate that other changes are based on; only an operator can rank another above it.
+    """
+    ruled_winner = ballot.rulings[0].candidate if ballot.rulings else None
+    decided = find_decided_candidates(ballot, stages, first_approvals or {})
+    # Superseding a decided candidate does not undo the decision.
+    contender_ids = {candidate.id for candidate in ballot.current} | decided
+    contenders = [candidate for candidate in ballot.candidates if candidate.id in contender_ids]
+    scores = [stage.rule.score(contenders, stage.number, ballot.track_records) for stage in stages]
+
+    def sort_key(candidate: BallotCandidate) -> tuple[object, ...]:
+        # Order: the ruled winner, identical candidates, those newer than the ruling, the rest.
+        not_rejected = candidate.rejected is None
+        settled = (
+            not_rejected,
+            candidate.id == ruled_winner,
+            candidate.ruled,
+            candidate.id in decided,
+            candidate.id == on_branch,
+        )
+        return (*settled, *[score.keys[candidate.id] for score in scores])
+
+    ordered = sorted(contenders, key=partial(_random_tie_break_key, ballot.task))
+    ordered.sort(key=sort_key, reverse=True)
+    pairs = [ordered[rank : rank + 2] for rank in range(len(ordered))]
+    places = [
+        _build_ranked_candidate(stages, scores, decided, rank, pair)
+        for rank, pair in enumerate(pairs, 1)
+    ]
+    if places and ordered[0].id == on_branch and len(places) > 1 and places[0].by != "ruling":
+        places[0] = replace(places[0], by=ON_BRANCH, explain=lambda: _ON_BRANCH_REASON)
+    if places and (first := _get_operator_chosen_winner(ballot, ordered[0])):
+        places[0] = first
+    status = _compute_status(ballot, contenders, decided, forked=forked)
+    rules = [stage.rule.name for stage in stages]
+    computed_scores = scores[rules.index("voices")] if "voices" in rules else None
+    vote_scores = computed_scores or RULES["support"].score(contenders, 0, ballot.track_records)
+    outcome = Outcome(
+        task=ballot.task,
+        rule=" > ".join(map(str, stages)),
+        status=status,
+        places=tuple(places),
+        said=_explain_first_rank(contenders, status, places, vote_scores) if places else "",
+        superseded=tuple(
+            candidate for candidate in ballot.candidates if candidate.id not in contender_ids
+        ),
+    )
+    if (tied := outcome.equals) and places[0].by in _RUNNER_UP_REASONS:
+        lead = _build_ranked_candidate(stages, scores, decided, 1, tied[:2])
+        if reason := _TIE_BREAK_REASONS.get(_name_deciding_rule(lead.by, *tied[:2])):
+            outcome = replace(outcome, said=_describe_tie(tied, reason))
+    return _add_finding(outcome) if places else outcome
+
+
+def rank_with_advice(
+    rank: Callable[[Sequence[Stage]], Outcome], stages: Sequence[Stage]
+) -> Outcome:
+    """Return `rank(stages)`, reordered by an adviser's preferences unless they would decide.
+
+    Advice applies after votes and trust, or last if `stages` has neither. It never ends the need
+    for a person, and never replaces the winner with a candidate that has other test results.
+    """
+    plain = rank(stages)
+    earlier = [n for n, stage in enumerate(stages, 1) if stage.rule.name in {"support", "trust"}]
+    position = max(earlier, default=len(stages))
+    advised = rank((*stages[:position], Stage(ADVICE_RULE, 0), *stages[position:]))
+    settles = plain.finding.needs_person and not advised.finding.needs_person
+    if settles or _get_leading_test_result(plain) != _get_leading_test_result(advised):
+        return plain
+    return replace(advised, rule=plain.rule)
+
+
+def _get_leading_test_result(outcome: Outcome) -> tuple[int, ...]:
+    first = outcome.places[0].candidate
+    return *get_test_result_sort_key(first), bool(first.verdict and first.verdict.is_untested)
+
+
+def _add_finding(outcome: Outcome) -> Outcome:
+    """Return `outcome` with its finding, whose line replaces the explanation of the first rank."""
+    ranked, first = [place.candidate for place in outcome.places], outcome.places[0]
+    is_decided = outcome.status in {"decided", "contested"}
+    finding = compute_finding(ranked, outcome.said, is_decided=is_decided)
+    if outcome.status == "leading" and first.candidate.checks.lacks_cheat_check:
+        caveat = "unlike the others it was not checked for code that subverts assertions"
+        line = f"{finding.line}; {first.candidate.name} ranks first, but {caveat}"
+        finding = replace(finding, line=line)
+    return replace(outcome, said=finding.line, finding=finding)
+
+
+def get_rule_label(by: str) -> str | None:
+    """Return the plain name of the rule that `Place.by` names, or None if it names no rule."""
+    rule = RULES.get(by.partition("(")[0])
+    return None if rule is None else rule.label or rule.name
+
+
+def _name_deciding_rule(by: str, candidate: BallotCandidate, other: BallotCandidate) -> str:
+    """Return `by`, or the half of `unflagged` that ranks `candidate` above `other`."""
+    if by != "unflagged":
+        return by
+    return "verified" if len(candidate.flags) == len(other.flags) else "warnings"
+
+
+_TIE_BREAK_REASONS = {
+    "support": "ranks first because the votes of others favor it",
+    "advice": "ranks first on a reviewer's advice",
+    "voices": "ranks first because its authors and voters have more weight",
+    "trust": "ranks first because it is from a trusted device",
+    "warnings": "ranks first because it has fewer warnings",
+    "similarity": "ranks first because its change is closer to those of other agents",
+    "agreement": "ranks first because other agents agree with it more",
+    "verified": "ranks first because a test proves that its change works",
+    "record": "ranks first because of the authors' track records",
+    "untrusted": "ranks first only because untrusted devices favor it",
+    "lot": "was picked at random to break the tie",
+}
+
+
+def _describe_tie(tied: Sequence[BallotCandidate], reason: str) -> str:
+    """Describe a tie in the tests, and then which candidate ranks first and why."""
+    names = [candidate.name for candidate in tied]
+    listed = ", ".join(names[:LISTED_NAMES_MAX]) + (" ..." if len(names) > LISTED_NAMES_MAX else "")
+    prefix = f"The existing tests cannot tell these {len(names)} candidates apart"
+    return f"{prefix}: {listed}; {names[0]} {reason}"
+
+
+def _random_tie_break_key(task: str, candidate: BallotCandidate) -> tuple[bytes, str]:
+    """Return a pseudo-random sort key derived from the task and the author's name.
+
+    The candidate's id is not hashed, because an author could republish until it gets a low one.
+    """
+    return blake2b(f"{task} {candidate.author}".encode(), digest_size=8).digest(), candidate.id
+
+
+def find_decided_candidates(
+    ballot: Ballot, stages: Sequence[Stage], first_approvals: Mapping[str, int]
+) -> frozenset[str]:
+    """Return the candidates that meet the rule's monotone condition, which nothing can undo."""
+    if not stages[0].rule.monotone:
+        return frozenset()
+    needed = max(stages[0].number, 1)
+    return frozenset(
+        candidate.id
+        for candidate in ballot.candidates
+        if first_approvals.get(candidate.id, 0) >= needed and candidate.rejected is None
+    )
+
+
+def _get_operator_chosen_winner(ballot: Ballot, candidate: BallotCandidate) -> Place | None:
+    """Return the first rank as set by an operator, or None if the rules determine it."""
+    if candidate.rejected is not None:
+        explanation = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
+        return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
+    if not ballot.rulings:
+        return None
+    ruling = ballot.rulings[0]
+    reason = ruling.reason or "no reason given"
+    if ruling.candidate == candidate.id:
+        explanation = f"the operator chose it: {reason}"
+        return Place(rank=1, candidate=candidate, by="ruling", explain=lambda: explanation)
+    if ruling.candidate is not None:
+        explanation = (
+            f"the operator chose {ruling.candidate[:12]}, which is not on this device: {reason}"
+        )
+        return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
+    if candidate.ruled == -1:
+        explanation = f"the operator ruled that no candidate is good enough: {reason}"
+        return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
+    return None
+
+
+def _build_ranked_candidate(
+    stages: Sequence[Stage],
+    scores: Sequence[Scores],
+    decided: frozenset[str],
+    rank: int,
+    pair: Sequence[BallotCandidate],
+) -> Place:
+    candidate = pair[0]
+    if candidate.rejected is not None:
+        reason = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
+        return Place(rank=rank, candidate=candidate, by=REJECTED, explain=lambda: reason)
+    if len(pair) == 1:
+        return Place(
+            rank=rank, candidate=candidate, by="only" if rank == 1 else "last", explain=str
+        )
+    other = pair[1]
+    if other.rejected is not None or candidate.ruled != other.ruled:
+        by, reason = (
+            "ruling",
+            "the operator chose this candidate or ruled out the next candidate",
+        )
+        if other.rejected is not None:
+            by, reason = NEXT_REJECTED, "the next candidate is rejected"
+        return Place(rank=rank, candidate=candidate, by=by, explain=lambda: reason)
+    if candidate.id in decided and other.id not in decided:
+        reason = _DECIDED_REASON
+        return Place(rank=rank, candidate=candidate, by=str(stages[0]), explain=lambda: reason)
+    return _place_by_scores(stages, scores, rank, candidate, other)
+
+
+def _place_by_scores(
+    stages: Sequence[Stage],
+    scores: Sequence[Scores],
+    rank: int,
+    candidate: BallotCandidate,
+    other: BallotCandidate,
+) -> Place:
+    """Return the place of `candidate`, with the first stage that ranks it above `other`."""
+    for stage, score in zip(stages, scores, strict=True):
+        if score.keys[candidate.id] != score.keys[other.id]:
+            if stage.rule.name == "checks" and is_untrusted(other) and not is_untrusted(candidate):
+                return Place(
+                    rank=rank, candidate=candidate, by="trust", explain=lambda: _TRUST_REASON
+                )
+            explain = partial(_format_score_comparison, score, candidate, other)
+            return Place(rank=rank, candidate=candidate, by=str(stage), explain=explain)
+    same = candidate.result == other.result
+    reason = (
+        "identical to the next candidate"
+        if same
+        else "tied with the next candidate, so the order is random"
+    )
+    return Place(rank=rank, candidate=candidate, by="lot", explain=lambda: reason)
+
+
+def _format_score_comparison(
+    score: Scores, candidate: BallotCandidate, other: BallotCandidate
+) -> str:
+    first, second = score.describe(candidate), score.describe(other)
+    return first if first == second else f"{first} vs. {second}"
+
+
+def _explain_first_rank(
+    contenders: Sequence[BallotCandidate],
+    status: Status,
+    places: Sequence[Place],
+    vote_scores: Scores,
+) -> str:
+    """Return a sentence that explains why the first candidate ranks first."""
+    first = places[0]
+    candidate, tests = first.candidate, format_test_summary(first.candidate)
+    if first.by in {"ruling", RULED_OUT} and first.reason.startswith("the operator"):
+        return f"{first.reason[0].upper()}{first.reason[1:]}"
+    if status == "failing":
+        return _explain_why_no_winner(places)
+    if status in {"decided", "contested"}:
+        return f"{status.capitalize()}: {first.reason or _DECIDED_REASON}"
+    if first.by in _UNCONTESTED_LABELS:
+        return f"{_UNCONTESTED_LABELS[first.by]}, by {candidate.name}: {tests}"
+    # Skip identical candidates. What matters is why the last of them ranks above the others.
+    pairs = pairwise(places)
+    last = next((a for a, b in pairs if a.candidate.result != b.candidate.result), places[-1])
+    if last.by in _RUNNER_UP_REASONS:
+        return _describe_lead(contenders, places, last, vote_scores)
+    label = get_rule_label(last.by)
+    return f"{candidate.name} leads{f' on {label}' if label else ''}: {last.reason}"
+
+
+def _explain_why_no_winner(places: Sequence[Place]) -> str:
+    first = places[0].candidate
+    verdict = first.verdict
+    if verdict and (verdict.awaits_review or not first.checks.failed):
+        return f"No candidate is accepted; the best is {first.name}'s ({format_verdict(verdict)})"
+    closest = f"the best is {first.name}'s"
+    if places[0].by == "lot":
+        closest = f"{first.name} and {places[1].candidate.name} are tied for best"
+    return f"No candidate passes the tests; {closest}: {format_test_summary(first)}"
+
+
+_UNCONTESTED_LABELS = {
+    "only": "The only candidate",
+    NEXT_REJECTED: "The only candidate that is not rejected",
+    ON_BRANCH: "Accepted by the merge queue",
+}
+
+
+def _describe_lead(
+    contenders: Sequence[BallotCandidate],
+    places: Sequence[Place],
+    last: Place,
+    vote_scores: Scores,
+) -> str:
+    """Describe the leader's test results and votes, and the deciding rule if those are tied.
+
+    `last` is the lowest-ranked candidate that is identical to the leader.
+    """
+    candidate, by = places[0].candidate, last.by
+    other = places[last.rank].candidate if last.rank < len(places) else None
+    text = f"{candidate.name} leads"
+    tallies = (tally for item in contenders for tally in item.votes)
+    has_votes = by in {"voices", "support"} or any(tally.ups or tally.downs for tally in tallies)
+    if candidate.checks != UNTESTED:
+        text = f"{text} with {format_test_summary(candidate)}"
+        if by == "checks" and other is not None:
+            text = f"{text}; next is {other.name} with {describe_test_result(other)}"
+        elif has_votes:
+            text = f"{text}, and is {vote_scores.describe(candidate)}"
+    else:
+        text += f", {vote_scores.describe(candidate)}" if has_votes else ""
+        if any(contender.checks != UNTESTED for contender in contenders):
+            text = f"{text}; tests: {format_test_summary(candidate)}"
+    if other and (drawback := _RUNNER_UP_REASONS[_name_deciding_rule(by, last.candidate, other)]):
+        text = f"{text}; {other.name}'s candidate {drawback}"
+    return text
+
+
+_RUNNER_UP_REASONS = {
+    "checks": "",
+    "support": "",
+    "advice": "ranks lower on a reviewer's advice",
+    "voices": "",
+    "trust": "is from an untrusted device",
+    "warnings": "is as good, but has more warnings",
+    "unflagged": "",
+    "rival_tests": "fails more of the other candidates' tests",
+    "similarity": "is as good, but further from the changes of other agents",
+    "agreement": "is as good, but other agents agree with it less",
+    "verified": "is as good, but no test proves it",
+    "record": "is as good, but ranks lower on the authors' track records",
+    "untrusted": "is as good, but untrusted devices favor it less",
+    "lot": "is as good, so the tie was broken at random",
+    "last": "",
+    NEXT_REJECTED: "",
+}
+"""The stages that weigh evidence, each with the phrase that describes a runner-up who loses."""
+
+
+def _compute_status(
+    ballot: Ballot, contenders: Sequence[BallotCandidate], decided: frozenset[str], *, forked: bool
+) -> Status:
+    contenders = [item for item in contenders if item.rejected is None]
+    if not contenders:
+        return "open"
+    # A ruling of "none so far" does not apply to candidates published after it.
+    has_unruled = any(item.ruled >= 0 for item in contenders)
+    ruled = {
+        item.candidate for item in ballot.rulings if item.candidate is not None or not has_unruled
+    }
+    settled = ruled | decided
+    if not settled:
+        failed = [item for item in contenders if has_failed(item)]
+        proven = [item for item in contenders if not is_untrusted(item)]
+        return "failing" if failed and failed == proven else "leading"
+    return "contested" if len(settled) > 1 or forked else "decided"

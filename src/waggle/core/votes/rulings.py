@@ -1,0 +1,223 @@
+"""Rulings: the operator's decisions, which override every ranking rule."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Mapping
+from typing import ClassVar
+
+from msgspec import Struct
+
+from waggle.base.utils.grouping import group_pairs
+from waggle.base.utils.sqlite import query_int
+from waggle.core.log.format.entry import Entry, Id
+from waggle.core.log.format.statements import SignedStatement
+from waggle.core.log.view.view import Tables, build_filter_sql, build_upsert_sql, encode_json_array
+from waggle.core.votes.candidate_entries import Text
+
+
+class Ruling(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
+    """The operator's choice of a candidate, signed with the operator's key. It overrides rules."""
+
+    KIND: ClassVar[str] = "ruling.make"
+    SEAL: ClassVar[str] = "waggle-ruling"
+    TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
+    REFS: ClassVar[tuple[str, ...]] = ("task", "candidate")
+    task: Id
+    candidate: Id | None = None
+    """None means that no candidate so far is good enough."""
+    reason: Text = ""
+
+    def get_bytes_to_sign(self, space: str) -> bytes:
+        """Return the bytes that the operator signs."""
+        fields = (space, self.task, self.candidate or "none", str(self.made), self.reason)
+        return "\n".join(("waggle ruling", *fields)).encode()
+
+
+class Rejection(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
+    """The operator's decision to reject a candidate. A later ruling for it lifts the rejection.
+
+    This is a separate entry kind. As a field of a ruling it would not be covered by the signature
+    that older versions check, and they would mistake it for an approval.
+    """
+
+    KIND: ClassVar[str] = "ruling.reject"
+    SEAL: ClassVar[str] = "waggle-rejection"
+    TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
+    REFS: ClassVar[tuple[str, ...]] = ("task", "candidate")
+    task: Id
+    candidate: Id
+    reason: Text = ""
+
+    def get_bytes_to_sign(self, space: str) -> bytes:
+        """Return the bytes that the operator signs."""
+        fields = (space, self.task, self.candidate, str(self.made), self.reason)
+        return "\n".join(("waggle rejection", *fields)).encode()
+
+
+SCHEMA = """
+CREATE TABLE ruling(task TEXT, operator TEXT, made INTEGER NOT NULL, id TEXT NOT NULL,
+  candidate TEXT, reason TEXT NOT NULL, PRIMARY KEY(task, operator)) WITHOUT ROWID;
+CREATE TABLE verdict(task TEXT, candidate TEXT, operator TEXT, made INTEGER NOT NULL,
+  rejects INTEGER NOT NULL, id TEXT NOT NULL, reason TEXT NOT NULL,
+  PRIMARY KEY(task, candidate, operator)) WITHOUT ROWID;
+CREATE TABLE past_decision(id TEXT PRIMARY KEY, task TEXT NOT NULL, candidate TEXT,
+  rejects INTEGER NOT NULL, made INTEGER NOT NULL, at INTEGER NOT NULL) WITHOUT ROWID;
+"""
+"""Each operator's latest decision on a task (`ruling`) and on a candidate (`verdict`), and every
+decision ever made, so that track records can be computed as they were at an earlier time.
+"""
+DIGESTS: Mapping[str, str] = {
+    "ruling": "SELECT * FROM ruling ORDER BY task, operator",
+    "verdict": "SELECT * FROM verdict ORDER BY task, candidate, operator",
+    "past_decision": "SELECT * FROM past_decision ORDER BY id",
+}
+SANDBOX_VIEWS_SQL = """
+CREATE TEMP VIEW ruling AS SELECT * FROM main.ruling
+  WHERE candidate IN (SELECT value FROM json_each(results()));
+CREATE TEMP VIEW verdict AS SELECT * FROM main.verdict
+  WHERE candidate IN (SELECT value FROM json_each(results()));
+"""
+"""An agent in a race sees only the rulings on its own candidates; see broker/permissions.py."""
+_UPSERT_RULING = build_upsert_sql(
+    "ruling", "task, operator", "made, id, candidate, reason", order_columns="made, id"
+)
+_UPSERT_CANDIDATE_DECISION = build_upsert_sql(
+    "verdict",
+    "task, candidate, operator",
+    "made, rejects, id, reason",
+    order_columns="made, rejects, id",
+)
+
+
+class RulingInForce(Struct, frozen=True):
+    """A ruling in force: the candidate (None if none is good enough), reason, operator and time."""
+
+    candidate: str | None
+    reason: str
+    operator: str
+    made: int
+
+
+def fold_rulings(tables: Tables, entries: Iterable[tuple[Entry, Ruling | Rejection]]) -> set[str]:
+    """Store the decisions that an operator of this store signed, and return their tasks."""
+    tasks = set()
+    for entry, body in entries:
+        if not tables.is_signed_by_operator(body, body.get_bytes_to_sign(tables.space)):
+            continue
+        tasks.add(body.task)
+        rejects = int(isinstance(body, Rejection))
+        tables.db.execute(
+            "INSERT OR IGNORE INTO past_decision VALUES(?,?,?,?,?,?)",
+            (entry.id, body.task, body.candidate, rejects, body.made, entry.at),
+        )
+        if isinstance(body, Ruling):
+            row = (body.task, body.operator, body.made, entry.id, body.candidate, body.reason)
+            tables.db.execute(_UPSERT_RULING, row)
+        if body.candidate is not None:
+            key = (body.task, body.candidate, body.operator)
+            tables.db.execute(
+                _UPSERT_CANDIDATE_DECISION, (*key, body.made, rejects, entry.id, body.reason)
+            )
+    return tasks
+
+
+def list_for_task(db: sqlite3.Connection, task: str) -> list[RulingInForce]:
+    """Return each operator's latest ruling on a task, newest first. The first one applies.
+
+    Rulings for a candidate that was later rejected are left out.
+    """
+    rows = db.execute(
+        "SELECT candidate, reason, operator, made FROM ruling WHERE task = ?"
+        " ORDER BY made DESC, operator DESC",
+        (task,),
+    )
+    rejected_candidates = get_rejections(db, task)
+    return [
+        ruling
+        for ruling in (RulingInForce(*row) for row in rows)
+        if ruling.candidate not in rejected_candidates
+    ]
+
+
+def get_rejections(db: sqlite3.Connection, task: str) -> dict[str, RulingInForce]:
+    """Return the rejected candidates of a task, each with the decision that rejected it.
+
+    The latest decision of any operator applies. If two have the same time, the rejection wins.
+    """
+    rows = db.execute(
+        "SELECT rejects, candidate, reason, operator, made FROM verdict WHERE task = ?"
+        " ORDER BY made, rejects, operator",
+        (task,),
+    )
+    latest = {candidate: (rejects, candidate, *rest) for rejects, candidate, *rest in rows}
+    return {
+        candidate_id: RulingInForce(*fields)
+        for candidate_id, (rejects, *fields) in latest.items()
+        if rejects
+    }
+
+
+def get_rejection_times(
+    db: sqlite3.Connection, tasks: Iterable[str] | None = None
+) -> dict[str, int]:
+    """Return every rejected candidate with the time of its rejection in milliseconds."""
+    condition, ids = build_filter_sql("task", tasks)
+    rows = db.execute(f"SELECT DISTINCT task FROM verdict WHERE rejects AND {condition}", (ids,))
+    return {
+        candidate: rejection.made
+        for (task,) in rows.fetchall()
+        for candidate, rejection in get_rejections(db, task).items()
+    }
+
+
+def get_latest_decision_time(db: sqlite3.Connection, task: str) -> int:
+    """Return the time of the latest decision on a task in milliseconds, or 0 if there is none."""
+    return query_int(
+        db,
+        "SELECT max(made) FROM (SELECT made FROM ruling WHERE task = ?1"
+        " UNION ALL SELECT made FROM verdict WHERE task = ?1)",
+        task,
+    )
+
+
+class PastDecision(Struct, frozen=True):
+    """A ruling or a rejection, which a later one may have replaced."""
+
+    candidate: str | None
+    rejects: int
+    made: int
+
+
+def read_past_decisions(db: sqlite3.Connection, until: int) -> dict[str, list[PastDecision]]:
+    """Return the decisions that were logged up to the timestamp `until` by task, oldest first."""
+    query = """SELECT task, candidate, rejects, made FROM past_decision WHERE at <= ?
+      ORDER BY made, rejects, id"""
+    return group_pairs((task, PastDecision(*row)) for task, *row in db.execute(query, (until,)))
+
+
+def list_tasks_rejected_since(db: sqlite3.Connection, since_ms: int) -> set[str]:
+    """Return the tasks of which one or all candidates were rejected since `since_ms`."""
+    query = """SELECT task FROM ruling WHERE made >= ?1 AND candidate IS NULL
+        UNION SELECT task FROM verdict WHERE made >= ?1 AND rejects"""
+    return {task for (task,) in db.execute(query, (since_ms,))}
+
+
+def filter_tasks_with_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return those of `tasks` that have a ruling or a decision on one of their candidates."""
+    query = "SELECT task FROM json_each(?) JOIN verdict ON task = value"
+    return filter_tasks_with_rulings(db, tasks) | {
+        task for (task,) in db.execute(query, (encode_json_array(tasks),))
+    }
+
+
+def filter_tasks_with_rulings(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return those of `tasks` that have a ruling."""
+    query = "SELECT task FROM json_each(?) JOIN ruling ON task = value"
+    return {task for (task,) in db.execute(query, (encode_json_array(tasks),))}
+
+
+def find_rejection(db: sqlite3.Connection, task: str, candidate: str) -> RulingInForce | None:
+    """Return the operator's rejection of `candidate`, or else of all candidates of its `task`."""
+    blanket = (ruling for ruling in list_for_task(db, task) if not ruling.candidate)
+    return get_rejections(db, task).get(candidate) or next(blanket, None)

@@ -1,0 +1,218 @@
+"""Verdicts: whether a candidate completes its task, with the evidence, as stored in the log.
+
+`testrunner/verdicts` decides them. A worker publishes the verdict inside the candidate's own
+entry, so no device ever sees one without the other. `race`, `combine` and `check` test a candidate
+after it is published and append a `candidate.verdict` entry.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Annotated, ClassVar, Literal
+
+import msgspec
+from msgspec import Meta
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_test_names
+from waggle.core.log.format.entry import Body, Count, Entry, Id
+from waggle.core.log.view.view import Tables, build_upsert_sql, encode_json_array
+
+OPENED_BY_TASK = "--work"
+"""In place of a reviewer's name: the task allows the candidate's edits to tests."""
+NO_PROOF_REASON = "no test fails without this change"
+NAMES_MAX = 20
+"""A verdict lists at most this many tests, files or packages of each kind."""
+NAME_CHARS_MAX = 200
+REASON_CHARS_MAX = 1000
+
+VerdictKind = Literal[
+    "verified", "unverified", "no_code_change", "needs_review", "needs_input", "failed"
+]
+Names = Annotated[
+    tuple[Annotated[str, Meta(max_length=NAME_CHARS_MAX)], ...], Meta(max_length=NAMES_MAX)
+]
+Reason = Annotated[str, Meta(max_length=REASON_CHARS_MAX)]
+
+
+class Verdict(Model, frozen=True, kw_only=True):
+    """Whether a candidate does its task, and the evidence for that."""
+
+    kind: VerdictKind
+    reason: Reason = ""
+    """One sentence that explains `kind`."""
+    proving_tests: Names = ()
+    """Tests that pass with the change, and fail or do not build without it."""
+    changed_expectations: Names = ()
+    """Existing tests that fail, vanish or are skipped because of the change."""
+    failing_tests: Names = ()
+    """Tests that fail with the change and count against it."""
+    broken_tests: Names = ()
+    """Existing tests that pass without the change and, as they were written, fail with it."""
+    already_failing: Names = ()
+    """Tests that fail both with and without the change."""
+    edited_tests: Names = ()
+    """Existing test files that the candidate edits or deletes."""
+    added_packages: Names = ()
+    """Dependencies that the candidate adds."""
+    stray_files: Names = ()
+    """New files that look like leftovers, such as backups, scratch scripts and logs."""
+    test_count_change: Annotated[int, Meta(ge=-(2**31), le=2**31)] | None = None
+    """How many more tests run than on the start commit; None if that was not measured."""
+    counted_with: Reason = ""
+    """The digest of the queue's test commands, if that number was measured with them."""
+    approved_by: Reason = ""
+    """The reviewer agent that approved it, or `--work` if the task allows these edits."""
+    flaky_tests: Names = ()
+    """Tests that failed and then passed on the same tree. They neither prove nor fail a change."""
+    caveats: Names = ()
+    """What the test runs could not show, such as a changed file that no test loaded."""
+    shares_target_failure: bool = False
+    """Whether it failed only on what the target fails too, so that a retry would not help."""
+    proves_only_build: bool = False
+    """Whether `proving_tests` do not build without the change, as opposed to failing."""
+    is_untested: bool = False
+    """Whether it needs review because tests did not run on it, or did not see its change."""
+    commands: Names = ()
+    """The test commands that ran on the candidate. Earlier versions did not record them."""
+    skipped_commands: Names = ()
+    """The test commands that did not run on it, because it changes none of their paths."""
+    unexcused_failures: Names = ()
+    """Names or globs of the tests that fail on the target, perhaps because of the set-up.
+
+    They could not check the change, so it waits for a person unless `known_failures` lists them.
+    """
+    is_review_owed: bool | None = None
+    """Whether the reviewer has yet to be asked. None unless the queue put off its review."""
+    extended_tests: Names = ()
+    """Those of `edited_tests` that only gained tests."""
+    tests_ran: Count = 0
+    """How many tests ran on the candidate; 0 if that was not recorded."""
+    tests_failed: Count = 0
+
+    @property
+    def rewritten_tests(self) -> tuple[str, ...]:
+        """The existing test files in which the candidate does more than add tests."""
+        return tuple(path for path in self.edited_tests if path not in self.extended_tests)
+
+    @property
+    def is_accepted(self) -> bool:
+        """Whether the candidate may land without the operator's approval."""
+        if self.kind == "needs_review":
+            return bool(self.approved_by)
+        return self.kind in {"verified", "unverified", "no_code_change"}
+
+    @property
+    def awaits_review(self) -> bool:
+        """Whether only a missing approval keeps the candidate from being accepted."""
+        return self.kind == "needs_review" and not self.approved_by
+
+
+def format_verdict_label(verdict: Verdict) -> str:
+    """Return the verdict's name as users read it, such as `no code change`."""
+    if verdict.kind == "needs_review" and verdict.approved_by:
+        return "reviewed"
+    return verdict.kind.replace("_", " ")
+
+
+def format_verdict(verdict: Verdict) -> str:
+    """Return the verdict's name and reason on one line."""
+    label = format_verdict_label(verdict)
+    return f"{label}: {verdict.reason}" if verdict.reason else label
+
+
+def format_proof_label(verdict: Verdict) -> str:
+    """Return what introduces the `proving_tests` of `verdict`."""
+    return "does not build without it" if verdict.proves_only_build else "proven by"
+
+
+def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterator[str]:
+    """Yield one line for each kind of evidence in `verdict`, with at most `names_max` names."""
+    groups = (
+        (format_proof_label(verdict), verdict.proving_tests),
+        ("changed expectations", verdict.changed_expectations),
+        ("failing tests", verdict.failing_tests),
+        ("already failing", verdict.already_failing),
+        ("flaky tests", verdict.flaky_tests),
+        ("edited test files", verdict.rewritten_tests),
+        ("added tests to", verdict.extended_tests),
+    )
+    yield from (
+        f"{title}: {_format_stored_names(names, names_max)}" for title, names in groups if names
+    )
+    yield from iter_warning_lines(verdict, names_max)
+    if verdict.approved_by:
+        yield format_approval(verdict)
+
+
+def iter_warning_lines(verdict: Verdict, names_max: int) -> Iterator[str]:
+    """Yield the part of the evidence that even a list of changes must show."""
+    if verdict.added_packages:
+        yield f"added packages: {_format_stored_names(verdict.added_packages, names_max)}"
+    if verdict.stray_files:
+        yield f"stray files: {_format_stored_names(verdict.stray_files, names_max)}"
+    yield from (f"caveat: {caveat}" for caveat in verdict.caveats[:names_max])
+
+
+def format_approval(verdict: Verdict) -> str:
+    """Return the line of evidence that names the agent or the option that approved a candidate."""
+    kind = "an option of the task" if verdict.approved_by == OPENED_BY_TASK else "an agent"
+    return f"approved by: {verdict.approved_by} ({kind})"
+
+
+def _format_stored_names(names: tuple[str, ...], names_max: int) -> str:
+    """List `names` without claiming a total if the verdict could not store all of them."""
+    if len(names) < NAMES_MAX:
+        return format_test_names(names, names_max)
+    shown = format_test_names(names[:names_max], names_max)
+    hidden = len(names) - names_max
+    return f"{shown} and at least {hidden} more" if hidden > 0 else f"{shown} and possibly more"
+
+
+class VerdictRecord(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """The verdict on a candidate that was tested after it was published."""
+
+    KIND: ClassVar[str] = "candidate.verdict"
+    REFS: ClassVar[tuple[str, ...]] = ("candidate",)
+    candidate: Id
+    verdict: Verdict
+
+
+SCHEMA = """
+CREATE TABLE candidate_verdict(candidate TEXT, replica TEXT, verdict TEXT NOT NULL,
+  at INTEGER NOT NULL, PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
+"""
+DIGESTS: Mapping[str, str] = {
+    "candidate_verdict": "SELECT * FROM candidate_verdict ORDER BY candidate, replica"
+}
+_UPSERT = build_upsert_sql("candidate_verdict", "candidate, replica", "verdict, at")
+_decode_verdict = msgspec.json.Decoder(Verdict).decode
+
+
+def store_verdict(tables: Tables, entry: Entry, candidate: str, verdict: Verdict) -> None:
+    """Fold the verdict on `candidate` that `entry` carries; each device's latest one is kept."""
+    encoded = msgspec.json.encode(verdict).decode()
+    tables.db.execute(_UPSERT, (candidate, entry.replica, encoded, entry.at))
+
+
+def read_verdicts(
+    db: sqlite3.Connection, candidates: Iterable[str], trusted: Iterable[str]
+) -> dict[str, Verdict]:
+    """Return the latest verdict by a `trusted` device for each of `candidates` that has one.
+
+    Devices that have not synced can both give an owed review. A rejection by either one stands.
+    """
+    rows = db.execute(
+        "SELECT candidate, replica, verdict FROM json_each(?) AS wanted"
+        " JOIN candidate_verdict ON candidate = wanted.value ORDER BY at, replica",
+        (encode_json_array(candidates),),
+    )
+    trusted = frozenset(trusted)
+    verdicts: dict[str, Verdict] = {}
+    for candidate, replica, verdict in rows:
+        earlier = verdicts.get(candidate)
+        is_final = earlier and earlier.kind == "failed" and earlier.is_review_owed is False
+        if replica in trusted and not is_final:
+            verdicts[candidate] = _decode_verdict(verdict)
+    return verdicts

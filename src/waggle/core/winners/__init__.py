@@ -1,0 +1,8 @@
+"""The ranking and the chosen answer of a task. Both are functions of entries and trust alone.
+
+leaderboard     reads a task's ballot and ranks its candidates
+chosen_answers  reads the answers to a question, and which one is chosen
+chosen_digests  one reader's use of the digests that the view keeps for earlier questions
+text_versions   which version of its task's text a candidate was made for
+answer_states   records a choice, and the state that follows from it for older versions
+"""

@@ -1,0 +1,186 @@
+"""Record which answer is chosen, and the state of its task, which lists and older versions read."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Iterable
+
+from msgspec.structs import replace
+
+from waggle.base.utils.ids import get_writer_replica
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import fields
+from waggle.core.state.fences import update_fences
+from waggle.core.state.question_terms import is_counted
+from waggle.core.state.task_entries import TaskEdit, encode_field_value
+from waggle.core.state.task_lists import list_dependent_questions
+from waggle.core.state.tasks import Task, list_answer_tasks, list_tasks_by_id, read_task_fields
+from waggle.core.state.voters import parse_task_rule
+from waggle.core.votes import candidates, outcome
+from waggle.core.votes.answer_rule import RuleProposal
+from waggle.core.votes.ballot import BallotCandidate, read_ballot
+from waggle.core.votes.question_records import COUNTER_NAME
+from waggle.core.votes.votes import Vote
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.workqueue.records.branch import ResultChosen
+
+_COUNTER = Agent(name=COUNTER_NAME)
+_BOOKKEEPER = Agent(name=f"{fields.WORKER_NAME_PREFIX}answers")
+"""Under any other name than a worker's, a state would count as a person's decision."""
+
+
+def choose_answer(
+    space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
+) -> BallotCandidate:
+    """Record the choice that the rule has made in `proposal`, and return the answer."""
+    answer = record_choice(space, task, proposal, by)
+    record_state_after_evidence(space, task.id)
+    return answer
+
+
+def choose_answer_of_step(space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent) -> None:
+    """Do as `choose_answer` for a question with a lead, without reading it again in between.
+
+    The caller must read it afterwards and call `record_state_after_evidence`, because another
+    choice may have come first.
+    """
+    edit = None
+    if not task.body.review:  # nothing else can hold the count's choice
+        edit = _build_state_edit(space, task, proposal.conclusions[0].first.id)
+    record_choice(space, task, proposal, by)
+    if edit:
+        space.append(Draft(body=edit), _BOOKKEEPER)
+        update_fences(space, [task.id])
+
+
+def record_choice(
+    space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
+) -> BallotCandidate:
+    """Write only the choice, and return its answer."""
+    answer = proposal.conclusions[0].first if task.body.lead else _rank_first(space, task, proposal)
+    if is_counted(task.body):
+        vote = Vote(candidate=answer.id, score=100, reason=proposal.reason or None, raced=True)
+        space.append(Draft(body=vote), _COUNTER)
+    else:
+        space.append(Draft(body=ResultChosen(candidate=answer.id)), by)
+    return answer
+
+
+def _rank_first(space: LocalSpace, task: Task, proposal: RuleProposal) -> BallotCandidate:
+    """Return the answer that the rule of `task` ranks first among the conclusions in `proposal`."""
+    contenders = [answer for item in proposal.conclusions for answer in item.answers]
+    if len(contenders) == 1:
+        return contenders[0]
+    db = space.refresh_view()
+    ballot = read_ballot(db, task.id, get_trusted_replicas(db, space.replica), space.replica)
+    weighted = tuple(
+        replace(ballot.get_candidate(answer.id), result=answer.result) for answer in contenders
+    )
+    ranked = outcome.rank_candidates(
+        replace(ballot, candidates=weighted, rulings=()), parse_task_rule(task.body)
+    )
+    return ranked.places[0].candidate
+
+
+def record_states_after_write(space: LocalSpace, tasks: Collection[str]) -> None:
+    """Mark `tasks` as done or open again, and the questions after them as far as those change."""
+    with space.lift_view_filter():
+        # The caller may have stored a state itself, so an unchanged one proves nothing.
+        dependents = list_dependent_questions(space.refresh_view(), tasks)
+    _record_changed_states(space, {*tasks, *dependents})
+
+
+def record_state_after_evidence(
+    space: LocalSpace, task: str, reader: AnswerReader | None = None
+) -> None:
+    """Do as `record_states_after_write` after a vote, a check or a choice on the question `task`.
+
+    No other question is read unless its answer changes. A current `reader` saves reading it again.
+    """
+    _record_changed_states(space, {task}, reader)
+
+
+def _record_changed_states(
+    space: LocalSpace, pending: set[str], reader: AnswerReader | None = None
+) -> None:
+    visited = set(pending)
+    edits: list[TaskEdit] = []
+    with space.lift_view_filter():
+        db = space.refresh_view()
+        while questions := _list_wanted_questions(space, pending):
+            reader = reader or AnswerReader(space)
+            new_edits = _build_state_edits(space, reader, questions)
+            edits += new_edits
+            pending = list_dependent_questions(db, [edit.task for edit in new_edits]) - visited
+            visited |= pending
+    if edits:
+        space.append_all([Draft(body=edit) for edit in edits], _BOOKKEEPER)
+        update_fences(space, [edit.task for edit in edits])
+
+
+def _list_wanted_questions(space: LocalSpace, ids: Iterable[str]) -> list[Task]:
+    tasks = list_tasks_by_id(space.view.db, sorted(ids))
+    return [
+        task
+        for task in tasks
+        if task.body.wants_answer and task.visible and task.state != "dropped"
+    ]
+
+
+def record_answer_states(space: LocalSpace, settled: Container[str] = ()) -> bool:
+    """Mark all questions as done or as open again, and return whether anything was written.
+
+    The `settled` tasks are known to need neither.
+    """
+    with space.lift_view_filter():
+        reader = AnswerReader(space)
+        edits = _build_state_edits(space, reader, list_answer_tasks(space.refresh_view(), settled))
+    if edits:
+        space.append_all([Draft(body=edit) for edit in edits], _BOOKKEEPER)
+    has_written_fences = update_fences(space)
+    return has_written_fences or bool(edits)
+
+
+def _build_state_edits(
+    space: LocalSpace, reader: AnswerReader, questions: Iterable[Task]
+) -> list[TaskEdit]:
+    edits = []
+    for task in questions:
+        chosen = reader.read_decision(task).chosen
+        if edit := _build_state_edit(space, task, chosen.id if chosen else None):
+            edits.append(edit)
+    return edits
+
+
+def _build_state_edit(space: LocalSpace, task: Task, chosen: str | None) -> TaskEdit | None:
+    """Return the edit that stores `chosen` as the result of `task`, if this device should."""
+    db = space.refresh_view()
+    task_fields = read_task_fields(db, task.id, "state")
+    state = task_fields["state"]
+    stored = fields.get_task_state_candidate(task_fields)
+    is_closed_by_hand = task.state == "done" and stored is None
+    if is_closed_by_hand or (stored == chosen and not state.has_conflict):
+        return None
+    if stored and not chosen and not _can_judge_result(space, task, stored, state.latest_head.by):
+        return None
+    edit = TaskEdit(
+        task=task.id,
+        over=tuple(head.id for head in state.heads),
+        state="done" if chosen else "open",
+        result=chosen,
+    )
+    # Devices that trust different ones can disagree. Insisting would fill both logs.
+    history = fields.list_field_history(db, task.id, "state")
+    own = [write for write in history if write.by == f"{space.replica}/{_BOOKKEEPER.name}"]
+    value = encode_field_value(edit, "state")
+    return None if [write.value for write in own[:2]] == [value, value] else edit
+
+
+def _can_judge_result(space: LocalSpace, task: Task, result: str, writer: str) -> bool:
+    """Return whether this device has `result`, and trusts its author and the `writer` of it."""
+    db = space.refresh_view()
+    if result not in candidates.get_ids_by_number(db, task.id).values():
+        return False
+    devices = map(get_writer_replica, (writer, candidates.get_origin(db, result).author))
+    return get_trusted_replicas(db, space.replica).issuperset(devices)

@@ -1,0 +1,357 @@
+"""Read the answers to tasks from the log. votes/answer_choice.py says which one is chosen."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.view.digest_cache import CachedDigest
+from waggle.core.log.view.pools import filter_enrolled
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import prompts, question_terms, voters
+from waggle.core.state.answers import list_relying_tasks
+from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.votes import answer_choice, candidates, checks, outcome, question_records, votes
+from waggle.core.votes.answer_choice import ANSWER_FILE, AnswerDecision, AnswerEvidence, is_answer
+from waggle.core.votes.answer_tally import Tally, count_answers
+from waggle.core.votes.ballot import Ballot, BallotCandidate, read_ballot
+from waggle.core.winners.chosen_digests import ChosenDigests, group_by_cycle
+from waggle.core.winners.text_versions import TextVersion
+from waggle.workqueue.records.branch import read_first_choices
+
+if TYPE_CHECKING:
+    from waggle.core.log.space import LocalSpace
+
+__all__ = ["AnswerDecision", "AnswerReader", "read_answer_text"]
+
+_NO_SCHEMA_APPLIED = "an older version of waggle made it without the question's schema"
+
+
+def read_answer_text(space: LocalSpace, candidate: BallotCandidate) -> str:
+    """Return the whole text of `candidate`, which is untrusted, or "" if it is not an answer.
+
+    Raise `not_found` if it is attached as a file that has not arrived.
+    """
+    if not is_answer(candidate):
+        return ""
+    content = msgspec.json.decode(candidate.content)
+    if isinstance(content, str):
+        return content
+    data = prompts.read_entry_file(space, candidate.author, candidate.at, ANSWER_FILE)
+    if not data:
+        raise WaggleError(
+            "not_found",
+            f"the text of answer {shorten_id(candidate.id)} has not been synced yet",
+            "Run `waggle sync` on its author's device, and then here.",
+        )
+    return data.decode(errors="replace")
+
+
+class AnswerReader:
+    """Reads decisions and remembers them, so use a new one after the log has changed."""
+
+    def __init__(self, space: LocalSpace) -> None:
+        self._space = space
+        self._db = space.refresh_view()
+        self._trusted = get_trusted_replicas(self._db, space.replica)
+        self._decisions: dict[str, AnswerDecision] = {}
+        self._versions: dict[str, TextVersion] = {}
+        self._contested: set[str] = set()
+        """The questions for which different answers were chosen."""
+        self._circular: dict[str, frozenset[str]] = {}
+        """For a question, its dependencies that also depend on it."""
+        self._digests: ChosenDigests | None = None
+
+    @cached_property
+    def _uninvited(self) -> frozenset[str]:
+        """The trusted devices that may decide. An invited one could act under any name."""
+        return self._trusted - filter_enrolled(self._db, self._trusted)
+
+    def read_decision(self, task: Task) -> AnswerDecision:
+        """Return the state of the answers to `task`. It is empty if the task wants a change."""
+        if not task.body.wants_answer:
+            return AnswerDecision()
+        if task.id not in self._decisions:
+            self._decide(task, self.read_text_version(task))
+        return self._decisions[task.id]
+
+    def read_digest(self, task: Task) -> CachedDigest:
+        """Return the digest of the answer to the question `task`, without reading it if known."""
+        digests = self._open_digests()
+        known = digests.find(task.id) or self._compute_digests(digests, task)
+        digests.save()
+        return known
+
+    def list_given_answers(self, task: Task) -> list[tuple[Task, BallotCandidate]]:
+        """Return each dependency of `task` that a text has completed, with that text."""
+        given = []
+        for dependency in list_tasks_by_id(self._db, task.body.depends):
+            answer = self.read_decision(dependency).chosen
+            if not dependency.body.wants_answer and (named := self._find_named_result(dependency)):
+                texts = filter(is_answer, self._read_ballot(dependency).candidates)
+                answer = next((text for text in texts if text.id == named[0]), None)
+            if answer is not None:
+                given.append((dependency, answer))
+        return given
+
+    def list_underlying_answers(self, task: Task) -> list[str]:
+        """Return the chosen answers of the direct and indirect dependencies of `task`."""
+        dependencies = self._list_in_dependency_order(task, lambda _task: True)[:-1]
+        decisions = map(self.read_decision, dependencies)
+        return [decision.chosen.id for decision in decisions if decision.chosen]
+
+    def read_text_version(self, task: Task) -> TextVersion:
+        """Return the current version of the text of `task`."""
+        known = self._versions.get(task.id)
+        if known is None or known.task != task:
+            known = self._versions[task.id] = self._read_text_version(task)
+        return known
+
+    def _read_text_version(self, task: Task) -> TextVersion:
+        questions = self._list_unknown_questions(task)
+        if self._digests is None:
+            return TextVersion(self._space, task, ())
+        for question in questions:
+            self._compute_digests(self._digests, question)
+        version = self._build_text_version(self._digests, task)
+        self._digests.save()
+        return version
+
+    # --- earlier questions -----------------------------------------------------------------------
+
+    def _open_digests(self) -> ChosenDigests:
+        """Return the stored digests, after reading again what new entries may have changed."""
+        if self._digests is None:
+            digests = ChosenDigests(self._space, self._db, (self._trusted, self._uninvited))
+            self._digests = digests
+            for suspect in list_tasks_by_id(self._db, digests.suspects):
+                self._compute_digests(digests, suspect)
+            if digests.discard_changed():
+                self._decisions.clear()  # some were read with digests that are now outdated
+        return self._digests
+
+    def _list_unknown_questions(self, task: Task) -> list[Task]:
+        """Return the questions that `task` directly depends on and whose digests are unknown."""
+        if not task.body.depends:
+            return []
+        digests = self._open_digests()
+        unknown = [item for item in task.body.depends if digests.find(item) is None]
+        return [item for item in list_tasks_by_id(self._db, unknown) if item.body.wants_answer]
+
+    def _compute_digests(self, digests: ChosenDigests, task: Task) -> CachedDigest:
+        """Read the question `task` after the unknown ones before it."""
+
+        def is_unknown(item: Task) -> bool:
+            return item.body.wants_answer and digests.find(item.id) is None
+
+        for group in group_by_cycle(self._list_in_dependency_order(task, is_unknown)):
+            members = frozenset(question.id for question in group)
+            for question in group:
+                self._circular[question.id] = members.intersection(question.body.depends)
+                digests.put(question.id, self._compute_digest(digests, question))
+        return digests.find(task.id) or CachedDigest("")
+
+    def _compute_digest(self, digests: ChosenDigests, question: Task) -> CachedDigest:
+        version = self._build_text_version(digests, question)
+        decision = self._decisions.get(question.id) or self._decide(question, version)
+        depends = question.body.depends
+        unknown = {item for item in depends if digests.find(item) is None}
+        absent = unknown - {item.id for item in list_tasks_by_id(self._db, sorted(unknown))}
+        # No entry names a question when its dependency or its prompt's file arrives, when an edit
+        # elsewhere ends its cycle, or when a change lands that relied on one of its choices.
+        is_volatile = (
+            bool(absent or self._circular[question.id])
+            or question.id in self._contested
+            or prompts.is_cut_short(prompts.load_full_prompt(self._space, question))
+        )
+        arrived = " ".join(item for item in depends if item not in absent)
+        return CachedDigest(decision.chosen.result if decision.chosen else "", is_volatile, arrived)
+
+    def _build_text_version(self, digests: ChosenDigests, task: Task) -> TextVersion:
+        # If answers were passed around a cycle, the result would depend on where reading starts.
+        circular = self._circular.get(task.id, ())
+        known = [digests.find(item) for item in task.body.depends if item not in circular]
+        answers = tuple(item.digest for item in known if item and item.digest)
+        return TextVersion(self._space, task, answers)
+
+    def _list_in_dependency_order(self, task: Task, follows: Callable[[Task], bool]) -> list[Task]:
+        """Return `task` after its dependencies, leaving out what `follows` refuses.
+
+        This does not recurse, because a chain can be long, and dependencies can form a cycle.
+        """
+        ordered: list[Task] = []
+        visited: set[str] = set()
+        stack = [(task, False)]
+        while stack:
+            current, is_expanded = stack.pop()
+            if is_expanded:
+                ordered.append(current)
+            elif current.id not in visited and follows(current):
+                visited.add(current.id)
+                stack.append((current, True))
+                stack += [
+                    (item, False) for item in list_tasks_by_id(self._db, current.body.depends)
+                ]
+        return ordered
+
+    # --- one question ----------------------------------------------------------------------------
+
+    def _decide(self, task: Task, version: TextVersion) -> AnswerDecision:
+        evidence = AnswerEvidence(
+            answers=(),
+            task=task.id,
+            needs_approval=task.body.review,
+            electorate=question_terms.list_named_voters(task.body),
+            terms=question_terms.read_terms(task.body),
+        )
+        if candidates.exist_for_task(self._db, task.id):
+            evidence = self._add_evidence(evidence, task, version)
+        decision = self._decisions[task.id] = answer_choice.decide_answer(evidence)
+        return decision
+
+    def _read_ballot(self, task: Task) -> Ballot:
+        # Named voters decide by the task's rule, which may refer to tests.
+        has_voters = bool(question_terms.list_named_voters(task.body))
+        return read_ballot(
+            self._db,
+            task.id,
+            self._trusted,
+            self._space.replica,
+            with_track_records=False,
+            with_tests=has_voters,
+        )
+
+    def _add_evidence(
+        self, evidence: AnswerEvidence, task: Task, version: TextVersion
+    ) -> AnswerEvidence:
+        outdated = version.find_outdated_candidates()
+        ballot = self._read_ballot(task)
+        current = [item for item in ballot.candidates if item.id not in outdated]
+        approved, approved_ms = self._find_approval(task, ballot)
+        malformed = _find_malformed_samples(task, current, approved)
+        texts = [item for item in current if is_answer(item) and item.id not in malformed]
+        texts = answer_choice.drop_rejected_answers(ballot, texts)
+        chosen_at, reasons = self._read_choices(task, [item.id for item in texts])
+        elected = self._find_elected_answers(task, ballot) if evidence.electorate else frozenset()
+        samples = [
+            item
+            for item in ballot.current
+            if item.id not in outdated and get_writer_replica(item.author) in self._trusted
+        ]
+        # An author cannot replace an answer once it is chosen.
+        standing = {approved, *elected, *reasons, *(item.id for item in samples)}
+        for item in texts:
+            if item.id in chosen_at and get_writer_replica(item.author) in self._trusted:
+                standing.add(item.id)
+        answers = tuple(item for item in texts if item.id in standing)
+        return msgspec.structs.replace(
+            evidence,
+            answers=answers,
+            approved=approved,
+            approved_ms=approved_ms,
+            elected=elected,
+            chosen_at=chosen_at,
+            reasons=reasons,
+            relied_on_by=self._find_reliance(task, {*elected, *chosen_at}, answers),
+            malformed=malformed,
+            tally=self._read_tally(version, answers, samples, {item.id for item in current}),
+        )
+
+    def _read_choices(self, task: Task, ids: list[str]) -> tuple[dict[str, int], dict[str, str]]:
+        """Return when each chosen one of the answers `ids` was chosen, and the count's reasons."""
+        if not question_terms.is_counted(task.body):
+            return read_first_choices(self._db, ids, self._trusted), {}
+        # An older version records a choice without regard to the terms, so that one is ignored.
+        choices = question_records.read_counted_choices(self._db, ids, self._uninvited)
+        times = {answer: choice.at for answer, choice in choices.items()}
+        return times, {answer: choice.reason for answer, choice in choices.items()}
+
+    def _find_reliance(
+        self, task: Task, choices: Collection[str], answers: Sequence[BallotCandidate]
+    ) -> dict[str, str]:
+        """Return a task that has relied on each of `choices`, if there are several."""
+        if len(choices) < 2:
+            return {}
+        if len({answer.result for answer in answers if answer.id in choices}) > 1:
+            self._contested.add(task.id)
+        relied_on_by = {}
+        for choice in choices:
+            if relying := list_relying_tasks(self._db, choice, self._trusted):
+                relied_on_by[choice] = relying[0]
+        return relied_on_by
+
+    def _read_tally(
+        self,
+        version: TextVersion,
+        answers: Sequence[BallotCandidate],
+        samples: Sequence[BallotCandidate],
+        current: set[str],
+    ) -> Tally:
+        task = version.task
+        voted_on = [answer.id for answer in answers if answer.votes]
+        cast = votes.list_counted_votes(self._db, voted_on) if voted_on else ()
+        outcomes = None
+        if question_terms.read_terms(task.body).has_check:
+            ids = [answer.id for answer in answers]
+            outcomes = checks.read_conclusion_outcomes(self._db, ids, self._uninvited)
+        requests = question_records.list_requests(self._db, task.id, self._trusted)
+        return count_answers(
+            answers,
+            authors=frozenset(sample.author for sample in samples),
+            votes=[vote for vote in cast if get_writer_replica(vote.voter) in self._trusted],
+            outcomes=outcomes,
+            requests=[item for item in requests if not current.isdisjoint(item.candidates)],
+            announced_judges=self.list_announced_judges(version),
+        )
+
+    def list_announced_judges(self, version: TextVersion) -> list[str]:
+        """Return the judges that were named for this `version` of a question, as `replica/name`."""
+        if version.task.body.lead:  # its count needs no judge
+            return []
+        announced = question_records.list_announced_judges(self._db, version.task.id, self._trusted)
+        return [judge for text_hash, judge in announced if text_hash == version.hash_with_note()]
+
+    def _find_elected_answers(self, task: Task, ballot: Ballot) -> frozenset[str]:
+        stages = voters.parse_task_rule(task.body)
+        approvals = voters.count_deciding_votes(self._space, task)
+        return outcome.find_decided_candidates(ballot, stages, approvals)
+
+    def _find_approval(self, task: Task, ballot: Ballot) -> tuple[str | None, int]:
+        """Return the answer that a person has chosen last, if any, and when."""
+        ruling = next(iter(ballot.rulings), None)
+        named = self._find_named_result(task)
+        if named and (ruling is None or named[1] >= ruling.made):
+            return named
+        return (ruling.candidate, ruling.made) if ruling else (None, 0)
+
+    def _find_named_result(self, task: Task) -> tuple[str, int] | None:
+        """Return what `task done --result` has named on a person's trusted device, and when."""
+        fields = read_task_fields(self._db, task.id, "state")
+        state = fields["state"].latest_head
+        candidate = get_task_state_candidate(fields)
+        if candidate is None or is_bookkeeping("state", state):
+            return None
+        if get_writer_replica(state.by) not in self._uninvited:
+            return None
+        return candidate, timestamp_to_millis(state.at)
+
+
+def _find_malformed_samples(
+    task: Task, samples: Sequence[BallotCandidate], approved: str | None
+) -> dict[str, str]:
+    """Return why each of `samples` whose form does not fit `task` cannot win."""
+    malformed = {}
+    for sample in samples:
+        if sample.malformed:
+            malformed[sample.id] = sample.malformed
+        elif task.body.schema and sample.conclusion is None and sample.id != approved:
+            malformed[sample.id] = _NO_SCHEMA_APPLIED
+    return malformed

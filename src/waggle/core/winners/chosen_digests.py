@@ -1,0 +1,136 @@
+"""One reader's use of the digests that the view keeps for earlier questions."""
+
+from __future__ import annotations
+
+import contextlib
+import sqlite3
+from collections.abc import Collection, Sequence
+from hashlib import blake2b
+from typing import TYPE_CHECKING
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.grouping import group_pairs
+from waggle.core.log.view import digest_cache
+from waggle.core.log.view.digest_cache import CachedDigest, CacheState
+from waggle.core.log.view.mentions import get_mention_cursor, read_mentions_since
+from waggle.core.log.view.view import encode_json_array
+from waggle.core.state.task_lists import add_dependent_answer_tasks
+from waggle.core.votes import candidates
+
+if TYPE_CHECKING:
+    from waggle.core.log.space import LocalSpace
+    from waggle.core.state.tasks import Task
+
+LAG_BATCHES_MAX = 64
+"""A reader with nothing new to store still advances a cursor that is this far behind."""
+
+
+def group_by_cycle(tasks: Sequence[Task]) -> list[list[Task]]:
+    """Return `tasks` in groups that depend on each other, each after the groups that it needs.
+
+    `tasks` must be in the order in which a depth-first search of their dependencies leaves them.
+    This is the second pass of Kosaraju's algorithm for strongly connected components.
+    """
+    dependents = group_pairs((needed, task) for task in tasks for needed in task.body.depends)
+    grouped: set[str] = set()
+    groups = []
+    for start in reversed(tasks):
+        group = []
+        pending = [start]
+        while pending:
+            task = pending.pop()
+            if task.id not in grouped:
+                grouped.add(task.id)
+                group.append(task)
+                pending += dependents.get(task.id, ())
+        if group:
+            groups.append(group)
+    return groups[::-1]
+
+
+class ChosenDigests:
+    """The stored digests that are still valid, and those that a reader has computed since."""
+
+    def __init__(
+        self, space: LocalSpace, db: sqlite3.Connection, trust: tuple[Collection[str], ...]
+    ) -> None:
+        """Open the cache for a reader of `db`. `trust` has every set of devices that it uses."""
+        self._db = db
+        self._updater = space.updater
+        self._computed: dict[str, CachedDigest] = {}
+        self._read: dict[str, CachedDigest | None] = {}
+        self._outdated: set[str] | None = None
+        """The stored rows that may not be used, or None for all of them."""
+        self._has_news = False
+        self.suspects: dict[str, CachedDigest] = {}
+        """The stored rows that new entries may have changed, which the reader must read again."""
+        # A sandboxed agent reads through a filter, and must neither see nor store other results.
+        self._may_save = db is space.view.db
+        premises = blake2b(repr([sorted(devices) for devices in trust]).encode(), digest_size=16)
+        self._state = CacheState(premises.hexdigest(), get_mention_cursor(db))
+        self._stored_state = digest_cache.read_state(db) if self._may_save else None
+        self._find_suspects()
+
+    def _find_suspects(self) -> None:
+        stored = self._stored_state
+        if stored is None or stored.premises != self._state.premises:
+            return
+        named = read_mentions_since(self._db, stored.cursor, with_dependencies=False)
+        if named is None:
+            return
+        if named:
+            named |= candidates.list_tasks_of(self._db, named)
+        self.suspects = digest_cache.read_suspects(self._db, encode_json_array(named))
+        self._outdated = set(self.suspects)
+        is_lagging = self._state.cursor[0] - stored.cursor[0] >= LAG_BATCHES_MAX
+        self._has_news = is_lagging or not named.isdisjoint(self.suspects)
+
+    def find(self, task: str) -> CachedDigest | None:
+        """Return what is known about the question `task`, or None if it has to be read."""
+        if task in self._computed:
+            return self._computed[task]
+        if self._outdated is None or task in self._outdated:
+            return None
+        if task not in self._read:
+            self._read[task] = digest_cache.find_digest(self._db, task)
+        return self._read[task]
+
+    def put(self, task: str, digest: CachedDigest) -> None:
+        """Remember `digest` for the question `task`, whose dependencies must be known."""
+        self._computed[task] = digest
+        self._has_news = self._has_news or self.suspects.get(task) != digest
+
+    def discard_changed(self) -> bool:
+        """Forget the suspects that have changed and what follows them, and return if any has."""
+        changed = []
+        for task, stored in self.suspects.items():
+            now = self._computed.get(task)
+            # A new dependency may close a cycle, which the stored rows of its other members hide.
+            if now is None or (now.digest, now.depends) != (stored.digest, stored.depends):
+                changed.append(task)
+        if not changed or self._outdated is None:
+            return False
+        affected = add_dependent_answer_tasks(self._db, changed)
+        self._outdated |= affected
+        self._computed = {
+            task: digest for task, digest in self._computed.items() if task not in affected
+        }
+        self._has_news = True
+        return True
+
+    def save(self) -> None:
+        """Store what is new, unless the view has changed meanwhile or cannot be written."""
+        if not (self._has_news and self._may_save) or self._db.in_transaction:
+            return
+        self._has_news = False
+        # It is only a cache, so reading goes on if the disk is full or another process is folding.
+        with contextlib.suppress(WaggleError):
+            with self._updater.write_cache_tables():
+                is_saved = digest_cache.save_digests(
+                    self._db, self._stored_state, self._state, self._outdated, self._computed
+                )
+            if is_saved:
+                self._stored_state = self._state
+                self._outdated = set()
+                self._read = dict(self._computed)
+                self._computed = {}

@@ -1,0 +1,79 @@
+"""The hashes by which a candidate says which version of its task's text it was made for."""
+
+from __future__ import annotations
+
+import re
+from functools import cached_property
+from hashlib import blake2b
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+
+from waggle.agents.records.steering import find_missed_messages
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import prompts
+from waggle.core.state.tasks import list_kept_hashes
+from waggle.core.votes import candidates
+
+if TYPE_CHECKING:
+    from waggle.core.log.space import LocalSpace
+    from waggle.core.state.tasks import Task
+
+_TICKED_CHECKBOX = re.compile(r"^([ \t>]*(?:[-*+]|\d{1,9}[.)])[ \t]+)\[[xX]\]", re.MULTILINE)
+
+
+def hash_text(prompt: str, note: str, *answers: str) -> str:
+    """Hash a task's `prompt` and `note`, ignoring white space and whether checkboxes are ticked.
+
+    `answers` are the digests of the answers that it gets. The hash is stored in the log, so this
+    function must not change.
+    """
+    words = (" ".join(_TICKED_CHECKBOX.sub(r"\1[ ]", text).split()) for text in (prompt, note))
+    joined = "\n".join((*words, *answers))
+    return blake2b(joined.encode(errors="replace"), digest_size=16).hexdigest()
+
+
+class TextVersion(Struct, frozen=True, dict=True):
+    """The current version of a task's text."""
+
+    space: LocalSpace
+    task: Task
+    answers: tuple[str, ...]
+    """The digests of the chosen answers of its dependencies."""
+
+    def hash_with_note(self) -> str:
+        """Return the hash of the text that an agent would get."""
+        return self._hash_with_note
+
+    @cached_property
+    def _hash_with_note(self) -> str:
+        note = prompts.load_trusted_note(self.space, self.task)
+        return hash_text(prompts.load_full_prompt(self.space, self.task), note, *self.answers)
+
+    def hash_without_note(self) -> str:
+        """Return the hash for a candidate that is published by hand, which holds under any note."""
+        return hash_text(prompts.load_full_prompt(self.space, self.task), "\0", *self.answers)
+
+    def list_valid_hashes(self) -> frozenset[str]:
+        """Return its own hashes, and those of the texts that it merely corrects."""
+        db, current = self.space.refresh_view(), self.hash_with_note()
+        trusted = get_trusted_replicas(db, self.space.replica)
+        kept = list_kept_hashes(db, self.task.id, current, trusted)
+        return frozenset((current, self.hash_without_note(), *kept))
+
+    def find_outdated_candidates(self) -> dict[str, str]:
+        """Return the candidates that were made for another text, oldest first, with its hash.
+
+        A candidate whose agent missed a message counts too, with a hash of that message's id.
+        This includes those that have landed. Candidates of earlier versions have no hash.
+        """
+        db, task = self.space.refresh_view(), self.task
+        hashes = candidates.read_text_hashes(db, task.id)
+        missed = find_missed_messages(db, task.id, get_trusted_replicas(db, self.space.replica))
+        for author, message in missed.items():
+            own = [row[0] for row in candidates.list_author_commits(db, task.id, author)]
+            if task.body.wants_answer:
+                own = [row[0] for row in candidates.list_by_author(db, task.id, author)]
+            hashes |= dict.fromkeys(own, hash_text(message, ""))
+        valid = self.list_valid_hashes() if hashes else frozenset()
+        return {candidate: digest for candidate, digest in hashes.items() if digest not in valid}

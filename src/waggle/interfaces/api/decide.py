@@ -1,0 +1,397 @@
+"""`Space.decide`: one durable step of a chain, which is sampled until the rule chooses.
+
+The loop holds no state of its own. It reads the log, does what the rule proposes and records that,
+so the same call continues after a kill or on another device.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import logging
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.command_lines import resolve_agent_spec
+from waggle.agents.runs import samples
+from waggle.agents.runs.publish import require_answer_size
+from waggle.agents.runs.steps import describe_step_conflict
+from waggle.agents.runs.task_text import load_prompt_with_answers
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import SAMPLES_MAX
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.polling import iter_poll_intervals
+from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line, shorten_id
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state import claims, prompts
+from waggle.core.state.edit_rules import require_task_text
+from waggle.core.state.fences import update_fences
+from waggle.core.state.question_terms import apply_terms
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.answer_rule import QuestionAction, RuleProposal
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.checks import CONCLUSION, Check
+from waggle.core.winners.answer_states import choose_answer_of_step, record_state_after_evidence
+from waggle.core.winners.chosen_answers import AnswerDecision, AnswerReader, read_answer_text
+from waggle.interfaces.api import step_agents, step_tasks
+from waggle.interfaces.api.step_agents import SampleTurn, StepAgent
+from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
+from waggle.interfaces.api.step_tasks import CALLER, Premise
+from waggle.interfaces.api.value_types import ValueType
+
+DEFAULT_LEAD = 2
+PLACE_LEASE_S = 900
+"""How long workers leave a shared question's place to a function that has not returned."""
+TITLE_CHARS_MAX = 200
+CONCLUSIONS_SHOWN_MAX = 5
+_LOG = logging.getLogger("waggle")
+
+RunPrograms = Callable[[Task, Sequence[str], int], Awaitable[Sequence[str]]]
+"""Lets a race sample some programs within so many attempts, check and judge; returns problems."""
+
+
+class StepRequest(Struct, frozen=True, kw_only=True):
+    """The arguments of `Space.decide`, which documents them."""
+
+    prompt: str
+    agents: Sequence[StepAgent]
+    key: str
+    lead: int | None
+    attempts: int | None
+    after: Sequence[DecidedStep[Any] | str]
+    value_type: ValueType
+    check: str | Callable[[Any], object] | None
+    has_judge: bool
+    shared: bool
+    silence_s: float | None = None
+
+
+def build_step_body(request: StepRequest) -> TaskAdd:
+    """Return the task that `request` asks for. Raise `usage` or `invalid` for wrong arguments."""
+    require_task_text("", request.prompt)
+    if not (request.agents or request.shared):
+        raise WaggleError(
+            "usage", "decide has no agent to ask", "Pass agents, or shared=True to use workers."
+        )
+    for spec in (agent for agent in request.agents if isinstance(agent, str)):
+        resolve_agent_spec(spec)  # an invalid agent must leave no task behind
+    for name, number in (("lead", request.lead), ("attempts", request.attempts)):
+        if number is not None and number < 1:
+            raise WaggleError("usage", f"{name} must be at least 1", f"Omit {name}, or raise it.")
+    body = TaskAdd(
+        title=request.prompt.strip().splitlines()[0].strip()[:TITLE_CHARS_MAX],
+        prompt=prompts.truncate_for_entry(request.prompt),
+        wants_answer=True,
+        assignee="" if request.shared else CALLER.name,
+        has_check_function=callable(request.check),
+        step_key=request.key,
+    )
+    body = apply_terms(
+        body,
+        lead=request.lead or (DEFAULT_LEAD if request.check is None else None),
+        attempts=request.attempts,
+        schema=request.value_type.schema,
+        check=request.check if isinstance(request.check, str) else None,
+    )
+    if request.attempts is None:  # every agent can get a turn
+        body = replace(body, attempts=min(max(body.attempts, len(request.agents)), SAMPLES_MAX))
+    return body
+
+
+class StepDecider:
+    """Takes one step from its first sample to its choice."""
+
+    def __init__(
+        self,
+        request: StepRequest,
+        open_space: Callable[[], AbstractContextManager[LocalSpace]],
+        run_programs: RunPrograms,
+    ) -> None:
+        self._request = request
+        self._open_space = open_space
+        self._run_programs = run_programs
+        self._body = build_step_body(request)
+        # Threads start on demand, and each function of a round gets its own.
+        self._threads = ThreadPoolExecutor(SAMPLES_MAX)
+        self._premises: list[Premise] = []
+        self._tasks: list[Task] = []
+        self._prompt_by_hash: dict[str, str] = {}
+        value_type = request.value_type
+        self._read_value = value_type.read_json_value if value_type.schema else None
+
+    async def run(self) -> DecidedStep[Any]:
+        """Return the chosen answer. Raise OpenQuestionError, or what a function has raised."""
+        request = self._request
+        with self._open_space() as space, space.hold_view():
+            space.refuse_if_invited("decide questions")
+            self._premises = step_tasks.read_premises(space, request.after)
+            body = step_tasks.identify_step(self._body, request.prompt, self._premises)
+            self._tasks = step_tasks.find_or_add_task(space, body, request.prompt, self._premises)
+        try:
+            return await self._follow_rule()
+        finally:
+            self._threads.shutdown(wait=False)
+
+    async def _follow_rule(self) -> DecidedStep[Any]:
+        pauses = iter_poll_intervals()
+        repeated: tuple[AnswerDecision, Sequence[str]] | None = None
+        while True:
+            with self._open_space() as space, space.hold_view():
+                reader = AnswerReader(space)
+                task, decision = self._read_question(space, reader)
+                if decision.chosen:
+                    return self._build_result(space, reader, task, decision, decision.chosen)
+                if repeated and repeated[0] == decision:  # what was done has changed nothing
+                    raise _build_open_error(space, task, decision, repeated[1])
+                work = self._start_work(space, reader, task, decision)
+            if work is None:
+                await asyncio.sleep(next(pauses))
+            else:
+                repeated = decision, await work
+
+    def _read_question(
+        self, space: LocalSpace, reader: AnswerReader
+    ) -> tuple[Task, AnswerDecision]:
+        task = find_task(space.view.db, self._tasks[0].id)
+        name = shorten_id(task.id)
+        if not step_tasks.has_premises(reader, task, self._premises):
+            raise WaggleError(
+                "failed",
+                f"step {name} was not decided, because an answer that it builds on has changed",
+                "Run the chain again from its start. It repeats only the steps after that answer.",
+            )
+        decision = reader.read_decision(task).with_attempts(self._body.attempts)
+        if not decision.chosen and (task.state == "dropped" or not task.visible):
+            raise WaggleError(
+                "failed", f"step {name} was dropped or removed", "Repeat the call to ask it again."
+            )
+        return task, decision
+
+    def _start_work(
+        self, space: LocalSpace, reader: AnswerReader, task: Task, decision: AnswerDecision
+    ) -> Awaitable[Sequence[str]] | None:
+        """Start what the rule proposes, or return None if other agents are doing that."""
+        proposal = decision.propose()
+        if proposal.action is QuestionAction.SAMPLE:
+            return self._start_samples(space, reader, task, decision, proposal.count)
+        if proposal.action is QuestionAction.CHOOSE:
+            choose_answer_of_step(space, task, proposal, CALLER)
+            return _report_no_problem()
+        if proposal.action is QuestionAction.CHECK and callable(self._request.check):
+            return self._call_check(self._request.check, self._read_values(space, proposal))
+        has_programs = any(map(step_agents.is_program, self._request.agents))
+        can_judge = self._request.has_judge or has_programs
+        if proposal.action is QuestionAction.CHECK or (
+            proposal.action is QuestionAction.ASK_JUDGE and can_judge
+        ):
+            return self._run_programs(task, (), self._body.attempts)
+        raise _build_open_error(space, task, decision, ())
+
+    # --- samples ---------------------------------------------------------------------------------
+
+    def _start_samples(
+        self,
+        space: LocalSpace,
+        reader: AnswerReader,
+        task: Task,
+        decision: AnswerDecision,
+        count: int,
+    ) -> Awaitable[Sequence[str]] | None:
+        if not task.body.assignee:
+            count -= _count_foreign_claims(space, task)
+        if count <= 0 or not self._request.agents:
+            return None
+        text_hash = reader.read_text_version(task).hash_with_note()
+        if text_hash not in self._prompt_by_hash:
+            _refuse_untrusted_text(space, task)
+            given = step_tasks.list_given_answers(space, self._premises)
+            self._prompt_by_hash[text_hash] = load_prompt_with_answers(space, task, given=given)
+        open_turns = step_agents.iter_open_turns(self._request.agents, decision.tally.authors)
+        return self._take_samples(task, text_hash, list(itertools.islice(open_turns, count)))
+
+    async def _take_samples(
+        self, task: Task, text_hash: str, turns: list[SampleTurn]
+    ) -> Sequence[str]:
+        programs = [str(turn.agent) for turn in turns if step_agents.is_program(turn.agent)]
+        local_turns = [turn for turn in turns if not step_agents.is_program(turn.agent)]
+        jobs = [self._call_agent(task, text_hash, turn) for turn in local_turns]
+        race = [self._run_programs(task, programs, self._body.attempts)] if programs else []
+        outcomes = await asyncio.gather(*jobs, *race, return_exceptions=True)
+        # The other samples are paid for, so they are recorded before an error is raised.
+        for outcome in outcomes:
+            if isinstance(outcome, BaseException):
+                raise outcome
+        return outcomes[-1] or ()  # type: ignore[return-value] # no exception is left
+
+    async def _call_agent(self, task: Task, text_hash: str, turn: SampleTurn) -> None:
+        """Record one reply as soon as it returns. An exception uses no attempt."""
+        by = Agent(name=turn.author)
+        claim = None if task.body.assignee else self._claim_place(task, by)
+        try:
+            if callable(turn.agent):
+                await self._sample_function(task, text_hash, turn)
+            else:
+                await self._sample_endpoint(task, text_hash, turn)
+        finally:
+            if claim:
+                with self._open_space() as space:
+                    space.append(Draft(body=claims.TaskRelease(claims=(claim,))), by)
+
+    async def _sample_function(self, task: Task, text_hash: str, turn: SampleTurn) -> None:
+        prompt = self._prompt_by_hash[text_hash]
+        reply = await step_agents.call_for_reply(turn, prompt, self._threads)
+        body = samples.build_sample(task, reply, text_hash, read_value=self._read_value)
+        with self._open_space() as space:
+            _append_sample(space, body, reply, Agent(name=turn.author))
+
+    async def _sample_endpoint(self, task: Task, text_hash: str, turn: SampleTurn) -> None:
+        # httpx is slow to load, and functions do not need it.
+        from waggle.agents.runs.endpoint_calls import call_endpoint
+        from waggle.interfaces.api.step_models import ModelTurn
+
+        model = ModelTurn(turn, task)
+        with self._open_space() as space:
+            call = model.build_call(space, self._prompt_by_hash[text_hash], self._request.silence_s)
+        reply = await call_endpoint(call)
+        with self._open_space() as space:
+            model.record_cost(space, reply)
+            sample = model.build_sample(reply, text_hash, self._read_value)
+            _append_sample(space, sample.body, sample.text, sample.by)
+
+    def _claim_place(self, task: Task, by: Agent) -> str:
+        with self._open_space() as space:
+            earlier = claims.list_unreleased_claims(space.refresh_view(), task.id)
+            killed = tuple(item.id for item in earlier if item.by == f"{space.replica}/{by.name}")
+            body = claims.TaskClaim(task=task.id, lease_s=PLACE_LEASE_S, over=killed, is_place=True)
+            return space.append(Draft(body=body), by).id
+
+    # --- checks and results ----------------------------------------------------------------------
+
+    def _read_values(self, space: LocalSpace, proposal: RuleProposal) -> Mapping[str, str]:
+        """Return the conclusions that `proposal` wants checked, by answer."""
+        answers = [conclusion.first for conclusion in proposal.conclusions]
+        return {item.id: _read_conclusion(space, item) for item in answers}
+
+    async def _call_check(
+        self, check: Callable[[Any], object], conclusions: Mapping[str, str]
+    ) -> Sequence[str]:
+        """Record whether each of `conclusions` passes `check`. An exception decides nothing."""
+        for answer, conclusion in conclusions.items():
+            try:
+                value = self._request.value_type.convert(conclusion)
+            except ValueError:  # a worker's sample fits the schema, but the type is stricter
+                passes = False
+            else:
+                passes = bool(await step_agents.call_in_background(check, value, self._threads))
+            body = Check(
+                candidate=answer,
+                command="the check function",
+                environment=CONCLUSION,
+                exit=0 if passes else 1,
+                exam=True,
+            )
+            with self._open_space() as space:
+                space.append(Draft(body=body), CALLER)
+        return ()
+
+    def _build_result(
+        self,
+        space: LocalSpace,
+        reader: AnswerReader,
+        task: Task,
+        decision: AnswerDecision,
+        chosen: BallotCandidate,
+    ) -> DecidedStep[Any]:
+        conflict = decision.conflict or describe_step_conflict(reader, self._tasks)
+        if conflict:
+            _LOG.warning("step %s: %s", shorten_id(task.id), conflict)
+        record_state_after_evidence(space, task.id, reader)
+        reader.read_digest(task)  # stores it, so that the next step need not read this one
+        text = read_answer_text(space, chosen)
+        try:
+            value = self._request.value_type.convert(samples.extract_conclusion(chosen, text))
+        except ValueError as error:
+            name = shorten_id(chosen.id)
+            raise WaggleError(
+                "invalid",
+                f"the chosen answer {name} does not have the requested type: {error}",
+                f"Run `waggle reject {name} --reason TEXT`, and repeat the call.",
+            ) from error
+        return DecidedStep(
+            value=value,
+            text=text,
+            task=task.id,
+            candidate=chosen.id,
+            samples=len(decision.tally.authors),
+            digest=chosen.result,
+            chain=task.body.chain,
+            conflict=conflict,
+        )
+
+
+async def _report_no_problem() -> Sequence[str]:
+    return ()
+
+
+def _append_sample(space: LocalSpace, body: Candidate, text: str, by: Agent) -> None:
+    require_answer_size(body.size, space.config.content_bytes_max)
+    samples.append_sample(space, replace(body, raced=True, blind=True), text, by)
+
+
+def _read_conclusion(space: LocalSpace, answer: BallotCandidate) -> str:
+    return samples.extract_conclusion(answer, read_answer_text(space, answer))
+
+
+def _count_foreign_claims(space: LocalSpace, task: Task) -> int:
+    """Count the claims on `task`, apart from those that a killed call on this device has left."""
+    count = 0
+    for claim in claims.list_active_claims(space.view.db, task.id, space.runtime.now_ms()):
+        is_local = get_writer_replica(claim.by) == space.replica
+        is_function = step_agents.read_sample_number(claim.by) is not None
+        if not (is_local and (is_function or claim.by.endswith(f"/{CALLER.name}"))):
+            count += 1
+    return count
+
+
+def _refuse_untrusted_text(space: LocalSpace, task: Task) -> None:
+    if prompts.find_untrusted_editor(space, task.id):
+        name = shorten_id(task.id)
+        raise WaggleError(
+            "not_allowed",
+            f"an untrusted device has edited step {name}, so no agent was asked",
+            f"Read it with `waggle task show {name}`. After `waggle task remove {name}`, the same "
+            "call asks your own question again.",
+        )
+
+
+def _build_open_error(
+    space: LocalSpace, task: Task, decision: AnswerDecision, problems: Sequence[str]
+) -> OpenQuestionError:
+    update_fences(space, [task.id])  # it may now stay open for long
+    tally = {_read_conclusion(space, item.first): item.samples for item in decision.tally.standing}
+    shown = itertools.islice(tally.items(), CONCLUSIONS_SHOWN_MAX)
+    counts = ", ".join(f"{count} for {quote_untrusted(text, 60)}" for text, count in shown)
+    name = shorten_id(task.id)
+    reason = "; ".join(problems) or decision.propose().reason
+    if counts:
+        reason += f". The tally is {counts}"
+    if decision.malformed:
+        [(commonest, _)] = Counter(decision.malformed.values()).most_common(1)
+        malformed = format_count(len(decision.malformed), "sample")
+        reason += f". {malformed} cannot count: {sanitize_line(commonest, 300)}"
+    return OpenQuestionError(
+        f"step {name} stays open: {reason.removesuffix('.')}",
+        f"`waggle choose {name}` shows the samples. Repeat the call with more attempts or a judge, "
+        "or after `waggle approve ANSWER`.",
+        task.id,
+        tally,
+    )

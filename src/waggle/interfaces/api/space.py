@@ -1,0 +1,528 @@
+"""The Python API: a space with a method for every command, races, and an embedded sync daemon."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
+from concurrent.futures import Future, InvalidStateError
+from contextlib import AsyncExitStack, ExitStack, contextmanager, suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack
+from weakref import WeakSet
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.polling import iter_poll_intervals
+from waggle.base.utils.sqlite import is_unwritable_error
+from waggle.core.log import space
+from waggle.core.log.format.entry import Agent, Entry
+from waggle.core.log.journal import invitation_secret
+from waggle.core.log.journal.identity import resolve_agent_fields
+from waggle.core.log.space import Runtime
+from waggle.core.sync import session_wait
+from waggle.interfaces import system
+from waggle.interfaces.api.daemon_thread import DaemonThread
+from waggle.interfaces.api.error_text import rewrite_errors_in_python_syntax
+from waggle.interfaces.api.fork_guard import ForkGuard
+from waggle.interfaces.api.function_agents import AgentLike, build_agent_commands
+from waggle.interfaces.api.guarded_block import guarded_block
+from waggle.interfaces.api.methods import MethodGroup, build_request
+from waggle.interfaces.api.race_handle import RunningRace
+from waggle.interfaces.api.step_result import DecidedStep
+from waggle.interfaces.cancellable import CancellableThread, bind_stop_future
+from waggle.interfaces.cli.chdir import get_repo_dir_from_env
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import load_command
+from waggle.interfaces.compat import Entries
+from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.space_handle import SpaceHandle
+
+if TYPE_CHECKING:
+    from waggle.core.events import Event
+    from waggle.core.ledger.saga import Saga
+    from waggle.core.log.format.chain import Head
+    from waggle.core.state.tasks import Task
+    from waggle.core.sync.space_session import DaemonEvent
+    from waggle.interfaces.api.methods import RaceOptions
+    from waggle.interfaces.api.step_agents import ProgramOptions, StepAgent
+    from waggle.interfaces.commands.race.output import RaceResult
+
+R = TypeVar("R")
+IDLE_HANDLES_MAX = 4
+"""The most idle connections that a space keeps for reuse. Each holds three open files."""
+_LOG = logging.getLogger("waggle")
+_LOG.addHandler(logging.NullHandler())  # silent unless the program configures logging
+_LOG_LEVELS = {
+    "warning": logging.WARNING,
+    "trouble": logging.WARNING,
+    "notice": logging.WARNING,
+    "doing": logging.DEBUG,
+    "checkpoint": logging.DEBUG,
+}
+
+
+class Space(Entries, MethodGroup):
+    """A space that is open in this process, with a method for every command.
+
+      with waggle.open("repository") as space:
+          task = space.task.add("name the bees")
+          space.publish(task, text="Bea")
+          print(space.choose(task).winner)
+
+    A space is thread-safe and remains usable in a forked process. Every method blocks, so on an
+    event loop run slow ones in a thread: `await asyncio.to_thread(space.sync)`. Relative paths
+    start at the repository root. `by` is a name, or an `Agent` whose model identifies related
+    voters.
+
+    `async with` also runs this replica's sync daemon for all local spaces, so that writes are sent
+    immediately and other devices' writes are received. `async for entry in space.follow()` yields
+    new entries, and also works alongside `waggle up`.
+    """
+
+    _stack: AsyncExitStack
+    _closed = False
+
+    def __init__(self, repository: Repository, name: str, runtime: Runtime) -> None:
+        super().__init__(self._open_context)
+        self.name = name
+        self._repository = repository
+        self._runtime = runtime
+        self._idle_handles: list[SpaceHandle] = []
+        self._pinned_space: space.LocalSpace | None = None
+        self._stop_futures: set[Future[None]] = set()
+        """The stop future of each running command."""
+        _SPACES.add(self)
+        with self._open_context():  # fail early if the space cannot be read
+            pass
+
+    def __repr__(self) -> str:
+        path = self._repository.work_tree or self._repository.git_dir
+        return f"waggle.open({path!r}, {self.name!r})"
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Close the space's files. Acknowledged writes are already durable.
+
+        A `check` or `sync` that is running in another thread is stopped and raises an error.
+        """
+        self._closed = True
+        for stopped in tuple(self._stop_futures):
+            stopped.cancel()
+        with _FORK_GUARD.block_forks_during_call():
+            self._close_idle_handles(0)
+            if self._pinned_space is not None:
+                self._pinned_space.close()
+                self._pinned_space = None
+
+    def _close_idle_handles(self, keep: int) -> None:
+        idle = self._idle_handles
+        with suppress(IndexError):  # another thread may take a handle concurrently
+            while len(idle) > keep:
+                idle.pop().close()
+
+    def _forget_inherited_state(self) -> None:
+        """Drop the parent's handles and running calls, so that this process opens its own."""
+        self._idle_handles, self._pinned_space, self._stop_futures = [], None, set()
+
+    def _require_open(self) -> None:
+        if self._closed:
+            raise WaggleError(
+                "usage", "this space is closed", "Open it again with `waggle.open()`."
+            )
+
+    def held_open(self) -> space.LocalSpace:
+        """Return the local space, which stays open until this object is closed."""
+        self._require_open()
+        if self._pinned_space is None:
+            self._pinned_space = self._open_local_space(self.name)
+        return self._pinned_space
+
+    @contextmanager
+    def stored(self) -> Iterator[space.LocalSpace]:
+        """Yield the local space for this thread's exclusive use. Errors use Python syntax."""
+        with self._borrow_local_space() as local_space, rewrite_errors_in_python_syntax():
+            yield local_space
+
+    @contextmanager
+    def _borrow_local_space(self) -> Iterator[space.LocalSpace]:
+        self._require_open()
+        with _FORK_GUARD.block_forks_during_call():
+            idle = self._idle_handles  # a child that is forked during the call gets a new list
+            try:
+                handle = idle.pop()
+            except IndexError:
+                store_dir = self._repository.store_dir
+                handle = SpaceHandle(partial(self._open_local_space, self.name), lambda: store_dir)
+            try:
+                yield handle.get_space()
+            finally:
+                idle.append(handle)
+                self._close_idle_handles(0 if self._closed else IDLE_HANDLES_MAX)
+
+    def _open_local_space(self, name: str) -> space.LocalSpace:
+        return space.LocalSpace(self._repository, name, FOLDS, self._runtime)
+
+    @contextmanager
+    def _open_context(
+        self, by: str | Agent | None = None, key: str | None = None, *, reads: bool = True
+    ) -> Iterator[Context]:
+        """Yield a command's context. A read-only command also works on an unwritable disk."""
+        context = _create_context(
+            self._repository.work_tree or self._repository.git_dir, self.name, by, key
+        )
+        with ExitStack() as stack:
+            try:
+                context.use_already_open_space(stack.enter_context(self.stored()))
+            except WaggleError as error:
+                if not (reads and is_unwritable_error(error)):
+                    raise
+                context.switch_to_memory_copy()
+                stack.callback(context.close)
+            stopped: Future[None] = Future()
+            bind_stop_future(context, stopped)
+            self._stop_futures.add(stopped)
+            stack.callback(self._stop_futures.remove, stopped)
+            try:
+                yield context
+            except asyncio.CancelledError as error:
+                message = "the space was closed while this call was running"
+                raise WaggleError(
+                    "interrupted", message, "Open it again and repeat the call."
+                ) from error
+
+    async def __aenter__(self) -> Self:
+        """Start the sync daemon. Raise `busy` if one is running, `invalid` for bad settings."""
+        from waggle.core.sync.node import (
+            create_daemon,  # imported lazily because few programs sync live
+        )
+
+        async with AsyncExitStack() as stack:
+            stack.callback(self.close)
+            with self.stored() as local_space:
+                local_names = local_space.config.spaces or local_space.journal.list_spaces()
+            spaces = list(dict.fromkeys((self.name, *local_names)))  # one daemon serves all spaces
+            daemon = create_daemon(
+                self._open_local_space,
+                spaces,
+                self._repository.git_dir,
+                os.environ,
+                report=_log_daemon_warning,
+            )
+            await stack.enter_async_context(DaemonThread(daemon.serve))
+            self._stack = stack.pop_all()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._stack.aclose()
+
+    async def decide(  # noqa: PLR0913 - the arguments are independent
+        self,
+        prompt: str,
+        *,
+        agents: StepAgent | Sequence[StepAgent] = (),
+        key: str = "",
+        after: DecidedStep[Any] | str | Sequence[DecidedStep[Any] | str] | None = None,
+        lead: int | None = None,
+        attempts: int | None = None,
+        check: str | Callable[[Any], object] | None = None,
+        type: Any = None,  # noqa: A002, ANN401 - as in msgspec
+        schema: Mapping[str, Any] | None = None,
+        judge: AgentLike | None = None,
+        shared: bool = False,
+        **options: Unpack[ProgramOptions],
+    ) -> DecidedStep[Any]:
+        """Ask `agents` in turn until one conclusion is `lead` ahead, and return it.
+
+        A call with the same `key`, prompt, terms and earlier answers continues from the recorded
+        samples, on any device. The prompt gets the answers of the steps in `after`. A conclusion
+        must have the `type` or fit the `schema`, and pass the `check`, which is a function of the
+        value or a command. `lead` is 2 by default, or 1 with a check. If it is out of reach within
+        `attempts`, the `judge` votes. With `shared`, workers add samples too.
+
+        Functions, `openai:MODEL` and `ollama:MODEL` are called concurrently in this process. Other
+        agents run in a race, to which `options` apply. Raises OpenQuestionError if no answer can be
+        chosen, and the error of a function or a model's server.
+        """
+        from waggle.interfaces.api import (  # few programs need these
+            decide,
+            step_agents,
+            value_types,
+        )
+
+        with rewrite_errors_in_python_syntax():
+            race_options = step_agents.collect_race_options(options, judge)
+            if isinstance(check, str):
+                with self._open_context() as context:
+                    check = context.make_command_portable(check)
+            request = decide.StepRequest(
+                prompt=prompt,
+                agents=[agents] if isinstance(agents, str) or callable(agents) else list(agents),
+                key=key,
+                lead=lead,
+                attempts=attempts,
+                after=[after] if isinstance(after, str | DecidedStep) else list(after or ()),
+                value_type=value_types.build_value_type(type, schema),
+                check=check,
+                has_judge=judge is not None,
+                shared=shared,
+                silence_s=options.get("silence_timeout") or options.get("timeout"),
+            )
+            runner = decide.StepDecider(
+                request, self.stored, partial(self._race_step, race_options)
+            )
+        return await runner.run()
+
+    async def _race_step(
+        self, options: Mapping[str, Any], task: Task, programs: Sequence[str], attempts: int
+    ) -> list[str]:
+        from waggle.interfaces.api import step_programs  # slow to load, and functions need no race
+        from waggle.interfaces.api.step_tasks import CALLER
+
+        if programs:
+            with self._open_context() as context:
+                step_programs.plan_runs(context, task, programs)
+        path = self._repository.work_tree or self._repository.git_dir
+        given = {**options, "resume": True, "task": task.id, "attempts": attempts}
+        result = await race(path=path, space=self.name, by=CALLER, **given)
+        return step_programs.list_problems(result)
+
+    def once(self, key: str, function: Callable[..., R], *args: Any, **given: Any) -> R:  # noqa: ANN401
+        """Call `function` at most once across all devices. Later calls return the same result.
+
+        See `waggle.core.ledger.saga.call_once`. `waggle once` does the same for commands.
+        """
+        from waggle.core.ledger.saga import call_once
+
+        with self.stored() as local_space:
+            return call_once(local_space, key, function, *args, **given)
+
+    @guarded_block
+    def saga(self, name: str) -> Iterator[Saga]:
+        """Yield a sequence of effects in which completed steps are undone if a later one fails."""
+        from waggle.core.ledger.saga import Saga
+
+        owner_pid = os.getpid()
+        with self.stored() as local_space, ExitStack() as stack:
+            steps = stack.enter_context(Saga(local_space, name))
+            try:
+                yield steps
+            finally:
+                if os.getpid() != owner_pid:
+                    stack.pop_all()  # a forked child must not finish or undo its parent's saga
+
+    @guarded_block
+    def lock(self, name: str, *, lease: float = 1800.0, wait: float = 0.0) -> Iterator[int]:
+        """Hold a lock that is exclusive across all devices, and yield its fencing token."""
+        from waggle.core.ledger import factory
+        from waggle.core.ledger.locks import Lock
+
+        with self.stored() as local_space:
+            lock = Lock(
+                local_space,
+                factory.open_ledger(local_space),
+                name,
+                resolve_agent_fields(os.environ)["name"],
+            )
+            fence, holder_pid = lock.acquire(lease, wait), os.getpid()
+            try:
+                yield fence
+            finally:
+                if os.getpid() == holder_pid:  # a forked child must not release its parent's lock
+                    lock.release()
+
+    def token(self) -> str:
+        """Return a session token for everything visible here now, including local writes."""
+        with self.stored() as local_space:
+            return session_wait.get_view_token(local_space)
+
+    def wait_for(self, token: str, seconds: float = 10.0) -> None:
+        """Wait until the entries in `token` are visible here. Raise `behind` after `seconds`."""
+        with self.stored() as local_space:
+            session_wait.wait_for_token(
+                local_space, token, seconds, system.monotonic_s, system.sleep_s
+            )
+
+    def follow(self) -> AsyncIterator[Entry]:
+        """Yield each entry that is accepted after this call once, including local writes.
+
+        The entries of each log arrive in order. A slow consumer loses nothing, because entries stay
+        in the logs. Iteration ends when the space is closed.
+        """
+        with self.stored() as local_space:
+            local_space.refresh_view()
+            return self._iter_entries_after(local_space.view.get_accepted_heads())
+
+    async def _iter_entries_after(self, seen: dict[str, Head]) -> AsyncIterator[Entry]:
+        intervals = iter_poll_intervals()
+        while not self._closed:
+            with self.stored() as local_space:
+                entries = local_space.get_accepted_entries().read_new_entries(seen)
+            for entry in entries:
+                yield entry
+            if entries:
+                intervals = iter_poll_intervals()
+            await asyncio.sleep(next(intervals))
+
+
+_SPACES: WeakSet[Space] = WeakSet()
+
+
+def _forget_inherited_state() -> None:
+    for open_space in _SPACES:
+        open_space._forget_inherited_state()  # noqa: SLF001 - same module
+
+
+_FORK_GUARD = ForkGuard(_forget_inherited_state)
+
+
+def _log_event(event: Event) -> None:
+    """Send `event` to the `waggle` logger if its level is enabled."""
+    level = _LOG_LEVELS.get(event.event, logging.INFO)
+    if _LOG.isEnabledFor(level):
+        parts = filter(None, (event.agent, event.event, event.status, event.message))
+        _LOG.log(level, "%s", ": ".join(parts), extra={"event": event})
+
+
+def _log_daemon_warning(event: DaemonEvent) -> None:
+    if event.kind == "warning":
+        _LOG.warning("%s", event.text)
+
+
+def _create_context(
+    path: str | os.PathLike[str],
+    space: str | None,
+    by: str | Agent | None = None,
+    key: str | None = None,
+    listen: Callable[[Event], None] = lambda _event: None,
+) -> Context:
+    """Create the context for an API call. The path is resolved now, in case of a later chdir."""
+
+    def log_and_forward_event(event: Event) -> None:
+        _log_event(event)
+        listen(event)
+
+    directory, env_dir = os.fspath(path), get_repo_dir_from_env()
+    if not os.path.isabs(directory):
+        directory = os.path.join(
+            os.path.abspath(env_dir) if env_dir else system.get_cwd(), directory
+        )
+    identity = by.fields() if isinstance(by, Agent) else {"name": by}
+    # Git hooks set GIT_DIR, which would override the path that the caller passed.
+    ignored_variables = {"GIT_DIR", "GIT_WORK_TREE"}
+    environ = invitation_secret.remove_from(os.environ)
+    return Context(
+        cwd=directory,
+        environ={name: text for name, text in environ.items() if name not in ignored_variables},
+        runtime=system.create_runtime(),
+        space=space,
+        key=key,
+        acting=identity["name"],
+        model=identity.get("model"),
+        vendor=identity.get("vendor"),
+        session=identity.get("session"),
+        on_event=log_and_forward_event,
+    )
+
+
+def _initialize_store(context: Context) -> None:
+    """Create the store and, as `waggle init` does, make the caller its operator."""
+    from waggle.core.log.store_creation import initialize_store
+    from waggle.interfaces.commands.device.store_setup import ensure_operators  # these load libgit2
+
+    try:
+        operators = ensure_operators(context)
+    except (WaggleError, OSError) as error:  # a service may have no writable home directory
+        _LOG.warning("no operator key was set up; name its file in WAGGLE_OPERATOR_KEY: %s", error)
+        operators = ()
+    initialize_store(context.cwd_repository, context.runtime, operators)
+
+
+def open(  # noqa: A001 - waggle.open reads well
+    path: str | os.PathLike[str] = ".", space: str | None = None, *, init: bool = False
+) -> Space:
+    """Open a space of the repository that contains `path`. Close it, or use it in a `with`.
+
+    A relative path starts at WAGGLE_REPO, or else at the current directory. The default space is
+    WAGGLE_SPACE, or else main. `async with` also runs this replica's sync daemon for the duration
+    of the block. With `init`, the store is created if it does not exist, and the caller becomes its
+    operator. Raises WaggleError with the code `no_repository`, `not_initialised`, `environment` or
+    `damaged`.
+    """
+    with rewrite_errors_in_python_syntax():
+        context = _create_context(path, space)
+        if init:
+            _initialize_store(context)
+        return Space(context.cwd_repository, context.space_name, context.runtime)
+
+
+async def race(
+    prompt: str | None = None,
+    *,
+    agents: AgentLike | Sequence[AgentLike] = (),
+    path: str | os.PathLike[str] = ".",
+    space: str | None = None,
+    by: str | Agent | None = None,
+    key: str | None = None,
+    listen: Callable[[Event], None] = lambda _event: None,
+    **options: Unpack[RaceOptions],
+) -> RaceResult:
+    """Race agents on a task in the repository at `path`, and return the result.
+
+    An agent is a client name, a command line, or a function that takes the prompt; see
+    docs/how-to/python.md. `options` are those of `waggle race`: test, n, jobs, timeout and so on.
+    `listen` receives events from another thread; use `start_race` to read them with `async for`.
+    The race stops if this coroutine is cancelled or `listen` raises. The agents' work is kept, and
+    `await waggle.race(resume=True)` resumes it. Raises the same errors as the command.
+    """
+
+    def run_race(stopped: Future[None]) -> RaceResult:
+        def forward_event(event: Event) -> None:
+            try:
+                listen(event)
+            except Exception as error:  # noqa: BLE001 - re-raised when the race ends
+                with suppress(InvalidStateError):  # the race is already stopping
+                    stopped.set_exception(error)
+
+        context = _create_context(path, space, by, key, forward_event)
+        bind_stop_future(context, stopped)
+        operation = load_command("race")
+        request = build_request(
+            operation, [prompt], {"agent": build_agent_commands(agents), **options}
+        )
+        try:
+            with rewrite_errors_in_python_syntax(operation):
+                result: RaceResult = context.execute(operation, request)
+                return result
+        finally:
+            context.close()
+            if stopped.done():
+                stopped.result()
+
+    return await CancellableThread().run_job(run_race)
+
+
+def start_race(
+    prompt: str | None = None,
+    *,
+    agents: AgentLike | Sequence[AgentLike] = (),
+    path: str | os.PathLike[str] = ".",
+    space: str | None = None,
+    by: str | Agent | None = None,
+    key: str | None = None,
+    **options: Unpack[RaceOptions],
+) -> RunningRace:
+    """Start a race on the running loop. Use `async for event in race`, then `await race`."""
+
+    def create_race_coroutine(listen: Callable[[Event], None]) -> Coroutine[Any, Any, RaceResult]:
+        return race(
+            prompt, agents=agents, path=path, space=space, by=by, key=key, listen=listen, **options
+        )
+
+    return RunningRace(create_race_coroutine)

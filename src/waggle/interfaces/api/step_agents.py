@@ -1,0 +1,127 @@
+"""The agents of a call of `decide`: whose turn it is, and how a function is called."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import inspect
+import itertools
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from concurrent.futures import Executor
+from functools import partial
+from os import PathLike
+from typing import Any, TypeAlias, TypedDict
+
+from msgspec import Struct
+
+from waggle.agents.call_function import encode_answer
+from waggle.agents.command_lines import is_endpoint, resolve_agent_spec
+from waggle.base.utils.ids import get_writer_name
+from waggle.interfaces.api.function_agents import AgentLike, build_agent_commands
+
+StepAgent: TypeAlias = str | Callable[..., Any]
+"""A value of `--agent`, or a function that takes the prompt and optionally `sample`."""
+_NUMBER_SEPARATOR = "#"
+_NAME_CHARS_MAX = 48
+
+
+class ProgramOptions(TypedDict, total=False):
+    """The options of `waggle race` that apply to the programs, check and judge of a step."""
+
+    timeout: float
+    silence_timeout: float
+    jobs: int
+    writable: str | PathLike[str] | Sequence[str | PathLike[str]]
+    readable: str | PathLike[str] | Sequence[str | PathLike[str]]
+    env: str | Sequence[str]
+    port: int | Sequence[int]
+    network: str | Sequence[str]
+    sandbox: str
+    no_box: bool
+
+
+def collect_race_options(options: Mapping[str, Any], judge: AgentLike | None) -> dict[str, Any]:
+    """Return the options for a step's race. A misspelled one is refused even if none runs."""
+    if unknown := options.keys() - ProgramOptions.__optional_keys__:
+        raise TypeError(f"decide does not accept {', '.join(sorted(unknown))}")
+    if judge is None:
+        return dict(options)
+    return {**options, "judge": build_agent_commands(judge)[0]}
+
+
+class SampleTurn(Struct, frozen=True):
+    """One sample that an agent is to give."""
+
+    agent: StepAgent
+    number: int
+    takes_number: bool = False
+
+    @property
+    def author(self) -> str:
+        """The name under which a sample from this process is recorded."""
+        if isinstance(self.agent, str):
+            name = resolve_agent_spec(self.agent).name
+        else:
+            function = self.agent.func if isinstance(self.agent, partial) else self.agent
+            name = getattr(function, "__name__", type(function).__name__).strip("_<>")
+        return f"{name[:_NAME_CHARS_MAX] or 'function'}{_NUMBER_SEPARATOR}{self.number}"
+
+
+def is_program(agent: StepAgent) -> bool:
+    """Return whether `agent` needs a race. Functions and endpoints are called in this process."""
+    return isinstance(agent, str) and not is_endpoint(agent)
+
+
+def read_sample_number(writer: str) -> int | None:
+    """Return the number in a `SampleTurn.author`, or None for any other `writer`."""
+    _, separator, number = get_writer_name(writer).rpartition(_NUMBER_SEPARATOR)
+    is_number = number.isascii() and number.isdigit()
+    return int(number) if separator and is_number else None
+
+
+def iter_open_turns(agents: Sequence[StepAgent], authors: Collection[str]) -> Iterator[SampleTurn]:
+    """Yield the turns of `agents` that the recorded samples of `authors` have not taken.
+
+    A sample that a kill has lost thus gets its number again, on any device.
+    """
+    numbers = [read_sample_number(author) for author in authors]
+    by_programs = numbers.count(None)
+    takes_number = [_takes_sample_number(agent) for agent in agents]
+    for number in itertools.count():
+        place = number % len(agents)
+        agent = agents[place]
+        if by_programs and is_program(agent):
+            by_programs -= 1
+        elif number not in numbers:
+            yield SampleTurn(agent, number, takes_number[place])
+
+
+async def call_for_reply(turn: SampleTurn, prompt: str, threads: Executor) -> str:
+    """Return what the function of `turn` replies to `prompt`, as text."""
+    assert callable(turn.agent)  # noqa: S101 - programs run in a race
+    function = turn.agent
+    if turn.takes_number:
+        function = partial(function, sample=turn.number)
+    reply = await call_in_background(function, prompt, threads)
+    return "" if reply is None else encode_answer(reply)
+
+
+async def call_in_background(
+    function: Callable[..., Any], argument: object, threads: Executor
+) -> object:
+    """Call `function`, which may be async, without blocking the event loop."""
+    if inspect.iscoroutinefunction(function):
+        return await function(argument)
+    loop = asyncio.get_running_loop()
+    result = await loop.run_in_executor(threads, contextvars.copy_context().run, function, argument)
+    return await result if inspect.isawaitable(result) else result
+
+
+def _takes_sample_number(agent: StepAgent) -> bool:
+    """Return whether `agent` is a function with a parameter named `sample`."""
+    if isinstance(agent, str):
+        return False
+    try:
+        return "sample" in inspect.signature(agent).parameters
+    except ValueError:  # some built-in functions have no signature
+        return False

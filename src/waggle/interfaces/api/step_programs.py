@@ -1,0 +1,40 @@
+"""The parts of a step that need a sandbox and a checkout, which a race provides."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from waggle.agents.races import run_planning
+from waggle.agents.races.preflight import ProgramSearch, check_agent_programs
+from waggle.agents.races.race_status import select_runs
+from waggle.base.errors import WaggleError
+from waggle.core.state.tasks import Task
+from waggle.interfaces.api.step_tasks import CALLER
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.race.output import RaceResult
+
+
+def list_problems(result: RaceResult) -> list[str]:
+    """Return what has kept the race that ended with `result` from a sample or a decision."""
+    silent = [run for run in result.runs if run.status != "done" and run.note]
+    return result.unfinished or [f"{run.agent}: {run.note}" for run in silent[-1:]]
+
+
+def plan_runs(context: Context, task: Task, programs: Sequence[str]) -> None:
+    """Plan one sample of each of `programs`. A run that a race has left counts as one."""
+    space, repository = context.space, context.repository
+    base = task.body.base or "HEAD"
+    specs = [
+        run_planning.anchor_command_paths(spec, repository, base, context.cwd) for spec in programs
+    ]
+    search = ProgramSearch(
+        environ=context.environ, cwd=context.cwd, repository=repository, base=base
+    )
+    if missing := check_agent_programs(specs, search):  # its runs would only use up attempts
+        raise WaggleError(
+            "environment",
+            f"cannot start {missing[0]}, so no program was asked",
+            "Install it, or remove it from agents.",
+        )
+    resumed = sum(run.is_resumable_by_race for run in select_runs(space, task, ()))
+    run_planning.plan_runs_and_claim_task(space, task.id, specs[resumed:], CALLER)

@@ -1,0 +1,44 @@
+"""What `decide` returns, and what it raises for a question that stays open."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Generic, TypeVar
+
+from msgspec import Struct
+
+from waggle.base.errors import FailedError
+
+T_co = TypeVar("T_co", covariant=True)
+
+
+class DecidedStep(Struct, Generic[T_co], frozen=True, kw_only=True):
+    """The chosen answer of one call of `decide`. Pass it in `after`, or wherever a task goes."""
+
+    value: T_co
+    """The conclusion, as the requested type or else as text."""
+    text: str
+    """The whole answer, with its evidence. It is untrusted."""
+    task: str
+    candidate: str
+    samples: int
+    """How many attempts the question has used."""
+    digest: str
+    """Identifies the conclusion."""
+    chain: str
+    """Identifies the chain that the step belongs to."""
+    conflict: str = ""
+    """How another device has decided the same step differently, if one has."""
+
+
+class OpenQuestionError(FailedError):
+    """No answer could be chosen. Every sample is kept, and the same call continues from them."""
+
+    def __init__(self, message: str, next_step: str, task: str, tally: Mapping[str, int]) -> None:
+        super().__init__("failed", message, next_step)
+        self.task = task
+        self.tally = dict(tally)
+        """The number of samples for each conclusion that has not failed the check, most first."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.message, self.next_step, self.task, self.tally)

@@ -1,0 +1,85 @@
+"""The type that a caller of `decide` wants: its JSON Schema, and how a conclusion becomes one."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Callable, Mapping
+from functools import lru_cache, partial
+from typing import Any
+
+import msgspec
+
+from waggle.base.errors import WaggleError
+from waggle.core.votes import answer_schemas, conclusions
+
+
+class ValueType(msgspec.Struct, frozen=True):
+    """How the conclusions of one step are read."""
+
+    schema: str = ""
+    """As the task stores it, or "" for plain text."""
+    decode: Callable[[str], Any] | None = None
+    """Builds the caller's type from JSON. It may be stricter than the schema."""
+
+    def read_json_value(self, conclusion: str) -> object:
+        """Return the JSON value that `conclusion` stands for, or raise ValueError."""
+        if self.decode is None:
+            return answer_schemas.read_value(conclusion, self.schema)
+        return self._read(conclusion, self.decode)[0]
+
+    def convert(self, conclusion: str) -> Any:  # noqa: ANN401 - the caller's type
+        """Return `conclusion` as the caller gets it, or raise ValueError."""
+        if self.decode:
+            return self._read(conclusion, self.decode)[1]
+        if self.schema:
+            return self.read_json_value(conclusion)
+        return conclusions.remove_decoration(conclusion)
+
+    @staticmethod
+    def _read(conclusion: str, decode: Callable[[str], Any]) -> tuple[object, Any]:
+        errors = []
+        for value in conclusions.list_readings(conclusion):
+            try:
+                return value, decode(conclusions.encode_json(value))
+            except (ValueError, msgspec.DecodeError) as error:
+                errors.append(error)
+        raise ValueError(" ".join(str(errors[0]).split())) from errors[0]
+
+
+def build_value_type(python_type: Any, schema: Mapping[str, Any] | None) -> ValueType:  # noqa: ANN401
+    """Return the reading for `type=` or `schema=`. Raise `usage` or `invalid` if it is unusable."""
+    if python_type is not None and schema is not None:
+        raise WaggleError("usage", "decide got both type and schema", "Pass only one of them.")
+    if schema is not None:
+        return ValueType(answer_schemas.compact_schema(json.dumps(schema)))
+    if python_type is None:
+        return ValueType()
+    try:
+        return _describe_type(python_type)
+    except TypeError as error:
+        raise WaggleError(
+            "invalid",
+            f"{python_type!r} cannot be described as JSON: {error}",
+            "Nothing was asked. Use a built-in type, an enum, a dataclass, or a msgspec or "
+            "Pydantic model.",
+        ) from error
+
+
+@lru_cache(maxsize=64)
+def _describe_type(python_type: Any) -> ValueType:  # noqa: ANN401
+    try:
+        schema = msgspec.json.schema(python_type)
+    except TypeError:
+        pydantic = sys.modules.get("pydantic")  # a caller with such a model has imported it
+        if pydantic is None:
+            raise
+        try:
+            adapter = pydantic.TypeAdapter(python_type)
+            return ValueType(
+                answer_schemas.encode_schema(adapter.json_schema()), adapter.validate_json
+            )
+        except pydantic.PydanticUserError as error:
+            raise TypeError(error.message) from error
+    decode = partial(msgspec.json.decode, type=python_type)
+    return ValueType(answer_schemas.encode_schema(schema), decode)

@@ -1,0 +1,35 @@
+"""Commands. Each is declared once and served by every interface (CLI, MCP, API, web UI).
+
+  operation        how a command is declared
+  context          one invocation: the caller, the directory and the space
+  idempotency      decides whether a repeated key asks for the same write
+  registry         the module that defines each command
+  queue_notices    tasks on hold, other targets and older devices
+  effect_status    what the tasks that are effects wait for
+  status_refresh   refreshes the queue snapshot after a decision
+  shared_attempts  exchanges logs for a task that several devices attempt
+  answers          collects the answers to a task
+  answer_status    which tasks are answered or on hold
+  answer_text      their result type, and its text
+  answer_checks    runs a question's check outside a race or a worker
+  chain_status     each chain of `decide` as one line
+  verdict_text     formats verdicts and questions as text
+  briefing_lines   formats an author's report and a review
+  change_rows      the list of changes, the riskiest first
+  forge_links      each task's issue and pull request
+  sandbox_options  the options of the commands that run programs
+  task_tests       compares a task's candidates after a test run
+
+Each subpackage holds the commands for one subject:
+
+  tasks, facts, members  tasks, shared knowledge and participants
+  results                candidates, their reviews and their ranking
+  landing                merging candidates and landing them on the target branch
+  race, worker           running agents on one task or on the whole queue
+  forge                  issues in, pull requests out
+  shared_files           files that several devices share
+  taskfile               QUEUE.md, FACTS.md and MEMBERS.md
+  status                 progress, and what needs attention
+  device                 this device's store, sync and diagnostics
+  log, effects           the log itself; commands that run at most once
+"""

@@ -1,0 +1,51 @@
+"""Run a question's check for a command, outside a race or a worker."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from waggle.agents.reviews.answer_check import CheckRun, ConclusionChecker
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import shorten_id
+from waggle.core.state.tasks import Task
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands.context import Context
+from waggle.isolation.sandbox.scratch_dir import ScratchDir
+from waggle.isolation.worktree import commits
+from waggle.workqueue.project.task_suite import build_task_suite
+
+
+def check_conclusions(
+    context: Context, task: Task, answers: Sequence[BallotCandidate], timeout_s: float | None = None
+) -> list[CheckRun]:
+    """Run the check of `task` on `answers`, and record each outcome.
+
+    Raise `not_allowed` for another device's task, and `environment` if the check gives no verdict.
+    """
+    if not context.is_task_from_this_device(task):
+        raise WaggleError(
+            "not_allowed",
+            "this task comes from another device, whose commands are not run automatically",
+            f"If you trust that device, `waggle race --resume --task {shorten_id(task.id)}` runs "
+            "its check.",
+        )
+    leaderboard.require_base_commit(context.space, task)
+    base = task.body.base or commits.resolve_head_commit(context.cwd_repository)
+    with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
+        suite = build_task_suite(
+            context.checkout, context.space, task, directory, timeout_s=timeout_s
+        )
+        checker = ConclusionChecker(
+            space=context.space,
+            task=task,
+            base=base,
+            environments=suite.environments,
+            directory=directory,
+            timeout_s=suite.settings.timeout_s,
+        )
+
+        async def check_all() -> list[CheckRun]:
+            return [await checker.check(answer) for answer in answers]
+
+        return context.run_async(check_all())

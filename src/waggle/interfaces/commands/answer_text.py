@@ -1,0 +1,235 @@
+"""The result type for the answers to a task, which every interface shows, and its text output."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    ELLIPSIS,
+    format_count,
+    format_truncated_list,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.log.view.trust import format_trust_command
+from waggle.interfaces.commands.verdict_text import quote_lines
+
+AnswerState = Literal[
+    "chosen",
+    "leading",
+    "dissenting",
+    "replaced",
+    "hidden",
+    "not an answer",
+    "out of date",
+    "untrusted",
+    "rejected",
+    "malformed",
+    "failed check",
+]
+LINE_CHARS = 76
+"""How many characters of a text count as one line when it is shortened."""
+NAMES_SHOWN_MAX = 5
+
+
+class VoteShape(Model, frozen=True, kw_only=True):
+    """A vote on an answer. Its `reason` is untrusted."""
+
+    voter: str
+    stance: Literal["for", "against", "abstains"]
+    score: int
+    reason: str
+    trusted: bool
+    """Whether the voter's device is trusted."""
+
+
+class AnswerShape(Model, frozen=True, kw_only=True):
+    """One conclusion, with everyone who reached it and the votes on it."""
+
+    candidate: str
+    """The id with which to vote on it, approve it or reject it."""
+    text: str
+    """The whole text of that answer, which is untrusted."""
+    state: AnswerState
+    """A blind review has `hidden`, and no authors, confidence or votes."""
+    authors: tuple[str, ...] = ()
+    confidence: int | None = None
+    votes: tuple[VoteShape, ...] = ()
+    note: str = ""
+    """Why the text is missing or malformed, or the operator's reason for rejecting it."""
+    conclusion: str = ""
+    """The part of `text` that is counted."""
+    agreeing: tuple[str, ...] = ()
+    """The other answers that reach this conclusion in different words."""
+    passed_check: bool | None = None
+    """Whether it passed the question's check; None if there is none, or it has not run."""
+
+
+class TaskAnswers(Model, frozen=True, kw_only=True):
+    """The distinct answers to a task."""
+
+    task: str
+    title: str
+    chosen: AnswerShape | None = None
+    """The answer that completes the task. One that merely leads is the first of `others`."""
+    others: tuple[AnswerShape, ...] = ()
+    why: str = ""
+    """A sentence that says whether an answer is chosen, and why the first one leads."""
+    hold: str = ""
+    """Why the task stays open until a person or its voters act."""
+    conflict: str = ""
+    """How devices have acted on different answers."""
+    untrusted: tuple[str, ...] = ()
+    """The devices that have answered but are not trusted."""
+    samples: int = 0
+    """How many attempts have been used, including those that gave a malformed answer."""
+    next_step: str = ""
+    """How to supply the check or the samples that the count still needs, if it needs any."""
+
+    @property
+    def ranked(self) -> tuple[AnswerShape, ...]:
+        """All answers, starting with the chosen one."""
+        return (self.chosen, *self.others) if self.chosen else self.others
+
+
+# --- text output ---------------------------------------------------------------------------------
+
+
+class AnswerLimits(Struct, frozen=True, kw_only=True):
+    """How much of a task's answers is printed. None means everything."""
+
+    answers: int | None = None
+    first_lines: int | None = None
+    other_lines: int | None = None
+    votes: int | None = None
+    reason_bytes: int | None = None
+
+
+WHOLE = AnswerLimits()
+DETAILED = AnswerLimits(first_lines=40, other_lines=40, votes=20, reason_bytes=1000)
+SUMMARY = AnswerLimits(answers=5, first_lines=20, other_lines=4, votes=5, reason_bytes=200)
+BRIEF = AnswerLimits(answers=3, first_lines=3, other_lines=1, votes=2, reason_bytes=100)
+
+
+def format_answers(result: TaskAnswers, limits: AnswerLimits = SUMMARY) -> Iterator[str]:
+    """Yield the chosen or leading answer and then the others, each with the votes on it."""
+    if not result.ranked:
+        yield "no answers yet"
+    if result.why:
+        yield sanitize_line(result.why, 1000)
+    shown = result.ranked[: limits.answers]
+    for answer in shown:
+        lines_max = limits.first_lines if answer is shown[0] else limits.other_lines
+        yield from _format_answer(answer, lines_max, limits)
+    if omitted := len(result.ranked) - len(shown):
+        yield f"… {format_count(omitted, 'more answer')}: `waggle show {shorten_id(result.task)}`"
+    if result.hold:
+        yield f"on hold: {result.hold}"
+    if result.conflict:
+        yield f"! {result.conflict}"
+    yield from format_untrusted_devices(result.untrusted)
+
+
+def format_task_heading(result: TaskAnswers, title_chars: int = 56) -> str:
+    """Return the id and title of the task of `result`, and whether it has a chosen answer."""
+    label = "answered" if result.chosen else "answers"
+    return f"{label:<8} task {shorten_id(result.task)} {sanitize_line(result.title, title_chars)}"
+
+
+def format_answered_task(result: TaskAnswers, limits: AnswerLimits) -> Iterator[str]:
+    """Yield `result` below its task's title, for a report that lists holds itself."""
+    yield format_task_heading(result)
+    for line in format_answers(replace(result, hold=""), limits):
+        yield f"  {line}"
+
+
+def _format_answer_heading(answer: AnswerShape) -> str:
+    name = shorten_id(answer.candidate)
+    heading = f"answer {name}" if answer.state == "hidden" else f"{answer.state}: {name}"
+    if answer.authors:
+        heading += f" by {format_truncated_list(answer.authors, NAMES_SHOWN_MAX, 40)}"
+    if answer.confidence is not None:
+        heading += f" (confidence {answer.confidence}%)"
+    if answer.passed_check:
+        heading += " (passed the check)"
+    elif answer.passed_check is False and answer.state != "failed check":
+        heading += " (although it failed the check)"
+    return heading
+
+
+def _format_answer(
+    answer: AnswerShape, lines_max: int | None, limits: AnswerLimits
+) -> Iterator[str]:
+    yield _format_answer_heading(answer)
+    yield from format_text(answer.candidate, answer.text, lines_max, blind=not answer.authors)
+    if answer.note:
+        yield f"  ! {sanitize_line(answer.note, 1000)}"
+    if answer.agreeing and limits is not BRIEF:
+        others = format_truncated_list([*map(shorten_id, answer.agreeing)], NAMES_SHOWN_MAX)
+        yield f"  in other words: {others}"
+    shown = answer.votes[: limits.votes]
+    is_shortened = len(shown) < len(answer.votes)
+    for vote in shown:
+        line = f"  {vote.stance}: {sanitize_line(vote.voter, 40)}"
+        if not vote.trusted:
+            line += " (untrusted)"
+        if size := len(vote.reason.encode()):
+            bytes_max = limits.reason_bytes or size
+            is_shortened = is_shortened or size > bytes_max
+            line += f" {quote_untrusted(vote.reason, bytes_max)}"
+        yield line
+    if is_shortened:
+        count = format_count(len(answer.votes), "vote")
+        yield f"  … `waggle show {shorten_id(answer.candidate)}` prints its {count} in full"
+
+
+def format_text(
+    candidate: str, text: str, lines_max: int | None, *, blind: bool = False
+) -> Iterator[str]:
+    """Yield up to `lines_max` quoted lines of `text`, and the command that prints the rest."""
+    lines = text.strip().expandtabs(4).splitlines()
+    whole = "\n".join(lines)
+    shown = whole
+    if lines_max is not None:
+        shown = "\n".join(lines[:lines_max])[: lines_max * LINE_CHARS]
+        if shown != whole and whole[len(shown)] != "\n":
+            shown += ELLIPSIS
+    yield from quote_lines(shown)
+    if shown != whole:
+        option = " --blind" if blind else ""
+        yield f"  … `waggle show {shorten_id(candidate)}{option}` prints all of it"
+
+
+def format_next_step(result: TaskAnswers) -> Iterator[str]:
+    """Yield what the count needs, or how a person can choose, unless the task's hold says so."""
+    options = [answer for answer in result.others if answer.state in {"leading", "dissenting"}]
+    if result.next_step:
+        yield f"next: {result.next_step}"
+        return
+    if result.hold or not options:
+        return
+    approve = f"`waggle approve {shorten_id(options[0].candidate)}`"
+    if result.chosen:
+        yield f"to choose a dissenting answer instead: {approve}"
+    else:
+        yield f"next: {approve} chooses the leading answer"
+
+
+def format_untrusted_devices(devices: Sequence[str]) -> Iterator[str]:
+    """Yield that `devices` have candidates but are not trusted, and the commands to trust them."""
+    if not devices:
+        return
+    yield (
+        f"not trusted here: {format_count(len(devices), 'device')} with candidates, where the "
+        "ranking may differ. To trust one that is yours:"
+    )
+    for device in devices[:NAMES_SHOWN_MAX]:
+        yield f"  `{format_trust_command(device)}`"
+    if len(devices) > NAMES_SHOWN_MAX:
+        yield f"  and {len(devices) - NAMES_SHOWN_MAX} more: see `waggle members`"

@@ -1,0 +1,55 @@
+"""The part of `status` that shows each chain of `decide` as one line."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.task_lists import list_latest_chains
+from waggle.core.state.tasks import find_task
+
+CHAINS_SHOWN_MAX = 5
+
+
+class ChainSummary(Model, frozen=True, kw_only=True):
+    """How far a chain of steps has come."""
+
+    chain: str
+    decided: int
+    """The number of its steps that have a chosen answer."""
+    task: str
+    """Its newest step."""
+    title: str
+    is_open: bool
+    """Whether that step has no chosen answer yet."""
+
+
+def list_chains(space: LocalSpace) -> tuple[ChainSummary, ...]:
+    """Return the chains that were extended last, newest first."""
+    db = space.refresh_view()
+    trusted = get_trusted_replicas(db, space.replica)
+    chains = []
+    for chain, task_id, decided in list_latest_chains(db, trusted, CHAINS_SHOWN_MAX):
+        task = find_task(db, task_id)
+        chains.append(
+            ChainSummary(
+                chain=chain or "",
+                decided=decided,
+                task=task.id,
+                title=task.body.title,
+                is_open=task.state == "open",
+            )
+        )
+    return tuple(chains)
+
+
+def format_chains(chains: Sequence[ChainSummary]) -> Iterator[str]:
+    for chain in chains:
+        position = "now at" if chain.is_open else "the last was"
+        yield (
+            f"chain    {format_count(chain.decided, 'step')} decided, {position} "
+            f"{sanitize_line(chain.title, 30)}: `waggle choose {shorten_id(chain.task)}`"
+        )

@@ -1,0 +1,166 @@
+"""The `init` command, which creates the store, adds remotes and sets up agents."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.remote import find_remotes
+from waggle.base.git.subprocess_git import Git
+from waggle.core.log.journal import config
+from waggle.core.log.view.trust import format_trust_command
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.init_result import Initialised, format_init
+from waggle.interfaces.commands.device.store_setup import create_store
+from waggle.interfaces.commands.operation import operation, opt
+from waggle.interfaces.commands.sandbox_options import (
+    EnvOpt,
+    PortOpt,
+    ReadableOpt,
+    SandboxOpt,
+    WritableOpt,
+)
+from waggle.isolation.clients import SETUP_PRESETS
+from waggle.isolation.onboarding.installer import plan_edits
+from waggle.workqueue.project.detection import propose_test_settings
+from waggle.workqueue.project.policy_sources import read_checkout_policy
+from waggle.workqueue.project.service_detection import propose_services
+from waggle.workqueue.project.settings_file import LocalPolicyFile, add_settings
+
+_PUSH_NOTES = (
+    "`work`, `land`, `sync` and `up` push your prompts, candidates and checkpoints to the remote",
+    "to keep them here, set `local_only = true` in .git/waggle/config.toml",
+)
+_HOLD_RISK_PROPOSAL = (
+    'with `hold_risk = "high"` in .waggle.toml, high-risk and ungraded changes wait for you'
+)
+
+
+class InitRequest(Struct, frozen=True, kw_only=True):
+    """The options of `init`."""
+
+    remote: Annotated[
+        tuple[str, ...], opt("a git remote, URL or path to sync with (repeatable)", "URL")
+    ] = ()
+    agent: Annotated[
+        tuple[str, ...], opt(f"set up one of {', '.join(SETUP_PRESETS)} (repeatable)", "NAME")
+    ] = ()
+    remove: Annotated[bool, opt("with --agent: remove only what that setup added")] = False
+    write: Annotated[bool, opt("add the proposed settings to .waggle.toml")] = False
+    draft: Annotated[
+        str | None, opt("have a client or a command line draft .waggle.toml", "AGENT")
+    ] = None
+    writable: WritableOpt = ()
+    readable: ReadableOpt = ()
+    env: EnvOpt = ()
+    port: PortOpt = ()
+    sandbox: SandboxOpt = None
+
+    @property
+    def edits_settings(self) -> bool:
+        return self.write or self.draft is not None
+
+
+@operation(
+    "init",
+    example="waggle init",
+    show=format_init,
+    progress_style="progress",
+    race_refusal="waggle is already set up",
+)
+def init(context: Context, request: InitRequest) -> Initialised:
+    """Set up waggle in this repository.
+
+    Creates waggle's store under .git. It is safe to run again. Also proposes test commands and
+    services for .waggle.toml, from the CI workflow, compose files and package scripts, but runs
+    none of them. --write adds them to the file and keeps what it already has.
+
+    With --draft, an agent writes the settings in a sandbox. waggle runs them there, returns the
+    result to the agent for up to three rounds, and writes only a draft that passed. Review and
+    commit it yourself. The sandbox options apply only to --draft.
+    """
+    _require_valid_request(context, request)
+    file = LocalPolicyFile(context.repository.work_tree) if request.edits_settings else None
+    result = _set_up_device(context, request.remote, request.agent, remove=request.remove)
+    if file is None:
+        return result
+    toml = "".join(part.toml for part in (result.proposal, result.services) if part)
+    proposal = add_settings(file.content, toml)
+    if request.draft is None:
+        return replace(result, written=file.write(proposal))
+    from waggle.interfaces.commands.device.draft import SettingsDrafter  # slow to import
+
+    drafter = SettingsDrafter(context, file, request.draft, request)
+    return drafter.write_verified_draft(proposal, result)
+
+
+def _require_valid_request(context: Context, request: InitRequest) -> None:
+    if request.remove and (request.remote or request.edits_settings or not request.agent):
+        raise WaggleError(
+            "usage",
+            "--remove requires --agent and cannot be combined with --remote, --write or --draft",
+            "Use `waggle init --agent NAME --remove`.",
+        )
+    access = (request.writable, request.readable, request.env, request.port, request.sandbox)
+    if request.draft is None and any(access):
+        raise WaggleError(
+            "usage",
+            "nothing was changed: the sandbox options apply only to --draft",
+            "Omit them, or add --draft AGENT.",
+        )
+    if request.edits_settings and (context.in_race or not context.may_specify_programs):
+        raise WaggleError(
+            "not_allowed",
+            "nothing was changed: only the user can run --write and --draft",
+            "Ask the user.",
+        )
+
+
+def _set_up_device(
+    context: Context, remote: tuple[str, ...], agent: tuple[str, ...], *, remove: bool
+) -> Initialised:
+    """Create the store, add the remotes, configure the agents and propose settings."""
+    repository = context.repository
+    # Plan before writing, so that a refusal leaves everything unchanged.
+    agent_plan = (
+        plan_edits(repository.work_tree, agent, SETUP_PRESETS, remove=remove) if agent else None
+    )
+    if agent_plan and remove:
+        files = agent_plan.apply()
+        return Initialised(store=repository.store_dir, files=files, notes=agent_plan.notes)
+    owner, created, public_key = create_store(context)
+    services, service_keys = propose_services(context.checkout)
+    remotes = _add_remotes(context, remote)
+    has_remote = bool(remotes) or "origin" in Git(repository.git_dir).run_text("remote").split()
+    # The first push is announced too, but by then it is too late to change the setting.
+    will_push = created and has_remote
+    holds_risk = read_checkout_policy(context.checkout).hold_risk is not None
+    return Initialised(
+        replica=owner.replica,
+        created=created,
+        store=repository.store_dir,
+        operator=public_key,
+        remotes=remotes,
+        trust_command=format_trust_command(owner.replica) if has_remote else None,
+        files=agent_plan.apply() if agent_plan else [],
+        notes=(*(agent_plan.notes if agent_plan else ()), *(_PUSH_NOTES if will_push else ())),
+        proposal=propose_test_settings(context.checkout, services=service_keys),
+        services=services,
+        optional_settings=() if holds_risk else (_HOLD_RISK_PROPOSAL,),
+    )
+
+
+def _add_remotes(context: Context, new_remotes: tuple[str, ...]) -> tuple[str, ...]:
+    """Add remotes to the settings, and return all configured remotes."""
+    store_dir = context.repository.store_dir
+    settings = config.load_config(store_dir)
+    if not new_remotes:
+        return settings.remotes
+    resolved = find_remotes(context.space.objects.git, new_remotes, settings.prefix, context.cwd)
+    names = (remote.location for remote in resolved if remote.name in new_remotes)
+    combined = tuple(dict.fromkeys((*settings.remotes, *names)))
+    config.update_config(store_dir, remotes=combined)
+    return combined

@@ -1,0 +1,128 @@
+"""The result of `init`, and its text."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import escape_invisible
+from waggle.interfaces.diagnostics.findings import Diagnosis, format_diagnoses
+from waggle.isolation.onboarding.draft_prompt import REFERENCE_PATH
+from waggle.isolation.onboarding.installer import Change
+from waggle.workqueue.project.proposals import ProposedServices, ProposedTests
+
+
+class DraftedSettings(Model, frozen=True, kw_only=True):
+    """An agent's verified draft of `.waggle.toml`. Its text is untrusted."""
+
+    settings: list[str]
+    """One line for each value in the draft."""
+    removed: list[str]
+    """The values and comments of the previous file that it removes or replaces."""
+    known_failures: tuple[str, ...]
+    diagnoses: list[Diagnosis]
+    """The result of each test command, and the state of each step of CI."""
+
+
+class Initialised(Model, frozen=True, kw_only=True):
+    """The state of the store after `init`."""
+
+    replica: str | None = None
+    """None with `--remove`, which neither needs nor creates a store."""
+    created: bool = False
+    store: str
+    operator: str | None = None
+    remotes: tuple[str, ...] = ()
+    """The remotes that `waggle sync` uses; empty means git's `origin`."""
+    files: list[Change]
+    """The changes made to agent configuration files in the working tree."""
+    notes: tuple[str, ...]
+    """Remaining manual steps for those agents, and anything that was left unchanged."""
+    proposal: ProposedTests | None = None
+    """The settings that would run the project's checks. They have not been run."""
+    services: ProposedServices | None = None
+    """The proposed `[services]` and `[try]` tables. The checks in `proposal` may need them."""
+    trust_command: str | None = None
+    """The command that makes another device trust this one. None if there is no remote."""
+    written: bool | None = None
+    """Whether `--write` or `--draft` changed `.waggle.toml`. None without those options."""
+    draft: DraftedSettings | None = None
+    optional_settings: tuple[str, ...] = ()
+    """Settings that are worth a thought. `--write` omits them, because they hold back changes."""
+
+
+_ACTION_LABELS = {"made": "created", "taken out": "removed waggle's part"}
+"""The text that is printed for a `Change.action`, where it differs from the JSON value."""
+
+
+def format_init(result: Initialised) -> Iterator[str]:
+    """Yield the lines of `result`. Only proposed settings are indented by four spaces."""
+    if result.replica is not None:
+        status = "created" if result.created else "already set up"
+        yield f"{status}: {result.store} (device {result.replica[:12]})"
+    for file in result.files:
+        action = _ACTION_LABELS.get(file.action, file.action)
+        yield f"{action}: {file.path}{f' ({file.note})' if file.note else ''}"
+    yield from (f"note: {note}" for note in result.notes)
+    if result.replica is None:
+        return
+    if result.draft:
+        yield from map(escape_invisible, _format_draft(result.draft))
+    elif result.proposal and result.services:
+        yield from _format_proposal(result.proposal, result.services, written=result.written)
+    if result.written:
+        yield "wrote: .waggle.toml"
+    elif result.written is not None:
+        yield "nothing to add, so .waggle.toml was not written"
+    yield from (f"optional: {setting}" for setting in result.optional_settings)
+    yield from _format_next_steps(result)
+
+
+def _format_proposal(
+    tests: ProposedTests, services: ProposedServices, *, written: bool | None
+) -> Iterator[str]:
+    label = "added" if written else "not run yet"
+    yield from (f"{label}: {check}" for check in tests.added)
+    toml = tests.toml + services.toml
+    if toml:
+        yield "proposed for .waggle.toml, but not verified:"
+        yield from (f"    {line}".rstrip() for line in toml.splitlines())
+    yield from (f"not run: {check}" for check in tests.untranslated)
+    yield from (f"note: {note}" for note in services.notes)
+    if toml and written is None:
+        yield "to use the proposal, run `waggle init --write`, then verify it with `waggle doctor`"
+    elif tests.untranslated:
+        yield "`waggle doctor` verifies the settings, and says how to run or skip each step"
+    if toml or tests.untranslated or written is not None:
+        yield "to have an agent complete the settings, run `waggle init --draft claude`"
+        yield f"settings reference: {REFERENCE_PATH}"
+
+
+def _format_draft(draft: DraftedSettings) -> Iterator[str]:
+    yield from format_diagnoses(draft.diagnoses)
+    yield "the agent's settings:"
+    yield from (f"  {line}" for line in draft.settings)
+    for name in draft.known_failures:
+        yield f"allowed to fail, so it protects nothing: {name}"
+    for line in draft.removed:
+        yield f"removed from your file: {line}"
+
+
+def _format_next_steps(result: Initialised) -> Iterator[str]:
+    if result.trust_command:
+        yield "if you have other devices, run this on them (it accepts several ids):"
+        yield f"  {result.trust_command}"  # four spaces would mark it as a proposed setting
+    if result.remotes:
+        yield f"syncs with: {', '.join(result.remotes)}"
+    if result.draft:
+        yield "next: review .waggle.toml, because an agent can pass by dropping checks; commit it"
+    elif result.written:
+        yield "next: review .waggle.toml, verify it with `waggle doctor`, and commit it"
+    elif result.remotes:
+        yield "next: waggle sync"
+    elif result.files:
+        yield "next: review and commit these files, so that every worktree has them"
+    else:
+        yield 'next: waggle race "make the tests pass" --agent claude'
+        yield 'or queue tasks with `waggle task add "TITLE"` and run `waggle work --agent claude`'
+        yield "if you start an agent yourself, have it run `waggle prime` for instructions"

@@ -1,0 +1,337 @@
+"""The `sync` command, which exchanges logs with git remotes and reports what is stored where."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
+from functools import partial
+from typing import TYPE_CHECKING, Annotated
+
+import msgspec
+
+from waggle.base.errors import EXIT_PARTIAL, WaggleError
+from waggle.base.git.remote import Remote
+from waggle.base.git.remote_errors import REFUSAL_CHARS_MAX
+from waggle.base.git.transport import Transport
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
+from waggle.core.log.journal.unpushed import (
+    WithheldCandidates,
+    format_withheld_candidates,
+    summarize_withheld,
+)
+from waggle.core.log.space import LocalSpace
+from waggle.core.sync.first_push import FirstPush, announce_first_push, describe_first_push
+from waggle.core.sync.git_sync import Exchanged, GitSync, Report
+from waggle.core.sync.reachability import drop_unreachable_remotes
+from waggle.core.sync.send_check import get_hidden_replicas
+from waggle.core.sync.withheld_commits import publish_withheld_commits
+from waggle.core.votes.question_records import has_counted_choices
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.skip_refused import (
+    Skipped,
+    format_skipped,
+    skip_refused_content,
+)
+from waggle.interfaces.commands.operation import Tool, arg, operation, opt
+from waggle.interfaces.commands.shared_files.scan import sync_shared_files
+from waggle.isolation.worktree.lfs_upload import LargeContent, upload_candidate_content
+from waggle.workqueue.workers.auto_archive import archive_when_due
+from waggle.workqueue.workers.sync_upkeep import (
+    refresh_integration_branch,
+    update_leftover_checkpoint_refs,
+)
+
+if TYPE_CHECKING:
+    from waggle.workqueue.scheduling.snapshot import Snapshot
+
+UNPUSHED_HINT = (
+    "To publish those commits, run `git push` or `waggle sync --unpushed`. This is the user's "
+    "decision."
+)
+TIMEOUT_S = 120
+RemotesArg = Annotated[
+    tuple[str, ...],
+    arg("[REMOTE]...", "git remotes or URLs (default: the configured remotes, or origin)"),
+]
+TimeoutOpt = Annotated[float, opt("seconds to wait for an unresponsive remote", "S", minimum=1)]
+
+
+class SpaceSynced(Model, frozen=True, kw_only=True):
+    """The result of syncing one space."""
+
+    report: Report
+    admitted: dict[str, int]
+    """The number of accepted entries in each log. It is empty with `--send`."""
+    held_back: dict[str, int]
+    """The number of entries in each log that are verified but not accepted (yet)."""
+    begun: list[FirstPush]
+    """Remotes that received this replica's log for the first time, and how much they got."""
+    waiting: WithheldCandidates | None = None
+    """Candidates whose files were not sent, because that would publish unpushed commits."""
+    large: LargeContent | None = None
+    """Git LFS content of candidates, which could not be uploaded."""
+    doubles: list[str] = msgspec.field(default_factory=list)
+    """Tasks removed as duplicates, because another device imported the same lines earlier."""
+    conflicts: dict[str, str] = msgspec.field(default_factory=dict)
+    """If entries have arrived, how devices have counted to different answers apart, by task."""
+
+
+class Synced(Model, frozen=True, kw_only=True):
+    """The result of a sync, for each space."""
+
+    spaces: list[SpaceSynced]
+    skipped: Skipped | None = None
+    """What `--skip-refused` keeps on this device."""
+
+    @property
+    def whole(self) -> bool:
+        """Whether every remote has all local entries and supplied all it has of known logs."""
+        remotes = [remote for space in self.spaces for remote in space.report.remotes]
+        has_unsent_content = any(space.large for space in self.spaces)
+        return not (has_unsent_content or any(item.trouble or item.untaken for item in remotes))
+
+
+def _format_sync(result: Synced) -> Iterator[str]:
+    for space in result.spaces:
+        if len(result.spaces) > 1:
+            yield f"space {space.report.space}"
+        yield from _format_space_sync_report(space)
+    if result.skipped is not None:
+        yield from format_skipped(result.skipped)
+
+
+@operation(
+    "sync",
+    example="waggle sync",
+    show=_format_sync,
+    progress_style="progress",
+    status=lambda result: 0 if result.whole else EXIT_PARTIAL,
+    tool=Tool("Sync with the git remotes."),
+    race_refusal="only the user who started the race decides what leaves this device",
+)
+def sync(
+    context: Context,
+    remotes: RemotesArg = (),
+    *,
+    timeout: TimeoutOpt = TIMEOUT_S,
+    unpushed: Annotated[
+        bool, opt("also publish your unpushed commits if candidates are based on them")
+    ] = False,
+    skip_refused: Annotated[
+        bool, opt("keep what a host refuses on this device, and send the rest")
+    ] = False,
+    send: Annotated[bool, opt("only send this device's log; do not receive")] = False,
+) -> Synced:
+    """Exchange logs with git remotes.
+
+    Sends this device's log, fetches the others, and forwards what the remotes lack. It is safe to
+    repeat.
+    """
+    if send and skip_refused:
+        raise WaggleError(
+            "invalid",
+            "nothing was sent, because --skip-refused needs a full sync",
+            "Run `waggle sync --skip-refused` without --send.",
+        )
+    reachable = context.space.resolve_remotes(remotes, context.cwd)
+    sync_shared_files(context, wait_until_stable=True)
+    results = _sync_all_spaces(context, reachable, timeout, unpushed=unpushed, send=send)
+    if send:
+        return Synced(spaces=results)
+    reports = [result.report for result in results]
+    skipped = skip_refused_content(context, reachable, reports, timeout) if skip_refused else None
+    if skipped is not None:
+        results = _sync_all_spaces(context, reachable, timeout, unpushed=unpushed)
+    refresh_integration_branch(
+        context.space,
+        context.environ,
+        partial(_refresh_snapshot, context),
+        partial(context.emit, "warning"),
+    )
+    sync_shared_files(context, wait_until_stable=True)
+    return Synced(spaces=results, skipped=skipped)
+
+
+def _sync_all_spaces(
+    context: Context,
+    reachable: Sequence[Remote],
+    timeout_s: float,
+    *,
+    unpushed: bool,
+    send: bool = False,
+) -> list[SpaceSynced]:
+    results: list[SpaceSynced] = []
+    for name in context.spaces_to_sync:
+        # Opening a space again would be a large part of the cost of a send.
+        is_open = send and name == context.space.name
+        with nullcontext(context.space) if is_open else context.open_space(name) as space:
+            withheld = publish_withheld_commits(
+                space,
+                reachable,
+                lambda refs: unpushed or _confirm_unpushed_commits(context, space, refs),
+                retry=not send,
+            )
+            synced = _sync_space(context, space, reachable, timeout_s, withheld, send=send)
+        results.append(synced)
+        reachable = drop_unreachable_remotes(reachable, synced.report, send=send)
+    return results
+
+
+def _refresh_snapshot(context: Context) -> Snapshot:
+    from waggle.interfaces.commands.landing.land import refresh_queue_snapshot  # slow to import
+
+    return refresh_queue_snapshot(context, is_complete=False)
+
+
+def _confirm_unpushed_commits(context: Context, space: LocalSpace, refs: Sequence[str]) -> bool:
+    """Ask the user whether commits that were never pushed may be published."""
+    withheld = summarize_withheld(space.objects, refs) if context.interactive else None
+    return withheld is not None and context.confirm(
+        f"{format_withheld_candidates(withheld)}.\nLog entries are sent either way. Publish these "
+        "commits under refs/waggle too?"
+    )
+
+
+def _sync_space(
+    context: Context,
+    space: LocalSpace,
+    remotes: Sequence[Remote],
+    timeout_s: float,
+    withheld: Sequence[str],
+    *,
+    send: bool,
+) -> SpaceSynced:
+    transport = Transport(context.repository.common_dir, context.environ, timeout_s)
+    context.register_stop(transport.cancel)
+    first_pushes: list[FirstPush] = []
+
+    def report_first_push(first_push: FirstPush) -> None:
+        first_pushes.append(first_push)
+        announce_first_push(partial(context.emit, "remote"), first_push)
+
+    hidden = get_hidden_replicas(space, send_only=send)
+    exchange = GitSync(space, transport, hidden=hidden, on_first_push=report_first_push)
+
+    def report_exchange(exchanged: Exchanged) -> None:
+        received = format_count(sum(exchanged.received.values()), "new entry")
+        summary = exchanged.trouble.text if exchanged.trouble else "sent" if send else received
+        context.emit("remote", f"{space.name}: {exchanged.remote}: {summary}")
+
+    # The content must arrive before others see its pointers.
+    unsent_content = upload_candidate_content(space, remotes, timeout_s)
+    sent = SpaceSynced(
+        report=(exchange.send if send else exchange.sync)(remotes, report_exchange),
+        admitted={},
+        held_back={},
+        begun=first_pushes,
+        waiting=summarize_withheld(space.objects, withheld),
+        large=unsent_content,
+    )
+    if send:
+        return sent
+    # A trust decision applies wherever it is in a log, so all new entries must be read before
+    # reporting which logs are accepted. Folding does that, and here it does not delay a reader.
+    space.refresh_view()
+    for message in archive_when_due(space, transport, remotes, sent.report):
+        context.emit("remote", f"{space.name}: {message}")
+    admitted, held_back = space.count_accepted_and_unaccepted()
+    duplicates = []
+    conflicts = {}
+    if len(admitted) > 1:
+        from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
+
+        duplicates = remove_duplicate_tasks(space, context.agent)
+        if any(exchanged.received for exchanged in sent.report.remotes):
+            conflicts = _list_answer_conflicts(space)
+    for warning in update_leftover_checkpoint_refs(space, transport, sent.report):
+        context.emit("warning", warning)
+    return msgspec.structs.replace(
+        sent, admitted=admitted, held_back=held_back, doubles=duplicates, conflicts=conflicts
+    )
+
+
+def _list_answer_conflicts(space: LocalSpace) -> dict[str, str]:
+    """Return how devices have answered the same question differently, by task."""
+    if not has_counted_choices(space.refresh_view()):
+        return {}
+    from waggle.agents.runs.steps import find_counting_conflicts  # slow to load
+
+    return find_counting_conflicts(space)
+
+
+def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
+    report = result.report
+    if report.was is not None:
+        yield (
+            "this store's log was changed or truncated elsewhere, so it continues as device "
+            f"{shorten_id(report.replica)} (was {shorten_id(report.was)}); nothing was lost "
+            "locally"
+        )
+    yield (
+        f"committed {format_count(report.sealed, 'new entry')}; {report.head} in this device's log"
+    )
+    yield from (line for push in result.begun for line in describe_first_push(push))
+    for exchanged in report.remotes:
+        yield from _format_remote_sync_report(exchanged, report)
+    for replica, count in result.held_back.items():
+        yield (
+            f"not accepted: {format_count(count, 'entry')} from {shorten_id(replica)}; see "
+            "`waggle members`"
+        )
+    if result.waiting is not None:
+        yield f"not sent: {format_withheld_candidates(result.waiting)}"
+        yield f"  {UNPUSHED_HINT}"
+    if result.doubles:
+        from waggle.workqueue.integration.duplicate_tasks import describe_removed_duplicates
+
+        yield describe_removed_duplicates(result.doubles)
+    for task, conflict in result.conflicts.items():
+        yield f"task {shorten_id(task)}: {conflict}"
+    if result.large is not None:
+        yield f"not sent: the Git LFS content of {format_truncated_list(result.large.files, 3)}"
+        yield f"  {result.large.reason}"
+        yield f"  Other devices need it to apply the candidates. Run `{result.large.command}`"
+
+
+def _format_remote_sync_report(exchanged: Exchanged, report: Report) -> Iterator[str]:
+    name = sanitize_line(exchanged.remote, 80)
+    if exchanged.fetched:
+        received = sum(exchanged.received.values())
+        relayed_count = len([replica for replica in exchanged.pushed if replica != report.replica])
+        relayed = (
+            f", and {format_count(relayed_count, 'other log')} relayed" if relayed_count else ""
+        )
+        push_summary = (
+            f"it has {exchanged.own} of {format_count(report.head, 'local entry')}{relayed}"
+        )
+        if not exchanged.takes:
+            push_summary = "fetch only: waggle pushes to git's push URL"
+        devices = format_count(len(exchanged.received), "device")
+        fetch_summary = f"{format_count(received, 'new entry')} from {devices}"
+        yield f"{name}: {fetch_summary if received else 'no new entries'}; {push_summary}"
+    elif exchanged.checked:
+        yield f"{name}: it has {exchanged.own} of {format_count(report.head, 'local entry')}"
+    if exchanged.trouble is not None:
+        reason = sanitize_line(exchanged.trouble.text, REFUSAL_CHARS_MAX)
+        yield f"{name}: {exchanged.trouble.kind}: {reason}"
+        yield f"  {exchanged.trouble.next_step}"
+    for replica in exchanged.untaken:
+        yield (
+            f"{name}: its copy of the log of {shorten_id(replica)} failed verification and was "
+            "ignored"
+        )
+        yield (
+            "  To repair it, sync on the device that writes it. If you do not know that device, "
+            f"exclude it with `waggle members distrust {shorten_id(replica)}`."
+        )
+    for replica, reason in exchanged.beats.refused.items():
+        yield f"heartbeats rejected: {sanitize_line(replica, 12)}: {sanitize_line(reason)}"
+    if exchanged.beats.trouble is not None:
+        yield (
+            f"{name}: heartbeats: {exchanged.beats.trouble.kind}: "
+            f"{sanitize_line(exchanged.beats.trouble.text)}"
+        )
+    for finding in exchanged.findings:
+        location = f"{finding.replica[:12]} seq {finding.seq}: " if finding.replica else ""
+        yield f"{finding.kind}: {location}{sanitize_line(finding.what)}"

@@ -1,0 +1,147 @@
+"""The `up` command, which runs the sync daemon in the foreground until Ctrl-C or SIGTERM."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import Annotated
+
+from msgspec import Struct
+
+from waggle.base.utils.process import get_termination_signals, schedule_on_signal
+from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.log.space import LocalSpace
+from waggle.core.sync.node import create_daemon
+from waggle.core.sync.space_session import DaemonEvent
+from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
+from waggle.interfaces.commands.device.sync import TIMEOUT_S, RemotesArg, TimeoutOpt
+from waggle.interfaces.commands.operation import operation, opt
+
+
+class DaemonStopped(Struct, frozen=True, kw_only=True):
+    """The sync daemon has stopped."""
+
+    stopped: bool = True
+    entries: int = 0
+    """The number of accepted entries when it stopped."""
+
+
+def _format_stopped(result: DaemonStopped) -> Iterator[str]:
+    entries = format_count(result.entries, "entry")
+    yield f"stopped with {entries}. All commands keep working without the sync daemon."
+
+
+@operation(
+    "up",
+    example="waggle up",
+    show=_format_stopped,
+    progress_style="events",
+    race_refusal="only the user who started the race decides what leaves this device",
+)
+def up(
+    context: Context,
+    remotes: RemotesArg = (),
+    *,
+    offline: Annotated[bool, opt("sync only over direct connections, without git remotes")] = False,
+    timeout: TimeoutOpt = TIMEOUT_S,
+) -> DaemonStopped:
+    """Run the sync daemon in the foreground.
+
+    New entries are sent to and received from other devices immediately. Git remotes are synced in
+    the background. A device that offers effects runs them for requests and tasks.
+    """
+    return asyncio.run(_run_daemon(context, remotes, offline=offline, timeout_s=timeout))
+
+
+async def _run_daemon(
+    context: Context, remotes: tuple[str, ...], *, offline: bool, timeout_s: float
+) -> DaemonStopped:
+    stop, spaces = asyncio.Event(), context.spaces_to_sync
+
+    def report_event(event: DaemonEvent) -> None:
+        prefix = f"{event.space}: " if len(spaces) > 1 and event.space else ""
+        context.emit(event.kind, prefix + _format_daemon_event(event))
+
+    daemon = create_daemon(
+        context.open_space,
+        spaces,
+        context.cwd,
+        context.environ,
+        remote_names=remotes,
+        offline=offline,
+        timeout_s=timeout_s,
+        report=report_event,
+    )
+
+    def report_effect(message: str) -> None:
+        context.emit("effect", sanitize_line(message, 400))
+
+    stop_functions = [
+        *_start_effect_request_handlers(context, remotes, report_effect, offline=offline),
+        _start_file_watcher(context, report_effect),
+    ]
+    with schedule_on_signal((signal.SIGINT, *get_termination_signals()), stop.set):
+        async with daemon.serve():
+            await stop.wait()
+            for stop_function in stop_functions:
+                await asyncio.to_thread(stop_function)
+            views = [session.space.view for session in daemon.sessions.values()]
+            entries = sum(head.seq for view in views for head in view.get_accepted_heads().values())
+    return DaemonStopped(entries=entries)
+
+
+def _start_effect_request_handlers(
+    context: Context, remotes: Sequence[str], report: Callable[[str], None], *, offline: bool
+) -> list[Callable[[], None]]:
+    """Start running the effects that this device offers, if any; return stop functions."""
+    from waggle.core.ledger import requests  # imported lazily: a plain sync needs no ledger
+
+    def open_task_service(space: LocalSpace) -> requests.TaskService:
+        # These load the whole queue, which only a device that offers effects needs.
+        from waggle.interfaces.commands.effects.service import build_effect_context
+        from waggle.workqueue.effects.service import EffectService
+
+        return EffectService(space, build_effect_context(context, remotes=remotes, offline=offline))
+
+    store_dir = context.repository.store_dir
+    return [
+        requests.start_coordinator(
+            store_dir,
+            partial(context.open_space, space_name),
+            context.environ,
+            report,
+            open_task_service,
+        )
+        for space_name in context.spaces_to_sync
+    ]
+
+
+def _start_file_watcher(context: Context, report: Callable[[str], None]) -> Callable[[], None]:
+    """Start watching shared files, if there are any; return a function that stops it."""
+    from waggle.core.files.watcher import start_watcher
+
+    return start_watcher(
+        context.repository.store_dir, partial(context.open_space, DEFAULT_SPACE), report
+    )
+
+
+def _format_daemon_event(event: DaemonEvent) -> str:
+    if event.report is None:
+        return sanitize_line(event.text, 400)
+    parts = []
+    for exchanged in event.report.remotes:
+        if exchanged.trouble is not None:
+            parts.append(f"{exchanged.remote}: {exchanged.trouble.kind}: {exchanged.trouble.text}")
+        elif exchanged.fetched:
+            received = sum(exchanged.received.values())
+            parts.append(
+                f"{exchanged.remote}: {received} received; it has {exchanged.own} of "
+                f"{event.report.head} local entries"
+            )
+        parts += [
+            f"{finding.kind}: {finding.replica[:12]}: {finding.what}"
+            for finding in exchanged.findings
+        ]
+    return sanitize_line("; ".join(parts), 400)

@@ -1,0 +1,424 @@
+"""The `effects`, `ask` and `ledger` commands, which manage run-once effects and their ledger."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import ID_CHARS, normalize_id_prefix
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, format_epoch_ms, sanitize_line, shorten_id
+from waggle.core.ledger import factory, requests
+from waggle.core.ledger.effects import (
+    PREFIX,
+    decode_optional_effect,
+    format_resolve_commands,
+)
+from waggle.core.ledger.resolution import resolve_effect
+from waggle.core.log.format.entry import format_writer
+from waggle.core.state.effect_tasks import TASK_PREFIX
+from waggle.core.state.effects import (
+    WITHIN_S_MAX,
+    EffectApproval,
+    State,
+    find_first_done_outcome,
+    find_rejection_reason,
+)
+from waggle.core.state.start_gate import find_start_block
+from waggle.core.state.tasks import find_task
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.effect_status import (
+    EffectTask,
+    format_effect_tasks,
+    list_effect_tasks,
+)
+from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
+
+KeyArg = Annotated[str, arg("KEY", "the effect's key")]
+
+
+class EffectRow(Model, frozen=True, kw_only=True):
+    """One effect."""
+
+    key: str
+    state: State
+    by: str
+    attempt: int
+    exit: int | None
+    said: str
+
+
+class RequestRow(Model, frozen=True, kw_only=True):
+    """A request for an effect."""
+
+    id: str
+    key: str
+    offer: str
+    values: tuple[str, ...]
+    by: str
+    until: str
+    allowed: bool | None
+    """The operator's decision; None if there is none yet."""
+    refusal: str
+    """Why a device that could run it has declined."""
+
+
+class Effects(Model, frozen=True, kw_only=True):
+    """Effects, starting with those that need attention, and requests that have not run."""
+
+    at: str
+    """The address of the ledger."""
+    effects: list[EffectRow]
+    requests: list[RequestRow]
+    done: int
+    """The number of completed effects. They are listed only on request."""
+    tasks: tuple[EffectTask, ...] = ()
+    """The open tasks that are effects, with what they wait for."""
+    blocked: str = ""
+    """Why this device starts none of the requested effects, such as a pause."""
+
+
+_STATE_ORDER = ("in doubt", "running", "open", "done")
+
+
+def _format_effects(result: Effects) -> Iterator[str]:
+    yield from format_effect_tasks(result.tasks)
+    for request in result.requests:
+        if request.offer.startswith(TASK_PREFIX):
+            continue  # shown with its task
+        status = {None: "needs approval", True: "approved", False: "refused"}[request.allowed]
+        command_line = " ".join(map(sanitize_line, (request.offer, *request.values)))
+        yield (
+            f"{sanitize_line(request.key)}  {status}: {command_line}, requested by "
+            f"{sanitize_line(request.by)}"
+        )
+        if request.refusal:
+            yield f"  not run: {sanitize_line(request.refusal)}"
+        elif request.allowed is None:
+            yield (
+                f"  approve it with `waggle effects approve {shorten_id(request.id)}` before "
+                f"{request.until}"
+            )
+    if result.blocked:
+        yield f"no request starts here: {sanitize_line(result.blocked, len(result.blocked))}"
+    for row in result.effects:
+        key = sanitize_line(row.key)
+        yield f"{key}  {row.state}, by {sanitize_line(row.by)}, attempt {row.attempt}"
+        if row.state == "in doubt":
+            yield f"  {sanitize_line(row.said.strip()[-200:]) or 'its outcome is unknown'}"
+            yield f"  check whether it happened, then: {format_resolve_commands(key)}"
+    done_rows = [row for row in result.effects if row.state == "done"]
+    if result.done > len(done_rows):
+        yield f"{result.done} done; list them with `waggle effects --all`"
+    elif not (result.effects or result.requests or result.tasks):
+        yield f"no effects in the ledger at {result.at}"
+
+
+@operation(
+    "effects",
+    example="waggle effects",
+    show=_format_effects,
+    consistency="strong",
+    tool=Tool(
+        "List effects that are requested, running or in doubt.",
+        arguments=(Arg("all", "include completed ones"),),
+    ),
+)
+def effects(
+    context: Context,
+    *,
+    all_: Annotated[bool, opt("include completed effects")] = False,
+) -> Effects:
+    """List effects that need attention or are running.
+
+    An effect needs attention if it is waiting for approval, or in doubt because its outcome is
+    unknown.
+    """
+    space = context.space
+    ledger, open_requests = factory.open_ledger(space), [*requests.iter_open_requests(space)]
+    tasks = list_effect_tasks(space)
+    try:
+        stored = {
+            key: decode_optional_effect(value) for key, value in ledger.fetch_values(PREFIX).items()
+        }
+    except WaggleError as error:
+        if error.code != "not_initialised" or not (open_requests or tasks):
+            raise
+        stored = {}  # Requests are log entries, so list them even before the ledger exists.
+    rows = [
+        EffectRow(
+            key=key.removeprefix(PREFIX),
+            state=item.state,
+            by=format_writer(item.by),
+            attempt=item.attempt,
+            exit=item.exit,
+            said=item.said,
+        )
+        for key, item in stored.items()
+        if item is not None and (all_ or item.state != "done")
+    ]
+    pending = [
+        RequestRow(
+            id=item.id,
+            key=item.body.effect,
+            offer=item.body.offer,
+            values=item.body.values,
+            by=format_writer(item.by),
+            until=format_epoch_ms(item.until_ms),
+            allowed=requests.is_approved(space, item.id),
+            refusal=find_rejection_reason(space.refresh_view(), item),
+        )
+        for item in open_requests
+        if PREFIX + item.body.effect not in stored
+    ]
+    rows.sort(key=lambda row: (_STATE_ORDER.index(row.state), row.key))
+    done_count = sum(item is not None and item.state == "done" for item in stored.values())
+    # A task shows its own reason.
+    has_asked = any(not row.offer.startswith(TASK_PREFIX) for row in pending)
+    block = find_start_block(space) if has_asked else None
+    return Effects(
+        at=ledger.address,
+        effects=rows,
+        requests=pending,
+        done=done_count,
+        tasks=tasks,
+        blocked=block.reason if block else "",
+    )
+
+
+class Resolved(Model, frozen=True, kw_only=True):
+    """The state of an effect after it was resolved."""
+
+    key: str
+    state: State
+
+
+def _format_resolved(result: Resolved) -> Iterator[str]:
+    yield f"{sanitize_line(result.key)} is now {result.state}"
+
+
+@operation(
+    "effects resolve",
+    example='waggle effects resolve deploy-1.4 --not-done --reason "old version still live"',
+    show=_format_resolved,
+    consistency="strong",
+    race_refusal="only a person can decide whether an effect happened",
+)
+def resolve(
+    context: Context,
+    effect: KeyArg,
+    *,
+    done: Annotated[bool, opt("the effect happened")] = False,
+    not_done: Annotated[bool, opt("the effect did not happen and may be run again")] = False,
+    gone: Annotated[
+        bool, opt("its device is permanently gone, so the effect cannot happen later")
+    ] = False,
+    reason: Annotated[str, opt("how you verified this", "TEXT")] = "",
+) -> Resolved:
+    """Record whether an effect in doubt happened."""
+    if done == not_done:
+        raise WaggleError(
+            "usage", "specify whether the effect happened", "Use either `--done` or `--not-done`."
+        )
+    if context.in_race:
+        raise WaggleError(
+            "not_allowed", "an agent in a race cannot resolve effects", "Ask the operator."
+        )
+    note = f"{context.agent.name}: {reason or 'no reason given'}"
+    state = resolve_effect(
+        context.space, effect, context.agent, note, is_done=done, is_runner_gone=gone
+    )
+    return Resolved(key=effect, state=state)
+
+
+class EffectRequested(Model, frozen=True, kw_only=True):
+    """A recorded request."""
+
+    request: str
+    key: str
+    done: bool
+    """Whether the effect is already done, in which case it does not run again."""
+
+
+AskedFor = EffectRequested  # the released name
+
+
+def _format_request(result: EffectRequested) -> Iterator[str]:
+    if result.done:
+        yield f"{sanitize_line(result.key)} is already done; to run it again, use a different --key"
+        return
+    yield f"requested {sanitize_line(result.key)} (request {shorten_id(result.request)})"
+    yield "a device that offers this effect and runs `waggle up` will run it; see `waggle effects`"
+
+
+@operation(
+    "ask",
+    example="waggle ask deploy version=1.4 --key deploy-1.4",
+    show=_format_request,
+    writes=True,
+    tool=Tool(
+        "Request an action that needs secrets, like a deployment. The operator "
+        "approves; it runs once per `key`.",
+        arguments=(
+            Arg("effect", "its configured name"),
+            Arg("arguments", "each NAME=VALUE", name="values"),
+        ),
+    ),
+    race_refusal="your candidate may not be chosen; describe what it needs in its summary",
+)
+def ask(
+    context: Context,
+    effect: Annotated[str, arg("EFFECT", "the effect's name in the coordinator's effects.toml")],
+    arguments: Annotated[tuple[str, ...], arg("[NAME=VALUE]...", "the effect's arguments")] = (),
+    *,
+    within: Annotated[
+        int, opt("seconds until the request expires", "S", minimum=1, maximum=WITHIN_S_MAX)
+    ] = 3600,
+) -> EffectRequested:
+    """Request an effect that needs secrets you lack.
+
+    A device that has the secrets runs it once. `--key` identifies the request, so repeating it does
+    not run the effect twice. This also works offline.
+    """
+    _reject_task_id(context, effect)
+    malformed = [argument for argument in arguments if "=" not in argument]
+    if malformed:
+        raise WaggleError("usage", f"{malformed[0]!r} has no value", "Write it as NAME=VALUE.")
+    body = requests.build_request(context.space.store_dir, effect, arguments, context.key, within)
+    written, _ = context.append(body)
+    is_done = find_first_done_outcome(context.space.refresh_view(), body.effect) is not None
+    return EffectRequested(request=written.id, key=body.effect, done=is_done)
+
+
+def _reject_task_id(context: Context, effect: str) -> None:
+    """Raise `usage` if `effect` is a task id: `question TASK` used to be `ask TASK`."""
+    if len(effect) < len(shorten_id("0" * ID_CHARS)):
+        return  # A short word such as `feed` could be an id prefix by accident.
+    try:
+        task = find_task(context.space.refresh_view(), normalize_id_prefix(effect))
+    except WaggleError:  # It is not a task id.
+        return
+    question_command = context.format_follow_up_command(f"question {shorten_id(task.id)}")
+    raise WaggleError(
+        "usage",
+        f"{effect} is a task, not an effect",
+        f"To break a tie between its candidates, run `{question_command}`.",
+    )
+
+
+class Approved(Model, frozen=True, kw_only=True):
+    """The operator's decision on a request."""
+
+    request: str
+    allowed: bool
+
+
+def _format_approval(result: Approved) -> Iterator[str]:
+    yield f"{shorten_id(result.request)} is {'approved' if result.allowed else 'refused'}"
+
+
+@operation(
+    "effects approve",
+    example="waggle effects approve 3fa2b1c0",
+    show=_format_approval,
+    writes=True,
+    race_refusal="only the operator can approve effects",
+)
+def approve(
+    context: Context,
+    request: Annotated[
+        str, arg("REQUEST", "the request's id or key, as shown by `waggle effects`")
+    ],
+    *,
+    refuse: Annotated[bool, opt("refuse the request instead")] = False,
+) -> Approved:
+    """Approve a requested effect.
+
+    Only the operator can do this. The approval is signed with your key.
+    """
+    if context.earlier_write_with_same_key is not None:  # An approved request is no longer open.
+        recorded = context.read_recorded_body(context.earlier_write_with_same_key, EffectApproval)
+        return Approved(request=recorded.request, allowed=not recorded.refused)
+    space = context.space
+    found = requests.find_open_request(space, request)
+    if not refuse:
+        requests.validate_request(space.store_dir, found.body.offer, found.body.values)
+    key = context.load_operator_key()
+    context.append(requests.sign_approval(space, key, found.id, is_refused=refuse))
+    return Approved(request=found.id, allowed=not refuse)
+
+
+# --- ledger --------------------------------------------------------------------------------------
+
+
+class LedgerLocation(Model, frozen=True, kw_only=True):
+    """The current address of the ledger."""
+
+    at: str
+    note: str
+
+
+LedgerAt = LedgerLocation  # the released name
+
+
+def _format_ledger_address(result: LedgerLocation) -> Iterator[str]:
+    yield f"the ledger is at {sanitize_line(result.at)}{result.note}"
+
+
+@operation(
+    "ledger init", example="waggle ledger init", show=_format_ledger_address, consistency="strong"
+)
+def ledger_init(
+    context: Context,
+    at: Annotated[
+        str,
+        arg(
+            "[WHERE]", "a git remote or etcd://HOST:2379 (default: the remote that holds the logs)"
+        ),
+    ] = "",
+) -> LedgerLocation:
+    """Create the project's ledger.
+
+    Run this once for all devices; it is safe to repeat. Only effects, locks and `waggle choose
+    --final` need a ledger. Without a remote, it is created automatically in this repository.
+    """
+    return LedgerLocation(at=factory.init_ledger(context.space, at).address, note="")
+
+
+@operation(
+    "ledger move",
+    example="waggle ledger move etcd://10.0.0.5:2379",
+    show=_format_ledger_address,
+    consistency="strong",
+)
+def ledger_move(
+    context: Context, to: Annotated[str, arg("WHERE", "a git remote or etcd://HOST:2379")]
+) -> LedgerLocation:
+    """Move the ledger to another location.
+
+    If another device has already moved it, this points this device at the new location.
+    """
+    count = factory.move_ledger(context.space, to)
+    note = f", with {format_count(count, 'entry')}; other devices learn of the move on next use"
+    return LedgerLocation(at=to, note=note)
+
+
+@operation(
+    "ledger restore",
+    example="waggle ledger restore",
+    show=_format_ledger_address,
+    consistency="strong",
+)
+def ledger_restore(context: Context) -> LedgerLocation:
+    """Restore a deleted or rolled-back ledger.
+
+    The ledger is restored from this device's copy. An effect that is done in either copy stays
+    done. Any other effect on which the copies differ is marked as in doubt.
+    """
+    ledger = factory.open_ledger(context.space)
+    difference_count = factory.restore_ledger(context.space)
+    return LedgerLocation(
+        at=ledger.address,
+        note=f"; {format_count(difference_count, 'entry')} differed: see `waggle effects`",
+    )

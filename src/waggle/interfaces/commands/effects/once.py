@@ -1,0 +1,248 @@
+"""The `once` and `lock` commands, which run a command at most once or under a lock."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from typing import TYPE_CHECKING, Annotated
+
+from waggle.base import errors
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.core.ledger.effects import Effect, format_resolve_commands
+from waggle.core.ledger.locks import LEASE_S, LEASE_S_MAX, Lock
+from waggle.core.ledger.once import OnceRequest, compute_command_digest, read_cached_done_effect
+from waggle.core.state.effects import State
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import arg, operation, opt
+
+if TYPE_CHECKING:
+    from waggle.core.ledger.base import Ledger
+    from waggle.core.log.space import LocalSpace
+
+HOUR_S = 3600
+_UNIT_SECONDS = {"s": 1, "m": 60, "h": HOUR_S, "d": 24 * HOUR_S}
+WaitOption = Annotated[
+    float, opt("seconds to wait if another device is running it or holds the lock", "S", minimum=0)
+]
+CommandArg = Annotated[tuple[str, ...], arg("-- COMMAND...", "the command to run, after --")]
+
+
+class Once(Model, frozen=True, kw_only=True):
+    """The outcome of an effect."""
+
+    key: str
+    state: State
+    exit: int | None
+    """The command's exit status."""
+    output: str
+    ran: bool
+    """Whether it ran just now. If not, this is the recorded outcome."""
+    attempt: int
+    note: str
+
+
+def _format_result_note(result: Once) -> Iterator[str]:
+    if result.note:
+        yield result.note
+
+
+def _get_once_status(result: Once) -> int:
+    if result.state == "done":
+        return 0
+    # A command may exit with 0 although it was stopped at its timeout or lost its input.
+    return result.exit or errors.ERROR_KINDS["undecided"].status
+
+
+@operation(
+    "once",
+    example="waggle once deploy-1.4 -- ./deploy.sh 1.4",
+    show=_format_result_note,
+    consistency="strong",
+    output_style="as it is",
+    status=_get_once_status,
+    race_refusal=(
+        "a race must not have external side effects; put the command in your candidate, for the "
+        "user who applies it"
+    ),
+)
+def once(
+    context: Context,
+    effect: Annotated[str, arg("KEY", "identifies the action; use the same key for every attempt")],
+    command_: CommandArg,
+    *,
+    wait: WaitOption = 0.0,
+    timeout: Annotated[
+        float, opt("seconds until the command is stopped (0 for no limit)", "S", minimum=0)
+    ] = 0.0,
+    probe: Annotated[
+        str | None,
+        opt("a command that exits with 0 if the action happened and 1 if it did not", "CMD"),
+    ] = None,
+    idempotent: Annotated[
+        str | None,
+        opt(
+            "retry safely for this long (such as 24h), because the external system deduplicates "
+            "by WAGGLE_KEY",
+            "TIME",
+        ),
+    ] = None,
+) -> Once:
+    """Run a command at most once across all devices.
+
+    Repeating the call prints the recorded output. The command gets WAGGLE_KEY and WAGGLE_ATTEMPT in
+    its environment. Exit status 0 means that the action happened, 75 means that nothing happened,
+    and any other status leaves it in doubt. The command gets your standard input, and keeps running
+    if you exit.
+    """
+    if context.in_race:
+        raise WaggleError(
+            "not_allowed",
+            "a race must not have external side effects; nothing was run",
+            "Publish your candidate. The user who applies it can run `waggle once` outside the "
+            "race.",
+        )
+    if not command_:
+        raise WaggleError(
+            "usage", "no command was specified", "Put it last: `waggle once KEY -- COMMAND`."
+        )
+    request = OnceRequest(
+        key=effect,
+        command_digest=compute_command_digest(*command_),
+        by=context.agent,
+        limit_s=timeout,
+        wait_s=wait,
+        idempotency_window_s=_parse_duration(idempotent),
+    )
+
+    stored = read_cached_done_effect(context.repository.store_dir, context.space_name, request)
+    if stored is not None and not stored.kept:
+        context.on_output(1, stored.out.encode())
+        return _build_once_result(effect, stored, ran=False)
+    from waggle.core.ledger import command  # imported lazily: most calls are repeats
+
+    job = command.CommandJob(
+        request=request,
+        argv=command_,
+        cwd=context.cwd,
+        environ=dict(context.environ),
+        space=context.space_name,
+        probe=probe,
+    )
+    outcome = command.run_command_once(job, context.on_output, stdin_fd=context.stdin_fd)
+    _warn_about_doubtful_success(context, effect, outcome.effect)
+    return _build_once_result(
+        effect, outcome.effect, ran=outcome.ran_now, note=outcome.ledger_warning
+    )
+
+
+def _warn_about_doubtful_success(context: Context, key: str, effect: Effect) -> None:
+    """Say why `effect` is in doubt if its command exited with 0, and so has shown no error."""
+    if effect.state == "in doubt" and effect.exit == 0:
+        context.emit(
+            "warning",
+            f"{key} is in doubt, because {effect.said}. Check whether it happened, then run "
+            f"{format_resolve_commands(key)}.",
+        )
+
+
+def open_space_and_ledger(open_space: Callable[[], LocalSpace]) -> tuple[LocalSpace, Ledger]:
+    """Open a space and its ledger; raise `not_run` if there is no shared ledger."""
+    from waggle.core.ledger import factory
+    from waggle.core.ledger.base import to_not_run_error
+
+    try:
+        space = open_space()
+        return space, factory.open_ledger(space)
+    except (errors.EnvironmentError, errors.NotInitialisedError) as error:
+        raise to_not_run_error(error) from error
+
+
+def _build_once_result(key: str, effect: Effect, *, ran: bool, note: str = "") -> Once:
+    return Once(
+        key=key,
+        state=effect.state,
+        exit=effect.exit,
+        output=effect.out,
+        ran=ran,
+        attempt=effect.attempt,
+        note=note,
+    )
+
+
+def _parse_duration(text: str | None) -> float:
+    """Parse a duration such as 24h into seconds. A plain number means seconds."""
+    if text is None:
+        return 0.0
+    unit = _UNIT_SECONDS.get(text[-1:], 0)
+    with suppress(ValueError):  # reported below
+        return float(text[:-1]) * unit if unit else float(text)
+    raise WaggleError(
+        "usage",
+        f"{text!r} is not a valid duration",
+        "Use a number followed by s, m, h or d, such as 24h.",
+    )
+
+
+# --- lock ---------------------------------------------------------------------------------------
+
+
+def _get_exit_status(result: Locked) -> int:
+    return result.exit
+
+
+class Locked(Model, frozen=True, kw_only=True):
+    """The outcome of a command that ran under a lock."""
+
+    lock: str
+    fence: int
+    exit: int
+
+
+@operation(
+    "lock",
+    example="waggle lock staging --wait 600 -- make e2e",
+    show=lambda _result: (),
+    consistency="strong",
+    output_style="as it is",
+    status=_get_exit_status,
+    race_refusal=(
+        "use the form `waggle lock NAME --wait 60 -- COMMAND`; the lock is taken in the race's "
+        "space"
+    ),
+)
+def lock(
+    context: Context,
+    name: Annotated[str, arg("NAME", "the name of the lock")],
+    command_: CommandArg,
+    *,
+    wait: WaitOption = 0.0,
+    lease: Annotated[
+        int,
+        opt(
+            "seconds until an unresponsive device loses the lock",
+            "S",
+            minimum=10,
+            maximum=LEASE_S_MAX,
+        ),
+    ] = LEASE_S,
+) -> Locked:
+    """Run a command while holding a cross-device lock.
+
+    The lock is renewed while the command runs. If it is lost, the command is stopped. The command
+    gets WAGGLE_FENCE in its environment, a fencing token that increases with each holder. The
+    resource that you change should reject smaller tokens.
+    """
+    if not command_:
+        raise WaggleError(
+            "usage", "no command was specified", "Put it last: `waggle lock NAME -- COMMAND`."
+        )
+    from waggle.core.ledger.locked_command import run_with_lock  # `once` need not load `subprocess`
+
+    held_lock = Lock(*open_space_and_ledger(lambda: context.space), name, context.agent.name)
+    fence = held_lock.acquire(lease, wait)
+    try:
+        status = run_with_lock(held_lock, lease, fence, command_, context.cwd, context.environ)
+    finally:
+        held_lock.release()
+    return Locked(lock=name, fence=fence, exit=status)

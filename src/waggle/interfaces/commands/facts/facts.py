@@ -1,0 +1,486 @@
+"""The `fact` commands, which record and query what agents know and where they disagree."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime, timedelta
+from typing import Annotated
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import MILLIS_MAX, make_timestamp
+from waggle.base.utils.ids import SEEN_ID_CHARS
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_timestamp, sanitize_line, shorten_id
+from waggle.core.log.format.entry import format_writer
+from waggle.core.state import facts
+from waggle.core.state.fact_writes import (
+    load_register,
+    parse_superseded_ids,
+    resolve_superseded_fact_ids,
+)
+from waggle.core.state.facts import (
+    FACTS,
+    SUPERSEDES_MAX,
+    Fact,
+    FactAssert,
+    FactBody,
+    FactRetract,
+    validate_entity_or_attribute,
+)
+from waggle.core.state.registers import ALWAYS, Register
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.operation import Arg, LimitOpt, Tool, arg, operation, opt
+
+# --- result types --------------------------------------------------------------------------------
+# Result types for facts, their text output, and the command that resolves a conflict.
+
+VALUE_CHARS_SHOWN = 400
+"""How much of a value is printed on one line; `--json` gives all of it."""
+QUOTED_CHARS_MAX = 200
+"""Longer values are not repeated in a suggested command."""
+_ISO_TIME = re.compile(r"\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d{1,6})?)?)?")
+_LATEST_TIME = "9999-12-31T23:59:59.999"
+"""Supplies the missing parts of a partial time, so that it means the end of that period."""
+
+
+class FactShape(Model, frozen=True, kw_only=True):
+    """One fact. A null value is a retraction."""
+
+    id: str
+    entity: str
+    attribute: str
+    value: str | None
+    source: str | None
+    by: str
+    """The writer, as `replica/agent`."""
+    at: str
+    stamp: str
+    """The exact time, in the form `--as-of` accepts. It is a string because it needs 63 bits."""
+    supersedes: list[str]
+
+
+class RegisterShape(Model, frozen=True, kw_only=True):
+    """The state of one attribute: the displayed value and all heads, newest first."""
+
+    entity: str
+    attribute: str
+    value: str | None
+    conflict: bool
+    heads: list[FactShape]
+    """Limited to the number that one write can supersede."""
+    seen: str
+    """The value to pass to `--supersedes` to replace exactly these heads."""
+
+
+def build_fact_model(fact: Fact) -> FactShape:
+    return FactShape(
+        id=fact.id,
+        entity=fact.entity,
+        attribute=fact.attribute,
+        value=fact.value,
+        source=fact.source,
+        by=fact.writer,
+        at=format_timestamp(fact.at),
+        stamp=str(fact.at),
+        supersedes=list(fact.supersedes),
+    )
+
+
+def build_register_model(register: Register[Fact]) -> RegisterShape:
+    heads, current = register.heads[:SUPERSEDES_MAX], register.latest_head
+    return RegisterShape(
+        entity=current.entity,
+        attribute=current.attribute,
+        value=current.value,
+        conflict=register.has_conflict,
+        heads=[build_fact_model(head) for head in heads],
+        seen=",".join(head.id[:SEEN_ID_CHARS] for head in heads),
+    )
+
+
+def format_conflict_help(register: RegisterShape) -> Iterator[str]:
+    """Describe a register whose heads differ, with the command that resolves the conflict."""
+    yield f"conflict: {len(register.heads)} concurrent facts; the newest is shown"
+    arguments = [register.entity, register.attribute]
+    arguments += [] if register.value is None else [register.value]
+    verb = "retract" if register.value is None else "add"
+    dashes = "-- " if any(argument.startswith("-") for argument in arguments) else ""
+    if all(map(_is_safe_to_shell_quote, arguments)):
+        quoted = " ".join(map(shlex.quote, arguments))
+        yield "check which value is correct, then resolve it (change the value if necessary):"
+        yield f"  waggle fact {verb} --supersedes {register.seen} {dashes}{quoted}"
+    else:
+        yield f"resolve it with `waggle fact {verb}` and --supersedes {register.seen}"
+
+
+def _is_safe_to_shell_quote(text: str) -> bool:
+    """Return whether `text` is short and safe inside single quotes in any shell."""
+    return text.isprintable() and "'" not in text and len(text) <= QUOTED_CHARS_MAX
+
+
+def format_register(register: RegisterShape) -> Iterator[str]:
+    current, *others = register.heads
+    yield f"{sanitize_line(register.attribute)}: {format_fact_value(current)}"
+    for head in others:
+        relation = "agrees" if head.value == current.value else "differs"
+        yield f"  {relation}: {format_fact_value(head)}"
+    if register.conflict:
+        yield from (f"  {line}" for line in format_conflict_help(register))
+
+
+def format_fact_value(fact: FactShape) -> str:
+    """Format a fact's value with its writer, time and source."""
+    value = "(retracted)" if fact.value is None else sanitize_line(fact.value, VALUE_CHARS_SHOWN)
+    writer = sanitize_line(format_writer(fact.by))
+    source = f", from {sanitize_line(fact.source)}" if fact.source else ""
+    return f"{value}  [{shorten_id(fact.id)} {writer} {fact.at}{source}]"
+
+
+def parse_timestamp(text: str) -> int:
+    """Return the last timestamp within `text`, which is a fact's `stamp` or UTC in ISO 8601.
+
+    A time covers the whole day, minute, second or millisecond that it names, so the time displayed
+    for a fact includes that fact. Raises `invalid`.
+    """
+    if text.isascii() and text.isdecimal() and len(text) > len("20260101"):
+        return min(int(text), make_timestamp(MILLIS_MAX, 0xFFFF))
+    iso_time = text.removesuffix("Z")
+    try:
+        if not _ISO_TIME.fullmatch(iso_time):
+            raise ValueError(iso_time)
+        period_end = datetime.fromisoformat(
+            iso_time if "." in iso_time else iso_time + _LATEST_TIME[len(iso_time) :]
+        )
+    except ValueError as error:
+        raise WaggleError(
+            "invalid",
+            f"{text!r} is not a valid time",
+            "Use UTC, such as 2026-01-31 or '2026-01-31 12:00:05Z', or a fact's `stamp`.",
+        ) from error
+    elapsed = period_end.replace(tzinfo=UTC) - datetime(1970, 1, 1, tzinfo=UTC)
+    return make_timestamp(max(0, elapsed // timedelta(milliseconds=1)), 0xFFFF)
+
+
+EntityArg = Annotated[str, arg("ENTITY", "the subject of the fact (one line)")]
+AttributeArg = Annotated[str, arg("ATTRIBUTE", "the property of the entity (one line)")]
+SomeAttributeArg = Annotated[
+    str | None, arg("[ATTRIBUTE]", "the property of the entity (default: all)")
+]
+SourceOpt = Annotated[
+    str | None, opt("where the fact comes from: a URL, path@commit or free text", "TEXT")
+]
+SupersedesOpt = Annotated[
+    tuple[str, ...],
+    opt("the facts to replace: ids, the `seen` value from `fact get`, or 'all'", "IDS"),
+]
+
+
+class FactWritten(Model, frozen=True, kw_only=True):
+    """The new fact and the resulting state of its register."""
+
+    fact: FactShape
+    register: RegisterShape | None
+    """None if this device's own log is not accepted here."""
+    notes: list[str]
+    durable: Durable = Durable()
+
+
+def _validate_and_resolve_superseded(
+    context: Context, entity: str, attribute: str, supersedes: Iterable[str]
+) -> tuple[str, ...]:
+    validate_entity_or_attribute("entity", entity)
+    validate_entity_or_attribute("attribute", attribute)
+    names = parse_superseded_ids(supersedes)
+    return resolve_superseded_fact_ids(context.space, context.writer, entity, attribute, names)
+
+
+def _build_not_found_error(entity: str, attribute: str | None) -> WaggleError:
+    subject = entity if attribute is None else f"{entity} {attribute}"
+    return WaggleError(
+        "not_found",
+        f"there are no facts about {subject}",
+        "Names must match exactly. Search with `waggle fact search WORDS`.",
+    )
+
+
+def _write_fact(context: Context, body: FactBody) -> FactWritten:
+    """Append a fact and return the result. A repeated idempotency key returns the first one."""
+    written, body = context.append(body)
+    stored = load_register(context.space, body.entity, body.attribute)
+    register = None if stored is None else build_register_model(stored)
+    fact = Fact(
+        id=written.id,
+        entity=body.entity,
+        attribute=body.attribute,
+        value=body.value if isinstance(body, FactAssert) else None,
+        source=body.source,
+        writer=context.writer,
+        at=written.at,
+        until=ALWAYS,
+        supersedes=body.supersedes,
+    )
+    return FactWritten(
+        fact=build_fact_model(fact),
+        register=register,
+        notes=list(format_conflict_help(register)) if register and register.conflict else [],
+    )
+
+
+def _format_written_fact(result: FactWritten) -> Iterator[str]:
+    fact = result.fact
+    outcome = "retracted" if fact.value is None else f"= {sanitize_line(fact.value)}"
+    yield (
+        f"fact {shorten_id(fact.id)}: {sanitize_line(fact.entity)} "
+        f"{sanitize_line(fact.attribute)} {outcome}"
+    )
+    yield from result.notes
+
+
+@operation(
+    "fact add",
+    example='waggle fact add "staging db" host db-2.internal --source deploy/hosts.md@4f2a9c1',
+    show=_format_written_fact,
+    writes=True,
+    tool=Tool(
+        "Record a shared fact. Replaces your last value, and others' only if named in "
+        "`supersedes`.",
+        arguments=(
+            Arg("entity", "the subject"),
+            Arg("attribute", "its property"),
+            Arg("value"),
+            Arg("source", "where it comes from"),
+            Arg("supersedes", "facts to replace: `seen` from fact_get"),
+        ),
+    ),
+    in_race="freely",
+)
+def fact_add(
+    context: Context,
+    entity: EntityArg,
+    attribute: AttributeArg,
+    value: Annotated[str, arg("VALUE", "the value, as text")],
+    *,
+    source: SourceOpt = None,
+    supersedes: SupersedesOpt = (),
+) -> FactWritten:
+    """Record a fact.
+
+    It replaces your own previous value. Other agents' values are replaced only if you name them
+    with --supersedes.
+    """
+    body = FactAssert(
+        entity=entity,
+        attribute=attribute,
+        value=value,
+        source=source,
+        supersedes=_validate_and_resolve_superseded(context, entity, attribute, supersedes),
+    )
+    return _write_fact(context, body)
+
+
+@operation(
+    "fact retract",
+    example='waggle fact retract "staging db" host --source "it was switched off"',
+    show=_format_written_fact,
+    writes=True,
+    in_race="freely",
+)
+def fact_retract(
+    context: Context,
+    entity: EntityArg,
+    attribute: AttributeArg,
+    *,
+    source: SourceOpt = None,
+    supersedes: SupersedesOpt = (),
+) -> FactWritten:
+    """Retract a fact.
+
+    Retracts your own value, and other agents' values only if you name them with --supersedes. The
+    history is kept.
+    """
+    chosen = _validate_and_resolve_superseded(context, entity, attribute, supersedes)
+    if load_register(context.space, entity, attribute) is None:
+        raise _build_not_found_error(entity, attribute)
+    body = FactRetract(entity=entity, attribute=attribute, source=source, supersedes=chosen)
+    return _write_fact(context, body)
+
+
+class FactsKnown(Model, frozen=True, kw_only=True):
+    """The facts about an entity, one register per attribute, now or at a given time."""
+
+    entity: str
+    as_of: str | None
+    registers: list[RegisterShape]
+
+
+def _format_entity(result: FactsKnown) -> Iterator[str]:
+    as_of = f" as of {result.as_of}" if result.as_of else ""
+    yield f"{sanitize_line(result.entity)}{as_of}"
+    for register in result.registers:
+        yield from format_register(register)
+
+
+@operation(
+    "fact get",
+    example='waggle fact get "staging db" host --as-of 2026-01-31T12:00Z',
+    show=_format_entity,
+    reads=True,
+    tool=Tool(
+        "Get an entity's facts, their authors and any conflicts.",
+        arguments=(
+            Arg("entity"),
+            Arg("attribute", "default all"),
+            Arg("as_of", "a past time, UTC"),
+        ),
+        depth=1,
+    ),
+    in_race="freely",
+)
+def fact_get(
+    context: Context,
+    entity: EntityArg,
+    attribute: SomeAttributeArg = None,
+    *,
+    as_of: Annotated[
+        str | None, opt("show the facts as of this time (UTC or a fact's stamp)", "TIME")
+    ] = None,
+) -> FactsKnown:
+    """Show the facts about an entity.
+
+    Includes who recorded each fact, when, and any conflicts.
+    """
+    at = None if as_of is None else parse_timestamp(as_of)
+    registers = FACTS.read_registers(context.space.refresh_view(), entity, attribute, at)
+    # Retracted attributes are hidden unless requested by name, which shows who retracted them.
+    visible = [
+        register
+        for register in registers.values()
+        if attribute or register.has_conflict or register.latest_head.value is not None
+    ]
+    if not visible:
+        raise _build_not_found_error(entity, attribute)
+    return FactsKnown(
+        entity=entity,
+        as_of=None if at is None else format_timestamp(at),
+        registers=[build_register_model(register) for register in visible],
+    )
+
+
+class FactHistory(Model, frozen=True, kw_only=True):
+    """Facts, newest first, including superseded ones."""
+
+    facts: list[FactShape]
+
+
+def _format_history(result: FactHistory) -> Iterator[str]:
+    for fact in result.facts:
+        yield (
+            f"{sanitize_line(fact.entity)} {sanitize_line(fact.attribute)}: "
+            f"{format_fact_value(fact)}"
+        )
+        if fact.supersedes:
+            yield f"  supersedes {', '.join(map(shorten_id, fact.supersedes[:5]))}"
+
+
+@operation(
+    "fact history",
+    example='waggle fact history "staging db" host',
+    show=_format_history,
+    reads=True,
+    in_race="freely",
+)
+def fact_history(
+    context: Context, entity: EntityArg, attribute: SomeAttributeArg = None, *, limit: LimitOpt = 50
+) -> FactHistory:
+    """Show an entity's fact history, newest first."""
+    history = FACTS.list_history(context.space.refresh_view(), entity, attribute, limit or -1)
+    if not history:
+        raise _build_not_found_error(entity, attribute)
+    return FactHistory(facts=[build_fact_model(fact) for fact in history])
+
+
+class FactHit(Model, frozen=True, kw_only=True):
+    """A matching fact, and whether it is in conflict."""
+
+    fact: FactShape
+    conflict: bool
+
+
+class FactHits(Model, frozen=True, kw_only=True):
+    """Search results, best match first."""
+
+    hits: list[FactHit]
+
+
+def _format_search_hits(result: FactHits) -> Iterator[str]:
+    if not result.hits:
+        yield "no matches; try fewer words or a prefix"
+    for hit in result.hits:
+        fact = hit.fact
+        mark = "  (in conflict)" if hit.conflict else ""
+        yield (
+            f"{sanitize_line(fact.entity)} {sanitize_line(fact.attribute)}: "
+            f"{format_fact_value(fact)}{mark}"
+        )
+
+
+@operation(
+    "fact search",
+    example="waggle fact search staging host",
+    show=_format_search_hits,
+    reads=True,
+    tool=Tool(
+        "Search facts; all words must match.",
+        arguments=(Arg("words", "words or prefixes"), Arg("limit", "default 20")),
+    ),
+    in_race="freely",
+)
+def fact_search(
+    context: Context,
+    words: Annotated[
+        tuple[str, ...], arg("WORDS...", "words or prefixes, all of which must match")
+    ],
+    *,
+    limit: Annotated[int, opt("the maximum number of results", "N", minimum=1, maximum=1000)] = 20,
+) -> FactHits:
+    """Search facts by entity, attribute and value."""
+    hits = facts.search_facts(context.space.refresh_view(), " ".join(words), limit)
+    return FactHits(
+        hits=[FactHit(fact=build_fact_model(hit.fact), conflict=hit.conflict) for hit in hits]
+    )
+
+
+class FactConflicts(Model, frozen=True, kw_only=True):
+    """Registers with conflicting facts, and their total number."""
+
+    total: int
+    registers: list[RegisterShape]
+
+
+def _format_conflicts(result: FactConflicts) -> Iterator[str]:
+    if not result.registers:
+        yield "no conflicts"
+    for register in result.registers:
+        yield sanitize_line(register.entity)
+        yield from format_register(register)
+    if result.total > len(result.registers):
+        yield f"and {result.total - len(result.registers)} more; show all with --limit 0"
+
+
+@operation(
+    "fact conflicts",
+    example="waggle fact conflicts",
+    show=_format_conflicts,
+    reads=True,
+    in_race="freely",
+)
+def fact_conflicts(context: Context, *, limit: LimitOpt = 20) -> FactConflicts:
+    """List conflicting facts and how to resolve them."""
+    db = context.space.refresh_view()
+    registers = FACTS.list_conflicts(db, limit or -1)
+    return FactConflicts(
+        total=FACTS.count_conflicts(db),
+        registers=[build_register_model(register) for register in registers],
+    )

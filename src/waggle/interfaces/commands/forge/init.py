@@ -1,0 +1,132 @@
+"""The `forge init` command, which checks the token, creates the labels and writes `[forge]`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Annotated
+
+import msgspec
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import sanitize_line
+from waggle.forge.config import load_forge_config
+from waggle.forge.connection import (
+    build_http_options,
+    open_forge_driver,
+    read_remote_url,
+    require_write_access,
+)
+from waggle.forge.setup import (
+    create_missing_labels,
+    detect_missing_settings,
+    follow_rename,
+    require_valid_settings,
+    write_forge_table,
+)
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.store_setup import ensure_store
+from waggle.interfaces.commands.operation import operation, opt
+from waggle.isolation.catalog.forges import ForgeKind
+from waggle.workqueue.project.settings_file import LocalPolicyFile
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.forge_settings import ForgeMode
+from waggle.workqueue.settings.policy import POLICY_FILE
+
+
+class ForgeInitialized(Model, frozen=True, kw_only=True):
+    """The forge that was set up, and what remains to do."""
+
+    kind: str
+    url: str
+    repository: str
+    label: str
+    login: str
+    """The token's user, or empty if the forge does not say."""
+    created_labels: tuple[str, ...]
+    written: bool
+    """Whether `.waggle.toml` in the working tree was changed."""
+    active: bool
+    """Whether the target branch has these settings, so that they apply."""
+    onto: str
+    """The name of the target branch."""
+    remote: str
+
+
+def _format_initialized(result: ForgeInitialized) -> Iterator[str]:
+    yield f"forge    {result.kind} at {result.url}, repository {result.repository}"
+    yield f"token    {sanitize_line(result.login, 80) or 'its user'} has write access"
+    created = f"created {', '.join(result.created_labels)}"
+    yield f"labels   {created if result.created_labels else 'already exist'}"
+    yield f"settings {'written to' if result.written else 'already in'} {POLICY_FILE}"
+    use = f"label an issue '{result.label}' and run `waggle work`"
+    if result.active:
+        yield f"next: {use}"
+        return
+    yield f"next: the settings apply once they are on {result.onto}. If it is protected, run"
+    yield "  git switch -c set-up-waggle"
+    yield f"  git add :/{POLICY_FILE} && git commit -m 'Set up waggle' :/{POLICY_FILE}"
+    yield f"  git push -u {result.remote} set-up-waggle"
+    yield f"and merge that branch in a pull request. Then {use}."
+    yield "Until then, `waggle forge sync --dry-run` previews what waggle would do."
+
+
+@operation(
+    "forge init",
+    example="waggle forge init --label agent",
+    show=_format_initialized,
+    race_refusal="an agent cannot use the forge's token",
+)
+def forge_init(
+    context: Context,
+    *,
+    kind: Annotated[ForgeKind | None, opt("the kind of forge (default: detected)")] = None,
+    url: Annotated[str | None, opt("the forge's home page (default: detected)", "URL")] = None,
+    repository: Annotated[
+        str | None, opt("the repository on the forge (default: detected)", "OWNER/NAME")
+    ] = None,
+    label: Annotated[
+        str | None, opt("the label that turns an issue into a task (default: waggle)", "NAME")
+    ] = None,
+    mode: Annotated[
+        ForgeMode | None, opt("one pull request for each task (the default), or one for all")
+    ] = None,
+) -> ForgeInitialized:
+    """Connect this project to GitHub, GitLab or Gitea.
+
+    This detects the forge from the git remote, checks your token, creates waggle's labels and
+    writes [forge] to .waggle.toml. The token comes from WAGGLE_FORGE_TOKEN, the forge's usual
+    variables, `gh` or `glab`, and is never stored. Running it again keeps the existing settings,
+    and updates the name of a repository that was renamed.
+    """
+    options = {"kind": kind, "url": url, "repository": repository, "label": label, "mode": mode}
+    requested = {name: value for name, value in options.items() if value is not None}
+    require_valid_settings(requested)
+    file = LocalPolicyFile(context.repository.work_tree)
+    remote_url = read_remote_url(context.repository)
+    config = load_forge_config(context.repository, context.environ)
+    existing = file.policy.forge or config.active
+    values = (msgspec.structs.asdict(existing) if existing else {}) | requested
+    http_options = build_http_options(context.checkout, context.runtime)
+    settings = detect_missing_settings(http_options, remote_url, values)
+    with closing(open_forge_driver(context.checkout, context.runtime, settings)) as driver:
+        access = require_write_access(driver)
+    settings = follow_rename(settings, access.repository)
+    updated = file.content if settings == existing else write_forge_table(file.content, settings)
+    policy.parse_policy(updated)  # the table may have made the file too large
+    with closing(open_forge_driver(context.checkout, context.runtime, settings)) as driver:
+        created_labels = create_missing_labels(driver, settings)
+    ensure_store(context)
+    is_written = file.write(updated)
+    return ForgeInitialized(
+        kind=settings.kind,
+        url=settings.url,
+        repository=settings.repository,
+        label=settings.label,
+        login=access.login,
+        created_labels=created_labels,
+        written=is_written,
+        active=settings == config.active,
+        onto=config.target.name,
+        remote=config.target.remote or "origin",
+    )

@@ -1,0 +1,103 @@
+"""Run one round of the reconciler with this device's token, hooks and signing settings."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import sanitize_line
+from waggle.forge.connection import open_forge_driver
+from waggle.forge.round_hooks import RoundOptions, prepare_rewrite
+from waggle.interfaces.commands.context import Context
+
+if TYPE_CHECKING:
+    from waggle.forge.reconciler import ReportedAction
+
+MESSAGE_CHARS_MAX = 2000
+
+
+class ForgeStep(Model, frozen=True, kw_only=True):
+    """A change to the log, the forge or the remote."""
+
+    subject: str
+    """What it concerns, such as `issue #3`."""
+    action: str
+
+
+class ForgeProblem(Model, frozen=True, kw_only=True):
+    """Something that could not be read or done. The next round tries again."""
+
+    subject: str
+    """An issue or a pull request, or `forge` if it concerns the whole round."""
+    action: str = ""
+    """The action that failed, or empty if reading failed."""
+    code: str
+    """The error code."""
+    message: str
+    next_step: str
+
+
+class ForgeSynced(Model, frozen=True, kw_only=True):
+    """What one round of reconciling the queue with the forge did."""
+
+    dry_run: bool = False
+    done: tuple[ForgeStep, ...] = ()
+    planned: tuple[ForgeStep, ...] = ()
+    """What a dry run would do, or what was left for the next round."""
+    failed: tuple[ForgeProblem, ...] = ()
+    notes: tuple[str, ...] = ()
+    """What waits for a person."""
+
+
+def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
+    """Run a round, emit its actions and return its problems. Raise if no driver can be opened."""
+    from waggle.forge import reconciler  # slow to load, and most workers have no forge
+
+    def rewrite(base: str, tip: str, previous_tip: str) -> str:
+        return context.run_async(
+            prepare_rewrite(context.checkout, context.space, options, base, tip, previous_tip)
+        )
+
+    with closing(
+        open_forge_driver(
+            context.checkout, context.runtime, options.forge, is_dry_run=options.dry_run
+        )
+    ) as driver:
+        report = reconciler.reconcile(
+            context.space,
+            driver,
+            options.forge,
+            context.environ,
+            tests=options.work.branch_tests,
+            onto=options.work.onto,
+            dry_run=options.dry_run,
+            wait_s=options.wait_s,
+            rewrite=rewrite,
+            on_done=lambda step: context.emit("forge", format_step(step)),
+        )
+    context.space.commit_journal()
+    result = msgspec.convert(report, ForgeSynced, from_attributes=True)
+    failed = result.failed
+    if report.busy:
+        busy = ForgeProblem(
+            subject=reconciler.ROUND_SUBJECT,
+            code="busy",
+            message=f"nothing was changed, because {report.busy} is syncing with the forge",
+            next_step="Run `waggle forge sync` again in a few minutes.",
+        )
+        failed = (*failed, busy)
+    return msgspec.structs.replace(result, dry_run=options.dry_run, failed=failed)
+
+
+def format_step(step: ForgeStep | ReportedAction) -> str:
+    return sanitize_line(f"{step.subject}: {step.action}", MESSAGE_CHARS_MAX)
+
+
+def format_problem(problem: ForgeProblem) -> str:
+    """Format what failed, why, and the next step on one line."""
+    action = f"could not {problem.action}: " if problem.action else ""
+    text = f"{problem.subject}: {action}{problem.message}. {problem.next_step}"
+    return sanitize_line(text, MESSAGE_CHARS_MAX)

@@ -1,0 +1,111 @@
+"""The `combine` command, which merges two candidates and tests the result."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from typing import Annotated
+
+from waggle.agents.reviews.judging import Origin, judge_candidate, record_judgement
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_test_names, sanitize_line, shorten_id
+from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.operation import arg, operation, opt
+from waggle.interfaces.commands.results import lookup
+from waggle.interfaces.commands.task_tests import compare_with_rivals
+from waggle.isolation.sandbox.scratch_dir import ScratchDir
+from waggle.workqueue.decisions.combining import merge_candidates, publish_merge, require_combinable
+from waggle.workqueue.project.task_suite import build_task_suite
+
+
+class Combined(Model, frozen=True, kw_only=True):
+    """A new candidate that was made by merging two others."""
+
+    candidate: str
+    task: str
+    of: tuple[str, str]
+    passed: bool
+    """Whether it passed the task's tests."""
+    failing: list[str]
+    """The commands that failed."""
+    verdict: Verdict | None = None
+    durable: Durable = Durable()
+
+
+def _format_combined(result: Combined) -> Iterator[str]:
+    first, second = map(shorten_id, result.of)
+    status = "passes its tests" if result.passed else "did not pass"
+    status = f"fails {format_test_names(result.failing, 3)}" if result.failing else status
+    yield f"candidate {shorten_id(result.candidate)} (merge of {first} and {second}): {status}"
+    if result.verdict is not None:
+        yield sanitize_line(format_verdict(result.verdict), REASON_CHARS_MAX)
+    name = shorten_id(result.candidate)
+    yield f"View it with `waggle diff {name}`, or rank it first with `waggle approve {name}`."
+
+
+@operation(
+    "combine",
+    example="waggle combine claude codex --take README.md=codex",
+    show=_format_combined,
+    writes=True,
+    progress_style="progress",
+    status=lambda result: 0 if result.passed else EXIT_FAILED,
+    race_refusal="it would reveal the other agents' candidates",
+)
+def combine(
+    context: Context,
+    first: Annotated[str, arg("RESULT", "candidate A: an agent's name or a candidate id")],
+    second: Annotated[str, arg("RESULT", "candidate B, whose change is merged into A")],
+    *,
+    take: Annotated[
+        tuple[str, ...], opt("which version of a file to use if both changed it", "PATH=A|B")
+    ] = (),
+) -> Combined:
+    """Merge two candidates and test the result."""
+    candidate_a = lookup.load_candidate(context, first)
+    candidate_b = lookup.load_candidate(context, second)
+    pair = (candidate_a, candidate_b)
+    task, _ = context.resolve_task_or_candidate(candidate_a.id)
+    require_combinable(context.space, task, pair)
+    commit = merge_candidates(
+        context.repository, candidate_a, candidate_b, _parse_take_options(take, first, second)
+    )
+    base = task.body.base or candidate_a.base or ""
+    origin = Origin(base=base, name=f"combined-{commit[:12]}")
+    with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
+        suite = build_task_suite(context.checkout, context.space, task, directory)
+        judgement = context.run_async(judge_candidate(suite, task, commit, origin))
+        key = context.get_stored_idempotency_key()
+        written = publish_merge(context.space, task, commit, pair, context.agent, key)
+        record_judgement(context.space, written.id, judgement, lambda _number: None)
+        compare_with_rivals(context, suite, task)
+    verdict, test_runs = judgement.verdict, judgement.visible.test_runs
+    failing = [test_run.command for test_run in test_runs if test_run.ended.exit]
+    return Combined(
+        candidate=written.id,
+        task=task.id,
+        of=(candidate_a.id, candidate_b.id),
+        passed=bool(test_runs)
+        and not failing
+        and verdict.kind != "failed"
+        and not verdict.is_untested,
+        failing=failing,
+        verdict=verdict,
+    )
+
+
+def _parse_take_options(take: Sequence[str], first: str, second: str) -> dict[str, bool]:
+    """Parse `--take`, and return for each path whether to use the first candidate's version."""
+    use_first = {}
+    for option in take:
+        path, _, side = option.rpartition("=")
+        if not path or side not in {"A", "B", first, second}:
+            raise WaggleError(
+                "usage",
+                f"--take {option} must have the form PATH=A or PATH=B",
+                f"For example, `--take README.md=B`. A is {first} and B is {second}.",
+            )
+        use_first[os.path.normpath(path)] = side in {"A", first}
+    return use_first

@@ -1,0 +1,523 @@
+"""The `next` and `land` commands, which show the integration branch and land it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Annotated
+
+import msgspec
+from msgspec.structs import replace
+
+from waggle.base.errors import AmbiguousError, NotFoundError, WaggleError
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
+from waggle.core.log.space import Draft
+from waggle.core.state.task_lists import has_forge_tasks
+from waggle.core.state.tasks import Task
+from waggle.core.votes.candidates import get_task_id
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.landing.background_sync import build_background_sync
+from waggle.interfaces.commands.landing.output import (
+    BranchShape,
+    build_branch_model,
+    format_branch_status,
+    list_conflicting_candidates,
+)
+from waggle.interfaces.commands.landing.risky_changes import (
+    RiskyChange,
+    format_risky_changes,
+    list_risky_changes,
+)
+from waggle.interfaces.commands.landing.suites import (
+    build_tests_and_run_baseline,
+    build_winner_suite,
+    open_hook_environments,
+)
+from waggle.interfaces.commands.landing.untrusted import (
+    count_untrusted_candidates,
+    format_untrusted_candidates,
+)
+from waggle.interfaces.commands.operation import arg, operation, opt
+from waggle.interfaces.commands.queue_notices import (
+    QueueNotice,
+    build_notices,
+    format_notices,
+    format_other_targets,
+)
+from waggle.interfaces.commands.results.lookup import load_candidate
+from waggle.interfaces.commands.shared_files.candidate_edits import apply_shared_edits
+from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.testrunner.runs.settings import Excuses
+from waggle.workqueue.decisions.selection import refuse_text
+from waggle.workqueue.integration.model import BranchPrefix
+from waggle.workqueue.integration.target import Target, build_update_command, describe_rename
+from waggle.workqueue.integration.task_targets import (
+    count_tasks_of_other_targets,
+    find_task_target,
+    format_onto_option,
+    load_targets,
+)
+from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.landing import landing_plan, saved_settings
+from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
+from waggle.workqueue.landing.landing import (
+    MovedTarget,
+    announce_skipped_push_hook,
+    land_commits,
+    rewrite_with_hooks_and_signing,
+)
+from waggle.workqueue.landing.landing_holds import require_fetched_log
+from waggle.workqueue.landing.pull_request_branch import (
+    require_overwritable_branch,
+    require_valid_branch_name,
+    update_and_push_branch,
+)
+from waggle.workqueue.landing.pull_request_text import build_pull_request_text, summarize_tests
+from waggle.workqueue.landing.race_landing import plan_race_landing, require_winner_to_pass_clean
+from waggle.workqueue.landing.target_mover import TargetMover
+from waggle.workqueue.project.precedence import load_or_create_work_settings
+from waggle.workqueue.records.branch import TreeCheck
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.settings.git_policy import requires_signature
+
+_ID = re.compile("[0-9a-f]{8,64}")
+OntoOpt = Annotated[
+    str | None, opt("the target branch, like the argument", "BRANCH", flag="--onto")
+]
+
+
+def refresh_queue_snapshot(
+    context: Context, onto: str = "", *, is_complete: bool = True
+) -> Snapshot:
+    """Rebuild `waggle/next` from the local log and return the snapshot."""
+    settings = load_or_create_work_settings(context.checkout, context.space, onto)
+    if onto and {*load_targets(context.space).by_task.values()} == {settings.onto}:
+        saved_settings.claim_primary_target(context.space, settings.onto, context.environ)
+    snapshot = saved_settings.take_snapshot_with_required_tests(
+        context.space,
+        context.repository,
+        settings,
+        context.environ,
+        context.make_command_portable,
+        is_complete=is_complete,
+    )
+    if snapshot.target.renamed_from:
+        context.emit("warning", describe_rename(snapshot.target))
+    return snapshot
+
+
+@operation("next", example="waggle next", show=format_branch_status)
+def next_(
+    context: Context,
+    onto: Annotated[
+        str | None,
+        arg("[BRANCH]", "the target branch; default: the one `work` used, or the remote's"),
+    ] = None,
+    *,
+    branch: OntoOpt = None,
+) -> BranchShape:
+    """Show what would land, what conflicts and what waits.
+
+    The integration branch `waggle/next` is the target branch plus one commit for each accepted
+    candidate. Each further target has its own, `waggle/onto/BRANCH/next`.
+    """
+    snapshot = refresh_queue_snapshot(
+        context, _choose_branch_argument(onto, branch), is_complete=False
+    )
+    return build_branch_model(context.space, snapshot)
+
+
+# --- landing -------------------------------------------------------------------------------------
+
+
+class Landed(Model, frozen=True, kw_only=True):
+    """The outcome of landing: which branch moved, and to which commit."""
+
+    branch: str
+    commit: str
+    before: str | None
+    """The branch's previous commit, or None for a new branch."""
+    results: list[str]
+    text: str
+    """Suggested text for a pull request."""
+    pushed: bool
+    """Whether it was pushed to a remote, rather than only updated locally."""
+    taken_back: tuple[str, ...] = ()
+    """Landed candidates that were later rejected and are now reverted."""
+    signed: bool = False
+    """Whether the commits were signed, as `commit.gpgsign` requires."""
+    tested: bool = True
+    """False if the project has no test command."""
+    already_failing: tuple[str, ...] = ()
+    """Tests that fail on `commit` and are excused because the target failed them too."""
+    awaiting_review: int = 0
+    """The number of candidates that did not land because they await review."""
+    in_pull_requests: int = 0
+    """The number of candidates that land only through a forge's pull requests, or after them."""
+    test_commands: tuple[str, ...] = ()
+    """The commands with which `commit` was tested."""
+    untrusted: dict[str, int] = msgspec.field(default_factory=dict)
+    """The number of passing candidates that are ignored, by the untrusted device that made them."""
+    remote: str | None = None
+    """The remote that has the branch, if there is one."""
+    update_command: str = ""
+    """The command that brings the local branch up to date after a push to the target."""
+    notices: tuple[QueueNotice, ...] = ()
+    """The tasks that do not start or land until a person acts."""
+    other_targets: dict[str, int] = msgspec.field(default_factory=dict)
+    """The number of tasks that have yet to land on each other branch."""
+    awaiting_rebase: int = 0
+    """The number of candidates that did not land because they conflict or break the tests."""
+    high_risk: tuple[RiskyChange, ...] = ()
+    """The candidates that landed although a reviewer graded their risk as high."""
+    host_notice: HostNotice | None = None
+    """What the host said when it accepted the push of the target."""
+
+
+def _format_landed(result: Landed) -> Iterator[str]:
+    changes = format_count(len(result.results), "candidate")
+    if result.taken_back:
+        changes += (
+            f", {format_truncated_list(list(map(shorten_id, result.taken_back)), 3)} reverted"
+        )
+    if result.signed:
+        changes += ", signed"
+    pushed = f"pushed to {result.remote}/{result.branch}"
+    if result.text:
+        local = "created locally" if result.before is None else "updated locally"
+        moved = pushed if result.pushed else local
+        action = "is up to date" if result.before == result.commit else moved
+        yield f"Branch {result.branch} {action} at {result.commit[:12]}: {changes}."
+    elif result.before == result.commit:
+        yield f"Nothing to land: {result.branch} is up to date, so nothing was pushed."
+    else:
+        before = (result.before or "")[:12]
+        subject = f"Landed and {pushed}, which" if result.pushed else result.branch
+        yield f"{subject} moved from {before} to {result.commit[:12]}: {changes}."
+        yield summarize_tests(result.already_failing, tested=result.tested)
+        yield from (f"  tested with: {sanitize_line(line)}" for line in result.test_commands)
+        yield from format_risky_changes(result.high_risk)
+        if result.update_command:
+            yield f"Your local branch has not moved. To update it, run `{result.update_command}`."
+    if result.host_notice:
+        yield from format_host_notice(result.host_notice)
+    yield from _format_what_did_not_land(result)
+    if result.text:
+        yield from ("Text for its pull request:", "", *result.text.splitlines())
+
+
+def _format_what_did_not_land(result: Landed) -> Iterator[str]:
+    yield from format_untrusted_candidates(result.untrusted)
+    yield from format_notices(result.notices)
+    yield from format_other_targets(result.other_targets)
+    if result.awaiting_review:
+        waiting = format_count(result.awaiting_review, "candidate")
+        yield f"Still waiting for review: {waiting}. See `waggle status`."
+    if result.awaiting_rebase:
+        waiting = format_count(result.awaiting_rebase, "candidate")
+        yield f"Left out until an agent rebases them: {waiting}. `waggle work` does that."
+    if result.in_pull_requests:
+        waiting = format_count(result.in_pull_requests, "candidate")
+        yield f"Waiting for pull requests to be merged: {waiting}. See `waggle status`."
+
+
+@operation(
+    "land",
+    example="waggle land",
+    show=_format_landed,
+    progress_style="progress",
+    is_repeatable=True,
+    race_refusal="only a person can decide what lands",
+)
+def land(
+    context: Context,
+    what: Annotated[
+        str | None, arg("[BRANCH|RESULT]", "the branch to update; with --as, the candidate to push")
+    ] = None,
+    *,
+    as_: Annotated[
+        str | None, opt("push to a branch of this name, for a pull request", "NAME")
+    ] = None,
+    no_verify: Annotated[bool, opt("skip your commit hooks")] = False,
+    onto: OntoOpt = None,
+) -> Landed:
+    """Update your branch to the tested waggle/next.
+
+    The branch moves to exactly what was tested, or not at all. If it is on a remote, this pushes to
+    it and leaves your local branch as it is. The commits go through your commit hooks, and are
+    signed and signed off if git is configured for that. With `--as NAME`, one candidate or all of
+    them are pushed to a new branch, and the text for a pull request is printed.
+    """
+    if as_ is not None:
+        require_valid_branch_name(context.repository, as_)
+    _sync_before_landing(context, moves_target=as_ is None)
+    if as_ is not None:
+        return _push_branch(context, as_, what, onto or "", run_hooks=not no_verify)
+    if what and _ID.fullmatch(what):
+        with suppress(NotFoundError, AmbiguousError):  # then it names a branch
+            refuse_text(load_candidate(context, what), "nothing landed")
+    onto = _choose_branch_argument(what, onto)
+    whole = (
+        refresh_queue_snapshot(context, onto)
+        if has_forge_tasks(context.space.refresh_view())
+        else None
+    )
+    snapshot = _take_tested_snapshot(context, onto, moves_target=True)
+    report = _build_empty_report(snapshot)
+    notices = snapshot.list_notices()
+    if snapshot.branch.commits:
+        report = _land_snapshot(context, snapshot, run_hooks=not no_verify)
+        for candidate in report.results:
+            notices.pop(snapshot.queue.candidates[candidate].task, None)
+    return replace(
+        report,
+        in_pull_requests=_count_forge_candidates(whole) if whole else 0,
+        untrusted=count_untrusted_candidates(context.space),
+        notices=build_notices(context.space, notices),
+        other_targets=count_tasks_of_other_targets(context.space, snapshot.target.name),
+    )
+
+
+def _sync_before_landing(context: Context, *, moves_target: bool) -> None:
+    """Sync, because a candidate that was rejected on another device must not land."""
+    sync = build_background_sync(context)
+    sync.sync_and_get_next_delay()
+    if moves_target:  # a person still has to merge a branch for a pull request
+        require_fetched_log(sync.get_failed_fetch())
+
+
+def _choose_branch_argument(argument: str | None, option: str | None) -> str:
+    """Return the branch that the `argument` or the `option` names. Raise `usage` if they differ."""
+    if argument and option and argument != option:
+        raise WaggleError(
+            "usage",
+            f"two target branches were given, {argument!r} and {option!r}; nothing was changed",
+            "Run the command once for each of them.",
+        )
+    return argument or option or ""
+
+
+def _land_snapshot(context: Context, snapshot: Snapshot, *, run_hooks: bool) -> Landed:
+    """Move the target of `snapshot` to its tested tip."""
+    target, candidates = snapshot.target, snapshot.branch.candidates
+    settings = load_or_create_work_settings(context.checkout, context.space, target.selector)
+    report = _build_branch_report(context, snapshot)
+    moved = _land_commits_on_target(
+        context, target, snapshot.tip, candidates, settings, run_hooks=run_hooks
+    )
+    for candidate in candidates:
+        apply_shared_edits(context, candidate)
+    changed = (*candidates, *snapshot.branch.reverted)
+    refresh_snapshot(context, *(snapshot.queue.candidates[item].task for item in changed))
+    return replace(
+        report,
+        commit=moved.commit,
+        update_command=build_update_command(context.repository, target, moved.commit),
+        high_risk=list_risky_changes(context.space, candidates),
+        host_notice=moved.host_notice,
+    )
+
+
+def _count_forge_candidates(snapshot: Snapshot) -> int:
+    """Count the candidates on `waggle/next` that land through pull requests, or wait for one."""
+    return len({*snapshot.branch.candidates} - {*snapshot.for_landing().branch.candidates})
+
+
+def _build_branch_report(context: Context, snapshot: Snapshot) -> Landed:
+    """Describe landing the whole branch in `snapshot` with its own commit ids."""
+    commands = load_or_create_work_settings(
+        context.checkout, context.space, snapshot.target.selector
+    ).branch_tests
+    return replace(
+        _build_empty_report(snapshot),
+        commit=snapshot.tip,
+        results=list(snapshot.branch.candidates),
+        taken_back=snapshot.branch.reverted,
+        signed=requires_signature(context.repository, context.environ),
+        tested=bool(commands),
+        test_commands=commands,
+    )
+
+
+def _build_empty_report(snapshot: Snapshot) -> Landed:
+    return Landed(
+        branch=snapshot.target.name,
+        commit=snapshot.target.commit,
+        before=snapshot.target.commit,
+        results=[],
+        text="",
+        pushed=snapshot.target.remote is not None,
+        remote=snapshot.target.remote,
+        already_failing=snapshot.already_failing,
+        awaiting_review=landing_plan.count_awaiting_review(snapshot),
+        awaiting_rebase=len(list_conflicting_candidates(snapshot)),
+    )
+
+
+def _take_tested_snapshot(context: Context, onto: str, *, moves_target: bool = False) -> Snapshot:
+    def refresh() -> Snapshot:
+        snapshot = refresh_queue_snapshot(context, onto)
+        return snapshot.for_landing() if moves_target else snapshot
+
+    def may_be_behind(tested: str, current: str) -> bool:
+        return not moves_target and Git(context.repository.git_dir).is_ancestor(tested, current)
+
+    return landing_plan.take_tested_snapshot(
+        refresh=refresh,
+        load_settings=partial(load_or_create_work_settings, context.checkout, context.space, onto),
+        run_tests=partial(_run_and_record_tests, context),
+        sync=partial(_sync_before_landing, context, moves_target=moves_target),
+        may_be_behind=may_be_behind,
+    )
+
+
+def _run_and_record_tests(
+    context: Context, work_settings: WorkSettings, prefix: BranchPrefix
+) -> TreeCheck:
+    """Test the tip of `prefix`, and record and return the outcome."""
+
+    async def test_tip() -> TreeCheck:
+        tests = await build_tests_and_run_baseline(context, work_settings, prefix.onto, "land")
+        candidates = format_count(len(prefix.candidates), "candidate")
+        context.emit("testing", f"{candidates} on the branch")
+        return await tests.run_on_branch(prefix)
+
+    check = context.run_async(test_tip())
+    context.space.append(Draft(body=check), context.agent)
+    return check
+
+
+def _land_commits_on_target(
+    context: Context,
+    onto: Target,
+    tip: str,
+    candidates: Sequence[str],
+    work_settings: WorkSettings,
+    *,
+    run_hooks: bool = True,
+) -> MovedTarget:
+    environments, directory = open_hook_environments(context, work_settings, onto.commit)
+    mover = TargetMover(
+        target=onto,
+        candidates=candidates,
+        open_space=context.open_space,
+        send_log=build_background_sync(context).send_own_log,
+        warn=partial(context.emit, "warning"),
+    )
+    return context.run_async(
+        land_commits(
+            environments.base_env,
+            mover,
+            tip,
+            context.environ,
+            directory,
+            environments=environments,
+            run_hooks=run_hooks,
+        )
+    )
+
+
+def land_race_candidate(
+    context: Context, task: Task, candidate_id: str, work_settings: WorkSettings, excuses: Excuses
+) -> Landed:
+    """Land a race's candidate on the user's current branch, once it is tested there."""
+    run_tests = partial(_run_and_record_tests, context)
+    target, tip, work_settings = plan_race_landing(
+        context.space, context.repository, task, candidate_id, work_settings, excuses, run_tests
+    )
+    before = target.commit
+    if tip != before and before == task.body.base:  # on any other base, all tests have just run
+        suite = build_winner_suite(context, task)
+        context.run_async(require_winner_to_pass_clean(suite, task, before, tip))
+    moved = _land_commits_on_target(context, target, tip, [candidate_id], work_settings)
+    apply_shared_edits(context, candidate_id)
+    return Landed(
+        branch=target.name,
+        commit=moved.commit,
+        before=before,
+        results=[candidate_id],
+        text="",
+        pushed=False,
+    )
+
+
+# --- landing on a separate branch ----------------------------------------------------------------
+
+
+def _push_branch(
+    context: Context, name: str, candidate: str | None, onto: str, *, run_hooks: bool
+) -> Landed:
+    """Push `candidate` and its dependencies, or else all candidates, to the branch `name`."""
+    repository = context.repository
+    if candidate is None:
+        snapshot = _take_tested_snapshot(context, onto)
+        planned = _build_branch_report(context, snapshot)
+    else:
+        candidate = context.resolve_candidate(candidate)
+        refuse_text(load_candidate(context, candidate), "nothing was pushed")
+        task = get_task_id(context.space.refresh_view(), candidate)
+        snapshot = refresh_queue_snapshot(context, onto or find_task_target(context.space, task))
+        queued = snapshot.queue.tasks[task]
+        if queued.is_for_other_target:
+            raise WaggleError(
+                "invalid",
+                f"nothing was pushed: {shorten_id(candidate)} is for {queued.onto}",
+                f"Run the command with{format_onto_option(queued.onto)}.",
+            )
+        planned = _test_and_plan_single_landing(context, snapshot, candidate)
+    if planned.commit == snapshot.target.commit:
+        return replace(_build_empty_report(snapshot), pushed=False)
+    branch = require_overwritable_branch(
+        repository, snapshot.target, name, planned.commit, context.environ
+    )
+    environments, directory = open_hook_environments(
+        context,
+        load_or_create_work_settings(context.checkout, context.space, snapshot.target.selector),
+        snapshot.target.commit,
+    )
+    commit = context.run_async(
+        rewrite_with_hooks_and_signing(
+            environments.base_env,
+            snapshot.target.commit,
+            planned.commit,
+            context.environ,
+            directory,
+            environments=environments,
+            run_hooks=run_hooks,
+            previous_tip=branch.commit,
+        )
+    )
+    summary = summarize_tests(planned.already_failing, tested=planned.tested)
+    text = build_pull_request_text(
+        context.space, snapshot.queue, planned.results, planned.taken_back, summary
+    )
+    if run_hooks and branch.remote:
+        announce_skipped_push_hook(repository, context.environ, partial(context.emit, "warning"))
+    update_and_push_branch(repository, branch, commit, context.environ)
+    return replace(planned, branch=name, commit=commit, before=branch.commit, text=text)
+
+
+def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidate: str) -> Landed:
+    """Describe landing only `candidate` and its dependencies, once that tree is tested."""
+    if candidate in snapshot.branch.landed:
+        return _build_empty_report(snapshot)
+    plan = landing_plan.plan_and_test_candidate_landing(
+        context.space,
+        context.repository,
+        snapshot,
+        candidate,
+        load_or_create_work_settings(context.checkout, context.space, snapshot.target.selector),
+        partial(_run_and_record_tests, context),
+    )
+    return replace(
+        _build_branch_report(context, snapshot),
+        commit=plan.tip,
+        results=plan.candidates,
+        taken_back=(),
+        already_failing=plan.already_failing,
+        awaiting_review=landing_plan.count_awaiting_review(snapshot, plan.candidates),
+    )

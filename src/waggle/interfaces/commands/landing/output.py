@@ -1,0 +1,416 @@
+"""Result types and text output that describe the integration branch and its tasks."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+
+import msgspec
+
+from waggle.agents.races.running import format_running_details, list_running_agents
+from waggle.agents.records.runs import filter_unjudged_tasks, list_race_tasks
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_count,
+    format_local_time,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+    shorten_prose,
+)
+from waggle.core.log.format.entry import format_writer
+from waggle.core.log.space import LocalSpace
+from waggle.core.votes.briefing_text import sort_riskiest_first
+from waggle.core.votes.briefings import Briefing
+from waggle.core.votes.finding_text import list_choices
+from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.verdicts import Verdict, iter_warning_lines
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands import verdict_text
+from waggle.interfaces.commands.change_rows import (
+    ChangeRow,
+    build_review_row,
+    format_change_rows,
+    format_readiness,
+)
+from waggle.interfaces.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
+from waggle.interfaces.commands.landing.untrusted import (
+    count_untrusted_candidates,
+    format_untrusted_candidates,
+)
+from waggle.interfaces.commands.queue_notices import (
+    QueueNotice,
+    build_notices,
+    format_notices,
+    format_other_targets,
+)
+from waggle.workqueue.integration.refs import get_queue_branches
+from waggle.workqueue.integration.task_targets import (
+    count_tasks_of_other_targets,
+    format_onto_option,
+)
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.status_cache import select_races_outside_queue
+
+SHOWN_MAX = 10
+CHANGES_MAX = 30
+STATES = (
+    "failed",
+    "needs_input",
+    "review",
+    "stopped",
+    "running",
+    "ready",
+    "waiting",
+    "done",
+    "dropped",
+)
+_STATE_NAMES = {
+    "dropped": "dropped or removed",
+    "review": "in review",
+    "needs_input": "with a question",
+}
+
+
+class QueuedTaskState(Model, frozen=True, kw_only=True):
+    """The state of a task in the queue."""
+
+    task: str
+    title: str
+    state: str
+    why: str
+    """What it is waiting for, who is working on it, or why it or its last attempt failed."""
+    result: str | None
+    agent: str | None
+    """The agent that made the candidate."""
+    base: str | None = None
+    """The commit that the candidate is based on."""
+    commit: str | None = None
+    stands_on: tuple[str, ...] = ()
+    """For a task on the integration branch: the tasks on that branch that it depends on."""
+    verdict: Verdict | None = None
+    """The verdict on `result`."""
+    waits_for: tuple[str, ...] = ()
+    """The tasks that have to be done or approved first."""
+    forge: ForgeLinks | None = None
+    """Its issue and pull request, if it has either."""
+    finding: RankingFinding = RankingFinding()
+    """What the task's candidates show about each other."""
+    briefing: Briefing = Briefing()
+    """What the author and the reviewer wrote about `result`."""
+
+
+TaskStanding = QueuedTaskState  # the released name
+
+
+class ExcludedCandidate(Model, frozen=True, kw_only=True):
+    """An accepted candidate that is not on the integration branch, and the reason."""
+
+    result: str
+    task: str
+    title: str
+    why: str
+    verdict: Verdict | None = None
+
+
+NotFitting = ExcludedCandidate  # the released name
+
+
+class BranchShape(Model, frozen=True, kw_only=True):
+    """The integration branch: what would land, and whether it passes the tests."""
+
+    onto: str
+    """The name of the target branch."""
+    base: str
+    tip: str
+    tested: bool
+    """Whether all its candidates passed the tests together."""
+    results: list[QueuedTaskState]
+    """What would land, in order."""
+    taken_back: list[str]
+    """Landed candidates that it reverts."""
+    unfit: list[ExcludedCandidate]
+    stuck: str
+    tasks: list[QueuedTaskState]
+    """All tasks that are neither done nor dropped."""
+    counts: dict[str, int]
+    """The number of tasks in each state."""
+    tests_fail: bool = False
+    """Whether it was tested, and tests fail that do not fail on the target."""
+    already_failing: tuple[str, ...] = ()
+    """Tests that fail on it and are excused because the target fails them too."""
+    verdicts: dict[str, int] = msgspec.field(default_factory=dict)
+    """What would land, counted by verdict."""
+    in_review: list[QueuedTaskState] = msgspec.field(default_factory=list)
+    """Tasks whose candidates wait for approval, in the order of `waggle/review`."""
+    held: list[QueuedTaskState] = msgspec.field(default_factory=list)
+    """Finished tasks that stay on `waggle/review` until those in `waits_for` are approved."""
+    review_tip: str | None = None
+    """The last commit of `waggle/review`."""
+    untrusted: dict[str, int] = msgspec.field(default_factory=dict)
+    """The number of passing candidates that are ignored, by the untrusted device that made them."""
+    race_counts: dict[str, int] = msgspec.field(default_factory=dict)
+    """How many of the tasks in `counts` belong to races and not to the queue."""
+    open_races: tuple[str, ...] = ()
+    """The tasks in `tasks` that are `running` only because a race has claimed them."""
+    notices: tuple[QueueNotice, ...] = ()
+    """The tasks that do not start or land until a person acts."""
+    other_targets: dict[str, int] = msgspec.field(default_factory=dict)
+    """The number of tasks that have yet to land on each other branch."""
+    selector: str = ""
+    """The branch to pass to `--onto`; empty if it is this clone's primary target."""
+    has_only_answers: bool = False
+    """Whether every task asks for an answer, so that nothing can ever land."""
+
+
+def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
+    """Describe the branches and tasks of `snapshot` for text and JSON output."""
+    queue, branch, scheduled = snapshot.queue, snapshot.branch, snapshot.tasks
+    placed = [queue.candidates[candidate].task for candidate in branch.candidates]
+    links = read_forge_links(space)
+    results = [_build_task_status_model(space, snapshot, task, placed, links) for task in placed]
+    states = snapshot.list_states()
+    counts = Counter(states.values())
+    unfinished = [
+        _build_task_status_model(space, snapshot, task.task, placed, links)
+        for task in scheduled.values()
+        if task.state not in {"done", "dropped"}
+    ]
+    unfinished.sort(key=lambda task: (STATES.index(task.state), queue.tasks[task.task].at))
+    order = {candidate: n for n, candidate in enumerate(snapshot.review_branch.candidates)}
+    finished = [task for task in unfinished if task.result]
+    finished.sort(key=lambda task: order.get(task.result or "", len(order)))
+    races = select_races_outside_queue(list_race_tasks(space.refresh_view()), states, placed)
+    return BranchShape(
+        onto=snapshot.target.name,
+        base=snapshot.target.commit,
+        tip=snapshot.tip,
+        tested=snapshot.has_passing_tip,
+        results=results,
+        taken_back=list(branch.reverted),
+        unfit=list_conflicting_candidates(snapshot),
+        stuck=branch.blocked_reason,
+        tasks=unfinished,
+        counts={state: counts[state] for state in STATES if counts[state]},
+        tests_fail=snapshot.trees[-1] in queue.failing,
+        already_failing=snapshot.already_failing,
+        verdicts=verdict_text.count_labels(task.verdict for task in results),
+        in_review=[task for task in finished if task.state == "review"],
+        held=[task for task in finished if task.state == "waiting"],
+        review_tip=snapshot.review_tips[-1],
+        untrusted=count_untrusted_candidates(space),
+        race_counts=dict(Counter[str](states[task] for task in races)),
+        open_races=tuple(task for task in races if states[task] == "running"),
+        notices=build_notices(space, snapshot.list_notices()),
+        other_targets=count_tasks_of_other_targets(space, snapshot.target.name),
+        selector=snapshot.target.selector,
+        has_only_answers={task.wants_answer for task in queue.tasks.values()} == {True},
+    )
+
+
+def _build_task_status_model(
+    space: LocalSpace,
+    snapshot: Snapshot,
+    task: str,
+    placed: Sequence[str],
+    links: Mapping[str, ForgeLinks],
+) -> QueuedTaskState:
+    queue, scheduled = snapshot.queue, snapshot.tasks[task]
+    candidate = queue.candidates.get(scheduled.candidate or "")
+    reason = scheduled.reason
+    if scheduled.state == "running":
+        agents = map(format_running_details, list_running_agents(space, task))
+        reason = "; ".join(agents) or format_writer(reason, space.replica)
+        if scheduled.progress:
+            reason += f"; {scheduled.progress}"
+    elif scheduled.state == "ready" and filter_unjudged_tasks(space.refresh_view(), [task]):
+        reason = "its agent has finished; `waggle work` judges the change"
+    elif scheduled.state == "ready" and scheduled.ready_ms > space.runtime.now_ms():
+        reason = f"will retry at {format_local_time(scheduled.ready_ms)} ({reason})"
+    elif scheduled.state == "waiting" and not reason:
+        titles = [queue.tasks[other].title for other in scheduled.waits_for if other in queue.tasks]
+        reason = f"for {format_truncated_list(titles, 3)}"
+    return QueuedTaskState(
+        task=task,
+        title=queue.tasks[task].title,
+        state=scheduled.state,
+        why=reason,
+        result=scheduled.candidate,
+        agent=format_writer(candidate.author, space.replica) if candidate else None,
+        base=candidate.base if candidate else None,
+        commit=candidate.commit if candidate else None,
+        stands_on=tuple(other for other in queue.tasks[task].depends if other in placed),
+        verdict=candidate.verdict if candidate else None,
+        waits_for=scheduled.waits_for,
+        forge=links.get(task),
+        briefing=leaderboard.load_briefing(space, scheduled.candidate),
+        finding=queue.findings.get(task)
+        or leaderboard.load_finding(space, task, scheduled.candidate)
+        if candidate or scheduled.state == "failed"
+        else RankingFinding(),
+    )
+
+
+def list_conflicting_candidates(snapshot: Snapshot) -> list[ExcludedCandidate]:
+    """Return the candidates of unfinished tasks that merge into neither branch, oldest first."""
+    queue, reasons = snapshot.queue, snapshot.review_branch.excluded
+    conflicting = sorted(
+        (queue.candidates[candidate] for candidate in reasons), key=lambda candidate: candidate.at
+    )
+    return [
+        ExcludedCandidate(
+            result=candidate.id,
+            task=candidate.task,
+            title=queue.tasks[candidate.task].title,
+            why=reasons[candidate.id],
+            verdict=candidate.verdict,
+        )
+        for candidate in conflicting
+        if snapshot.tasks[candidate.task].state != "done"
+        if snapshot.tasks[candidate.task].candidate is None
+    ]
+
+
+def list_unfinished_tasks(
+    branch: BranchShape,
+) -> list[tuple[QueuedTaskState, ExcludedCandidate | None]]:
+    """Return each task that is on neither branch, with its latest conflicting candidate."""
+    on_review_branch = {task.task for task in (*branch.in_review, *branch.held)}
+    latest = {candidate.task: candidate for candidate in branch.unfit}
+    return [
+        (task, latest.get(task.task)) for task in branch.tasks if task.task not in on_review_branch
+    ]
+
+
+def format_branch_status(branch: BranchShape) -> Iterator[str]:
+    """Yield what would land, what waits for approval, and every other open task once."""
+    landing = [*_format_integration_branch(branch), *format_untrusted_candidates(branch.untrusted)]
+    review = list(_format_review_branch(branch))
+    is_disputed = any(task.finding.needs_person for task in branch.in_review)
+    yield from review + landing if is_disputed else landing + review
+    yield from _format_unfinished_tasks(branch)
+    yield from format_notices(branch.notices)
+    yield from format_other_targets(branch.other_targets)
+
+
+def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
+    if branch.results or branch.taken_back:
+        name, _ = get_queue_branches(branch.selector)
+        yield f"{_format_headline(branch)} ({name})"
+    elif not branch.stuck and not branch.has_only_answers:
+        yield f"nothing to land: {branch.onto} is up to date"
+    # Always list unproven changes, which could otherwise be mistaken for finished features.
+    shown = [
+        ChangeRow(task, _list_warnings_and_links(task))
+        for position, task in enumerate(sort_riskiest_first(branch.results))
+        if position < CHANGES_MAX or verdict_text.format_unverified_warning(task.verdict)
+    ]
+    yield from format_change_rows(shown)
+    if len(shown) < len(branch.results):
+        yield f"  and {len(branch.results) - len(shown)} more: see {_format_json_command(branch)}"
+    if shown:
+        yield f"  {verdict_text.format_label_counts(task.verdict for task in branch.results)}"
+        first = shorten_id(shown[0].change.result or "")
+        yield f"  the full report and the test evidence: `waggle show {first}`"
+    if branch.already_failing:
+        yield f"  {verdict_text.format_already_failing(branch.already_failing, branch.onto)}"
+    if branch.taken_back:
+        yield f"reverted: {format_truncated_list([*map(shorten_id, branch.taken_back)], 5)}"
+    if branch.stuck:
+        yield f"nothing can land: {branch.stuck}"
+
+
+def _format_json_command(branch: BranchShape) -> str:
+    return f"`waggle next --json{format_onto_option(branch.selector)}`"
+
+
+def _format_headline(branch: BranchShape) -> str:
+    count = len(branch.results) + bool(branch.taken_back)
+    if branch.stuck:
+        return f"{format_count(count, 'change')} cannot land"
+    return format_readiness(count, "land", tested=branch.tested, tests_fail=branch.tests_fail)
+
+
+def _list_warnings_and_links(task: QueuedTaskState) -> list[str]:
+    warnings = iter_warning_lines(task.verdict, verdict_text.NAMES_SHOWN) if task.verdict else ()
+    lines = [sanitize_line(line, len(line)) for line in warnings]
+    unproven = verdict_text.format_unverified_warning(task.verdict)
+    if unproven and (reason := verdict_text.format_reason(task.verdict)) != unproven:
+        lines.append(reason)  # It names test files that did not run.
+    if task.forge:
+        lines.append(format_brief_links(task.forge))
+    return lines
+
+
+def _format_finding(task: QueuedTaskState) -> Iterator[str]:
+    lines = [
+        *verdict_text.format_finding(task.finding, above=task.why),
+        *verdict_text.format_choices(task.finding, queued=True),
+    ]
+    yield from (f"      {line}" for line in lines)
+
+
+def _format_review_branch(branch: BranchShape) -> Iterator[str]:
+    if not branch.in_review and not branch.held:
+        return
+    if branch.in_review:
+        held = f", {len(branch.held)} held" if branch.held else ""
+        _, name = get_queue_branches(branch.selector)
+        yield f"on {name}: {len(branch.in_review)} in review{held}"
+    else:
+        yield f"{len(branch.held)} finished and held"
+    rows = [
+        build_review_row(task, _list_warnings_and_links(task))
+        for task in sort_riskiest_first(branch.in_review)
+    ]
+    names = {task.task: shorten_id(task.result or task.task) for task in branch.tasks}
+    for task in branch.held:
+        behind = format_truncated_list(
+            [names.get(other, shorten_id(other)) for other in task.waits_for], 5
+        )
+        reason = f"held behind {behind}" if behind else f"held: {sanitize_line(task.why)}"
+        rows.append(ChangeRow(task, [reason, *_list_warnings_and_links(task)]))
+    yield from format_change_rows(rows)
+    # One command for all would take a side in each disagreement.
+    candidates = [task.result or "" for task in branch.in_review if not list_choices(task.finding)]
+    if candidates:
+        yield f"read why: `waggle show {shorten_id(candidates[0])}`"
+        label = "approve all" if len(candidates) > 1 else "approve it"
+        if len(candidates) < len(branch.in_review):
+            label = "approve the undisputed"
+        yield f"{label}: `{verdict_text.format_approve_command(candidates)}`"
+
+
+def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
+    counts = {**(Counter(branch.counts) - Counter(branch.race_counts)), "held": len(branch.held)}
+    counts["waiting"] = counts.get("waiting", 0) - len(branch.held)
+    named = {_STATE_NAMES.get(state, state): count for state, count in counts.items() if count}
+    yield f"all queued tasks: {verdict_text.format_counts(named)}" if named else "no tasks queued"
+    listed_elsewhere = {*branch.open_races, *(notice.task for notice in branch.notices)}
+    unfinished = [
+        (task, conflicting)
+        for task, conflicting in list_unfinished_tasks(branch)
+        if task.task not in listed_elsewhere
+    ]
+    shown = max(SHOWN_MAX, sum(task.state in {"failed", "needs_input"} for task, _ in unfinished))
+    for task, conflicting in unfinished[:shown]:
+        state = "question" if task.state == "needs_input" else task.state
+        heading = f"{state:<8} task {shorten_id(task.task)} {shorten_prose(task.title, 50)}"
+        if task.state == "needs_input":
+            yield heading
+            yield from verdict_text.format_question(task.task, task.why)
+            continue
+        yield from verdict_text.format_heading_with_reason(heading, task.why)
+        yield from _format_finding(task)
+        if conflicting is not None and not task.why.endswith(conflicting.why):
+            yield (
+                f"  {shorten_id(conflicting.result)} cannot be merged: "
+                f"{sanitize_line(conflicting.why, len(conflicting.why))}"
+            )
+    if len(unfinished) > shown:
+        yield f"and {len(unfinished) - shown} more: see {_format_json_command(branch)}"
+    if failed := [task.task for task, _ in unfinished if task.state == "failed"]:
+        yield verdict_text.format_failure_hint(failed[0])
+    if branch.open_races:
+        races, first = format_count(len(branch.open_races), "open race"), branch.open_races[0]
+        yield f"not part of the queue: {races}: `waggle choose {shorten_id(first)}`"

@@ -1,0 +1,90 @@
+"""Build the queue's test environment for the commands that use it while no worker runs."""
+
+from __future__ import annotations
+
+import os
+from functools import partial
+
+from waggle.core.log.space import Draft
+from waggle.core.state.tasks import Task
+from waggle.interfaces.commands.context import Context
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import TestSettings
+from waggle.testrunner.setup.environments import EnvironmentCache
+from waggle.testrunner.suites.suite_runner import SuiteRunner
+from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.project.precedence import (
+    build_environment,
+    resolve_test_config,
+    reuse_saved_options,
+)
+from waggle.workqueue.project.task_suite import build_task_suite
+
+
+def build_tests(
+    context: Context, test_env: TestEnvironment, settings: TestSettings, directory: str
+) -> QueueTests:
+    """Return the tests that `settings` names, which check out trees below `directory`."""
+    on_setup = partial(context.emit, "set_up")
+    return build_queue_tests(context.space, test_env, settings, directory, on_setup)
+
+
+async def build_tests_and_run_baseline(
+    context: Context, settings: WorkSettings, target_commit: str, name: str
+) -> QueueTests:
+    """Return the tests that `settings` names, after a baseline run on `target_commit`.
+
+    `name` keeps the directories of different commands apart. Raises `environment` if the tests
+    cannot run on this machine.
+    """
+    directory = _get_command_dir(context, name)
+    config = resolve_test_config(
+        context.checkout,
+        context.space,
+        reuse_saved_options(context.checkout, context.space, settings),
+        target_commit,
+    )
+    test_env = build_environment(context.checkout, context.space, config, runs_queue_branch=True)
+    tests = build_tests(context, test_env, config.settings, directory)
+    if not tests.has_result_for(target_commit):
+        context.emit("testing", f"the target at {target_commit[:12]}, which has no baseline yet")
+    context.space.append(Draft(body=await tests.establish_baseline(target_commit)), context.agent)
+    return tests
+
+
+def build_winner_suite(context: Context, task: Task) -> SuiteRunner:
+    """Return the tests of the race `task`, for the landing of its winner."""
+    return build_task_suite(
+        context.checkout, context.space, task, _get_command_dir(context, "land")
+    )
+
+
+def build_hook_sandbox(
+    context: Context, settings: WorkSettings, target_commit: str
+) -> TestEnvironment:
+    """Return the sandbox in which commit hooks run on changes for `target_commit`."""
+    options = reuse_saved_options(
+        context.checkout, context.space, settings, requires_variables=False
+    )
+    config = resolve_test_config(context.checkout, context.space, options, target_commit)
+    return build_environment(context.checkout, context.space, config, runs_queue_branch=True)
+
+
+def open_hook_environments(
+    context: Context, settings: WorkSettings, target_commit: str
+) -> tuple[EnvironmentCache, str]:
+    """Return the environments for the commit hooks of a landing, and the directory they run in."""
+    directory = _get_command_dir(context, "land")
+    environments = EnvironmentCache(
+        build_hook_sandbox(context, settings, target_commit),
+        settings.setup,
+        directory,
+        context.space.get_run_path("land"),
+        lambda message: context.emit("testing", message),
+    )
+    return environments, directory
+
+
+def _get_command_dir(context: Context, name: str) -> str:
+    return os.path.join(context.worktrees_dir, context.space.replica[:12], name)

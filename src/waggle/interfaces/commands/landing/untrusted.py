@@ -1,0 +1,34 @@
+"""Explain that candidates do not land because the devices that made them are not trusted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from waggle.base.utils.text import format_count
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.accepted_vector import get_accepted_seqs
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.votes.candidates import count_untrusted_worker_candidates
+
+DEVICES_MAX = 3
+"""The number of untrusted devices for which a command is shown."""
+
+
+def count_untrusted_candidates(space: LocalSpace) -> dict[str, int]:
+    """Count, by device, the passing candidates that are ignored because it is not trusted."""
+    db = space.refresh_view()
+    untrusted = get_accepted_seqs(db).keys() - get_trusted_replicas(db, space.replica)
+    return count_untrusted_worker_candidates(db, untrusted) if untrusted else {}
+
+
+def format_untrusted_candidates(counts: Mapping[str, int]) -> Iterator[str]:
+    """Yield how many candidates are ignored, and the commands that accept them."""
+    if not counts:
+        return
+    candidates = format_count(sum(counts.values()), "candidate")
+    devices = format_count(len(counts), "untrusted device")
+    yield f"ignored: {candidates} from {devices}; to trust one that is yours:"
+    for device in list(counts)[:DEVICES_MAX]:
+        yield f"  `waggle members trust {device[:12]} --operator --reason mine`"
+    if len(counts) > DEVICES_MAX:
+        yield f"  and {len(counts) - DEVICES_MAX} more: see `waggle members`"

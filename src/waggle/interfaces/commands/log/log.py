@@ -1,0 +1,318 @@
+"""The log commands: `log`, `seal`, `verify`, `rebuild`, `digest`, `held` and `release`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated
+
+import msgspec
+
+from waggle.base.errors import ERROR_KINDS
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, format_timestamp, sanitize_line, shorten_id
+from waggle.core.log.audit import Audit, verify_logs
+from waggle.core.log.format.entry import format_writer
+from waggle.core.log.journal import operator_key
+from waggle.core.log.journal.quarantine import list_quarantined
+from waggle.core.log.storage.commit import format_log_ref
+from waggle.core.state.question_terms import COUNTER_ELECTORATE
+from waggle.core.state.replicas import list_replicas
+from waggle.core.votes.question_records import COUNTER_NAME
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
+
+
+class EntryShape(Model, frozen=True, kw_only=True):
+    """One entry."""
+
+    id: str
+    replica: str
+    seq: int
+    at: str
+    by: str
+    kind: str
+    line: str
+
+
+class EntryList(Model, frozen=True, kw_only=True):
+    """Entries, newest first."""
+
+    entries: list[EntryShape]
+    raw: bool = False
+
+
+def format_entry_fields(entry: EntryShape) -> str:
+    """Format an entry's fields, without its envelope and with shortened ids."""
+    fields = msgspec.json.decode(entry.line)
+    for name in ("at", "by", "kind", "key", "was"):
+        fields.pop(name, None)
+    return ", ".join(
+        f"{name}={shorten_id(value) if len(str(value)) == 64 else value}"
+        for name, value in fields.items()
+    )
+
+
+def hide_counter(entry: EntryShape) -> EntryShape:
+    """Return `entry` without the voter that stands for the count. Only older versions need it."""
+    if COUNTER_NAME not in entry.line:
+        return entry
+    fields = msgspec.json.decode(entry.line)
+    if fields.get("electorate") == list(COUNTER_ELECTORATE):
+        del fields["electorate"]
+    if entry.by == COUNTER_NAME:
+        fields.pop("by", None)
+        entry = msgspec.structs.replace(entry, by="(the count)")
+    return msgspec.structs.replace(entry, line=msgspec.json.encode(fields).decode())
+
+
+def _format_log(result: EntryList) -> Iterator[str]:
+    for stored in result.entries:
+        if result.raw:
+            yield sanitize_line(stored.line, 1 << 20)
+            continue
+        entry = hide_counter(stored)
+        writer = sanitize_line(format_writer(f"{entry.replica}/{entry.by}"))
+        yield (
+            f"{shorten_id(entry.id)}  {entry.at}  {writer:<26} {entry.kind:<18} "
+            f"{sanitize_line(format_entry_fields(entry), 90)}"
+        )
+
+
+@operation(
+    "log", example="waggle log --limit 50", show=_format_log, reads=True, output_style="as it is"
+)
+def log(
+    context: Context,
+    *,
+    limit: LimitOpt = 20,
+    raw: Annotated[bool, opt("print the entries exactly as stored")] = False,
+) -> EntryList:
+    """Show log entries from all devices, newest first."""
+    accepted = context.space.get_accepted_entries()
+    links = [
+        (link.envelope.at, replica, link)
+        for replica in context.space.updater.get_log_ends()
+        for link in (
+            accepted.read_latest(replica, limit) if limit else accepted.iter_links(replica)
+        )
+    ]
+    links.sort(key=lambda item: item[:2], reverse=True)
+    entries = [
+        EntryShape(
+            id=link.id,
+            replica=replica,
+            seq=link.seq,
+            at=format_timestamp(at),
+            by=link.envelope.by.name,
+            kind=link.envelope.kind,
+            line=link.line.decode(errors="replace"),
+        )
+        for at, replica, link in (links[:limit] if limit else links)
+    ]
+    return EntryList(entries=entries, raw=raw)
+
+
+class SealResult(Model, frozen=True, kw_only=True):
+    """The log segments that were committed."""
+
+    frames: list[str]
+    entries: int
+    ref: str
+
+
+def _format_commit_result(result: SealResult) -> Iterator[str]:
+    yield (
+        f"committed {format_count(result.entries, 'entry')} in "
+        f"{format_count(len(result.frames), 'commit')}"
+    )
+    yield f"view them with: git log --first-parent -p {result.ref}"
+
+
+@operation("seal", example="waggle seal", show=_format_commit_result)
+def seal(context: Context) -> SealResult:
+    """Commit pending log entries to git.
+
+    Entries that are only in the journal are written to git in signed commits.
+    """
+    space = context.space
+    segments = space.commit_journal()
+    return SealResult(
+        frames=[segment.oid for segment in segments],
+        entries=sum(segment.last - segment.first + 1 for segment in segments),
+        ref=format_log_ref(space.name, space.replica),
+    )
+
+
+class Verified(Model, frozen=True, kw_only=True):
+    """The result of verification."""
+
+    verified: bool
+    """Whether nothing is lost, forged or damaged, and the operator has resolved every fork."""
+    settled: tuple[str, ...]
+    """Replicas whose log forked, and for which the operator has accepted one history."""
+    report: Audit
+
+
+def _format_verification(result: Verified) -> Iterator[str]:
+    report = result.report
+    yield (
+        f"{format_count(report.entries, 'entry')} in {format_count(report.frames, 'commit')}"
+        f" of {format_count(report.logs, 'log')}"
+        f" ({report.bytes} bytes), {report.unsealed} not committed yet"
+    )
+    for problem in report.problems:
+        yield (
+            f"{problem.harm}: {problem.replica[:12]} seq {problem.seq}: "
+            f"{sanitize_line(problem.reason)}"
+        )
+    for fork in report.forks:
+        ids = " and ".join(fork.ids)
+        suffix = "; resolved by the operator" if fork.replica in result.settled else ""
+        yield f"fork: {fork.replica[:12]} wrote two entries with seq {fork.seq}: {ids}{suffix}"
+    yield "verification passed" if result.verified else "verification FAILED"
+
+
+@operation(
+    "verify",
+    example="waggle verify",
+    show=_format_verification,
+    reads=True,
+    status=lambda result: 0 if result.verified else ERROR_KINDS["damaged"].status,
+)
+def verify(context: Context) -> Verified:
+    """Verify the integrity of all logs.
+
+    Checks signatures, hashes, order and content, starting at each log's first entry.
+    """
+    context.space.discover_logs()
+    report = verify_logs(context.space)
+    resolved: tuple[str, ...] = ()
+    if report.forks and report.whole:  # A damaged log cannot be folded to find out.
+        resolved = tuple(
+            member.replica for member in list_replicas(context.space) if member.forked == "settled"
+        )
+    unresolved = {fork.replica for fork in report.forks}.difference(resolved)
+    return Verified(verified=report.whole and not unresolved, settled=resolved, report=report)
+
+
+class Rebuilt(Model, frozen=True, kw_only=True):
+    """The rebuilt view."""
+
+    entries: int
+    digest: str
+
+
+def _format_rebuilt(result: Rebuilt) -> Iterator[str]:
+    yield f"rebuilt the view from {format_count(result.entries, 'entry')}; digest {result.digest}"
+
+
+@operation("rebuild", example="waggle rebuild", show=_format_rebuilt)
+def rebuild(context: Context) -> Rebuilt:
+    """Rebuild the view from the logs.
+
+    The view is a cache of the logs and the journal, so nothing is lost.
+    """
+    entries = context.space.rebuild_view()
+    return Rebuilt(entries=entries, digest=context.space.compute_digest()[2])
+
+
+class Digest(Model, frozen=True, kw_only=True):
+    """The view's version, the accepted position in each log, and a digest of its rows."""
+
+    version: str
+    admitted: dict[str, int]
+    digest: str
+
+
+def _format_state_hash(result: Digest) -> Iterator[str]:
+    yield f"version {result.version}"
+    yield from (f"{replica} {seq}" for replica, seq in result.admitted.items())
+    yield result.digest
+
+
+@operation("digest", example="waggle digest", show=_format_state_hash, reads=True)
+def digest(context: Context) -> Digest:
+    """Print a digest of this device's state.
+
+    Also prints the accepted position in each log. Devices with the same positions have the same
+    digest.
+    """
+    version, admitted, digest = context.space.compute_digest()
+    return Digest(
+        version=version,
+        admitted={replica: head.seq for replica, head in sorted(admitted.items())},
+        digest=digest,
+    )
+
+
+# --- quarantined entries: possible secrets that wait for the operator ----------------------------
+
+
+class HeldShape(Model, frozen=True, kw_only=True):
+    """A quarantined entry, with the locations of suspected secrets but never their values."""
+
+    id: str
+    findings: list[str]
+
+
+class HeldList(Model, frozen=True, kw_only=True):
+    """The quarantined entries."""
+
+    held: list[HeldShape]
+
+
+def _format_quarantined(result: HeldList) -> Iterator[str]:
+    if not result.held:
+        yield "no entries are quarantined"
+    for entry in result.held:
+        yield entry.id[:12]
+        yield from (f"  {finding}" for finding in entry.findings)
+
+
+@operation("held", example="waggle held", show=_format_quarantined)
+def held(context: Context) -> HeldList:
+    """List entries quarantined as possible secrets."""
+    quarantined = list_quarantined(context.space.objects, context.space.name)
+    entries = [
+        HeldShape(
+            id=entry.id,
+            findings=[
+                f"{finding.place}:{finding.line} {finding.rule}" for finding in entry.draft.findings
+            ],
+        )
+        for entry in quarantined
+    ]
+    return HeldList(held=entries)
+
+
+class ReleasedEntry(Model, frozen=True, kw_only=True):
+    """The log entry that was created from the quarantined one."""
+
+    entry: str
+    durable: Durable = Durable()
+
+
+LetGo = ReleasedEntry  # the released name
+
+
+def _format_released(result: ReleasedEntry) -> Iterator[str]:
+    yield f"released as entry {shorten_id(result.entry)}"
+
+
+@operation("release", example="waggle release 0a1b2c3d4e5f", show=_format_released, writes=True)
+def release(
+    context: Context, id_: Annotated[str, arg("HELD", "the id of the quarantined entry")]
+) -> ReleasedEntry:
+    """Add a quarantined entry to the log.
+
+    Use this after checking that it contains no secret. Only the operator can do this. To release
+    your claim on a task, use `waggle task release` instead.
+    """
+    operator_key.load_private_key(context.environ, context.ask_secret)
+    written, key = context.earlier_write_with_same_key, context.get_stored_idempotency_key()
+    if written is None:
+        written = context.space.release_quarantined(id_.lower())
+        if key is not None:  # The entry already has its own key.
+            context.space.journal.record_idempotency_key(context.space.name, key, written)
+    context.space.commit_journal()
+    return ReleasedEntry(entry=written.id, durable=Durable(frame=True))

@@ -1,0 +1,97 @@
+"""The `stats` command, which counts the coordination failures that waggle guards against."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from waggle.base.utils.model import Model
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import operation
+from waggle.workqueue.failure_counts import count_failures
+
+
+class FailureRate(Model, frozen=True, kw_only=True):
+    """How often one kind of failure occurred."""
+
+    what: str
+    count: int
+    of: int
+    """The number of opportunities for it."""
+    per_1000: float
+    layer: str
+    """The mechanism that keeps it from causing harm."""
+
+
+class Stats(Model, frozen=True, kw_only=True):
+    """The failure rates in this project's log."""
+
+    rates: list[FailureRate]
+
+
+class _Failure(Struct, frozen=True):
+    """A kind of failure: the fixed `what` and `layer` for programs, and their text for people."""
+
+    what: str
+    layer: str
+    label: str
+    safeguard: str
+
+
+_FAILURES = (
+    _Failure(
+        "edits at odds",
+        "both stay until one settles it",
+        "conflicting edits",
+        "both are kept until someone resolves the conflict",
+    ),
+    _Failure(
+        "tasks taken by two",
+        "`waggle task take --exclusive` asks the ledger",
+        "tasks claimed twice",
+        "`waggle task take --exclusive` prevents this",
+    ),
+    _Failure(
+        "results that lost what they stood on",
+        "the branch is laid anew",
+        "candidates that lost a dependency",
+        "the integration branch is rebuilt",
+    ),
+    _Failure(
+        "effects in doubt",
+        "the ledger: none runs again by itself",
+        "effects in doubt",
+        "the ledger prevents automatic retries",
+    ),
+)
+
+
+def _format_stats(result: Stats) -> Iterator[str]:
+    width = max(len(failure.label) for failure in _FAILURES)
+    yield f"{'failure':{width}}  per 1,000"
+    for failure, rate in zip(_FAILURES, result.rates, strict=True):
+        label, safeguard = failure.label, failure.safeguard
+        share = f"{rate.per_1000:9,.1f}" if rate.of else f"{'-':>9}"
+        yield f"{label:{width}}  {share}  ({rate.count:,} of {rate.of:,}) {safeguard}"
+
+
+@operation("stats", example="waggle stats", show=_format_stats, reads=True)
+def stats(context: Context) -> Stats:
+    """Show how often coordination failures occurred.
+
+    Counts them in the log, and names the mechanism that handles each.
+    """
+    counts = count_failures(context.space)  # in the order of _FAILURES
+    return Stats(
+        rates=[
+            FailureRate(
+                what=failure.what,
+                count=count,
+                of=total,
+                per_1000=round(1000 * count / max(total, 1), 1),
+                layer=failure.layer,
+            )
+            for failure, (count, total) in zip(_FAILURES, counts, strict=True)
+        ]
+    )

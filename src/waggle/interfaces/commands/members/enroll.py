@@ -1,0 +1,69 @@
+"""Join a pool with an invitation when a worker starts, and stop once the pool is revoked."""
+
+from __future__ import annotations
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.format.invitations import Invitation
+from waggle.core.log.journal import config, invitation_secret
+from waggle.core.log.journal.invitation_secret import FILE_VARIABLE, SECRET_VARIABLE
+from waggle.core.log.store_creation import initialize_store
+from waggle.core.membership import enrollment
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.store_setup import ensure_store
+from waggle.interfaces.commands.landing.background_sync import build_background_sync
+
+
+def enroll_or_ensure_store(context: Context) -> None:
+    """Set up the store, as an invited worker if the environment has an invitation.
+
+    Raise `invalid` for a malformed invitation, and `not_allowed` for one that is expired, revoked
+    or meant for another repository or space.
+    """
+    invitation = _read_invitation(context)
+    if invitation is None:
+        ensure_store(context)
+    else:
+        enrollment.require_usable(invitation, context.space_name, context.runtime.now_ms())
+        _adopt_operator(context, invitation)
+        if enrollment.enroll(context.space, invitation, context.agent):
+            device = shorten_id(context.space.replica)
+            context.emit("remote", f"joined pool {invitation.statement.pool} as device {device}")
+    enrollment.raise_if_revoked(context.space)
+
+
+def sync_and_check_invitation(context: Context, remote_errors: dict[str, str]) -> float:
+    """Sync and return the seconds until the next sync; raise `not_allowed` once revoked."""
+    delay_s = build_background_sync(context, remote_errors).sync_and_get_next_delay()
+    with context.open_space() as space:
+        enrollment.raise_if_revoked(space)
+    return delay_s
+
+
+def _read_invitation(context: Context) -> Invitation | None:
+    """Return the invitation from the environment, and keep it from all child processes."""
+    secret = invitation_secret.get_variable(context.environ, SECRET_VARIABLE)
+    path = invitation_secret.get_variable(context.environ, FILE_VARIABLE)
+    if secret is None and not path:
+        return None
+    invitation_secret.withhold_from_children()  # only the CLI has done so already
+    context.environ = invitation_secret.remove_from(context.environ)
+    return enrollment.load_invitation(secret, path, context.cwd)
+
+
+def _adopt_operator(context: Context, invitation: Invitation) -> None:
+    """Accept the inviting operator's decisions, provided that the logs confirm the invitation."""
+    store_dir = context.repository.store_dir
+    operators = config.load_config(store_dir).operators
+    initialize_store(context.repository, context.runtime, (invitation.statement.operator,))
+    context.reopen_space()
+    try:
+        sync = build_background_sync(context)
+        sync.sync_and_get_next_delay()
+        is_synced = not any(sync.remote_errors.values())
+        enrollment.require_in_logs(context.space, invitation, is_synced=is_synced)
+        enrollment.require_no_own_tasks(context.space)
+    except WaggleError:
+        config.update_config(store_dir, operators=operators)
+        context.reopen_space()
+        raise

@@ -1,0 +1,429 @@
+"""The `members` commands, which list devices and decide whose logs are accepted."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Annotated
+
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    escape_confusables,
+    format_count,
+    format_epoch_ms,
+    format_timestamp,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.log.view import pools, trust
+from waggle.core.log.view.trust import (
+    Admit,
+    AdoptOperator,
+    Distrust,
+    Trust,
+    TrustDecision,
+    format_trust_command,
+)
+from waggle.core.membership.trust_decisions import (
+    are_operators_known,
+    list_consequences,
+    resolve_replica_id,
+    sign_trust_decisions,
+)
+from waggle.core.state.replicas import Replica, list_replicas
+from waggle.core.state.retirement import get_retired_replicas
+from waggle.core.votes.question_records import COUNTER_NAME
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.members.output import (
+    AgentShape,
+    format_agent,
+    list_agents,
+)
+from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
+
+RECENT_ENTRIES = 50
+"""How many of a device's newest entries are searched for agent activity."""
+MAX_AGENTS_SHOWN = 6
+
+
+class TrustDecisionShape(Model, frozen=True, kw_only=True):
+    """The trust decision that currently applies to a log."""
+
+    trusted: bool
+    last: int | None
+    """The last accepted seq, if the log is distrusted."""
+    reason: str
+    made: str
+    operator: str
+
+
+DecreeShape = TrustDecisionShape  # the released name
+
+
+class MemberShape(Model, frozen=True, kw_only=True):
+    """A replica, and how much of its log is accepted."""
+
+    id: str
+    own: bool
+    entries: int
+    """The number of entries that are stored here and verified."""
+    admitted: int
+    """How many of them are accepted."""
+    held_back: str | None
+    """Why the rest are not: `unlisted`, `distrusted`, `future` or `forked`."""
+    decree: TrustDecisionShape | None
+    forked: str
+    future: str | None
+    """The timestamp of the first entry that is dated in the future."""
+    last: str | None
+    """When its last entry was written."""
+    last_id: str | None
+    agents: tuple[str, ...]
+    pool: str | None = None
+    """The pool that it joined, if it is an invited worker."""
+    revoked: bool = False
+    """Whether the invitation with which it joined was revoked."""
+    retired: bool = False
+
+
+class PoolShape(Model, frozen=True, kw_only=True):
+    """A pool of invited workers."""
+
+    name: str
+    state: str
+    """`open` while workers can join, and then `expired` or `revoked`."""
+    expires: str
+    """When its last invitation expires."""
+    revoked: str | None
+    """When it was revoked, unless it has a newer invitation."""
+    reason: str
+    workers: int
+    """How many devices have joined it."""
+
+
+class MemberList(Model, frozen=True, kw_only=True):
+    """All known replicas, starting with this one, and the agents that have joined."""
+
+    members: list[MemberShape]
+    agents: list[AgentShape]
+    pools: tuple[PoolShape, ...] = ()
+    hidden: int = 0
+    """The number of retired devices that are not listed."""
+
+
+def _build_member_model(replica: Replica) -> MemberShape:
+    decision = None
+    if replica.decision is not None:
+        trusted = replica.decision.limit == trust.UNLIMITED_SEQ
+        decision = TrustDecisionShape(
+            trusted=trusted,
+            last=None if trusted else replica.decision.limit,
+            reason=replica.decision.reason,
+            made=format_epoch_ms(replica.decision.made_ms),
+            operator=replica.decision.operator,
+        )
+    return MemberShape(
+        id=replica.replica,
+        own=replica.own,
+        entries=replica.entries,
+        admitted=replica.admitted,
+        held_back=replica.held_back,
+        decree=decision,
+        forked=replica.forked,
+        future=format_timestamp(replica.future) if replica.future else None,
+        last=format_timestamp(replica.at) if replica.at else None,
+        last_id=replica.last or None,
+        agents=tuple(name for name in replica.agents if name != COUNTER_NAME),
+        pool=replica.invited.pool if replica.invited else None,
+        revoked=replica.invited is not None and replica.invited.is_revoked,
+    )
+
+
+def _list_pools(context: Context, replicas: Sequence[Replica]) -> Iterator[PoolShape]:
+    worker_counts = Counter(replica.invited.pool for replica in replicas if replica.invited)
+    invitations = pools.list_invitations(context.space.view.db)
+    for name, latest in {stored.pool: stored for stored in invitations}.items():
+        expires_ms = max(
+            stored.expires_ms
+            for stored in invitations
+            if (stored.pool, stored.revoked_ms) == (name, latest.revoked_ms)
+        )
+        state = "open" if context.runtime.now_ms() <= expires_ms else "expired"
+        yield PoolShape(
+            name=name,
+            state=state if latest.revoked_ms is None else "revoked",
+            expires=format_epoch_ms(expires_ms),
+            revoked=None if latest.revoked_ms is None else format_epoch_ms(latest.revoked_ms),
+            reason=latest.reason or "",
+            workers=worker_counts[name],
+        )
+
+
+def _format_pool(pool: PoolShape) -> str:
+    states = {
+        "open": f"open until {pool.expires}",
+        "expired": f"expired at {pool.expires}",
+        "revoked": f"revoked at {pool.revoked}",
+    }
+    reason = f": {sanitize_line(pool.reason)}" if pool.reason else ""
+    return f"pool {pool.name}: {format_count(pool.workers, 'worker')}, {states[pool.state]}{reason}"
+
+
+def _format_members(result: MemberList) -> Iterator[str]:
+    for member in result.members:
+        count = format_count(member.entries, "entry")
+        if member.admitted < member.entries:
+            count = f"{member.admitted} of {format_count(member.entries, 'entry')} accepted"
+        agent_names = format_truncated_list(
+            [*map(escape_confusables, member.agents)], MAX_AGENTS_SHOWN, 20
+        )
+        own_marker = "  (this device)" if member.own else "  (retired)" * member.retired
+        yield (
+            f"{shorten_id(member.id)}  {count:<28} {member.last or 'nothing yet':<20}  "
+            f"{agent_names}{own_marker}"
+        )
+        yield from (f"          {note}" for note in _format_member_notes(member))
+        for agent in result.agents:
+            if agent.replica == member.id:
+                yield f"          {format_agent(agent, member.id)}"
+    member_ids = {member.id for member in result.members}
+    for agent in result.agents:
+        if agent.replica not in member_ids:
+            yield f"{shorten_id(agent.replica)}  no log here yet: {format_agent(agent)}"
+    yield from map(_format_pool, result.pools)
+    if result.hidden:
+        yield f"{format_count(result.hidden, 'retired device')} not shown: `waggle members --all`"
+
+
+@operation("members", example="waggle members", show=_format_members, reads=True)
+def members(
+    context: Context, *, all_: Annotated[bool, opt("also list retired devices")] = False
+) -> MemberList:
+    """List known devices and their trust status.
+
+    Shows how much of each device's log is accepted, and why, and the pools of invited workers.
+    """
+    replicas = sorted(list_replicas(context.space), key=lambda item: (not item.own, item.replica))
+    retired = get_retired_replicas(context.space.view.db)
+    shown = [
+        item
+        for item in replicas
+        if all_ or item.replica not in retired or item.own or item.forked == "open"
+    ]
+    agents = [
+        _update_last_seen(context, item) for item in list_agents(context, include_retired=all_)
+    ]
+    return MemberList(
+        members=[
+            replace(_build_member_model(item), retired=item.replica in retired) for item in shown
+        ],
+        hidden=len(replicas) - len(shown),
+        agents=agents,
+        pools=tuple(_list_pools(context, replicas)),
+    )
+
+
+def _update_last_seen(context: Context, agent: AgentShape) -> AgentShape:
+    """Update an expired agent's last activity from its log entries, which also show that it ran."""
+    if agent.state != "lapsed":
+        return agent
+    links = context.space.get_accepted_entries().read_latest(agent.replica, RECENT_ENTRIES)
+    timestamps = [link.envelope.at for link in links if link.envelope.by.name == agent.name]
+    last_write = format_timestamp(max(timestamps)) if timestamps else ""
+    return replace(agent, seen=last_write) if last_write > (agent.seen or "") else agent
+
+
+def _format_member_notes(member: MemberShape) -> Iterator[str]:
+    """Yield notes on a log's trust state, forks and future timestamps."""
+    if member.own and not member.entries:
+        yield (
+            "other devices see this one after its first write; to trust it earlier, use its id: "
+            f"{member.id}"
+        )
+    if member.pool is not None:
+        yield f"invited to pool {member.pool}{', revoked' if member.revoked else ''}"
+    if member.held_back == "unlisted":
+        yield "not trusted; accept its entries with `waggle members trust`"
+    if member.decree is not None:
+        text = "trusted" if member.decree.trusted else "distrusted"
+        if member.decree.last:
+            text += f" after entry {member.decree.last}"
+        yield f"{text} since {member.decree.made}: {sanitize_line(member.decree.reason)}"
+    if member.forked == "open":
+        yield "forked: it wrote two histories and is accepted up to the fork; see `waggle verify`"
+    if member.forked == "settled":
+        yield "forked: it wrote two histories, and the operator accepted one of them"
+    if member.forked == "heard":
+        yield (
+            "forked: it signed two histories, and the one received through git is accepted; see "
+            "`waggle verify`"
+        )
+    if member.future is not None:
+        text = f"`waggle members admit {shorten_id(member.id)} {shorten_id(member.last_id or '')}`"
+        yield (
+            f"entries dated {member.future} or later are deferred until then; to accept them now: "
+            f"{text}"
+        )
+
+
+class TrustDecisionRecorded(Model, frozen=True, kw_only=True):
+    """A recorded trust decision and its effect on this device."""
+
+    decree: str
+    """The id of its entry."""
+    kind: str
+    member: MemberShape
+    others: tuple[MemberShape, ...] = ()
+    """The further devices, if several were named."""
+    trust_command: str | None = None
+    """The command with which they trust this device, if one has signed nothing that is here."""
+    notes: list[str]
+    durable: Durable = Durable()
+
+
+Decreed = TrustDecisionRecorded  # the released name
+
+
+def _record_trust_decision(
+    context: Context,
+    kind: type[TrustDecision],
+    devices: Sequence[str],
+    reason: str,
+    *,
+    include_operator: bool = False,
+    **extra_fields: str | int,
+) -> TrustDecisionRecorded:
+    """Sign and append a decision on all `devices`, or on none if one of them cannot be found.
+
+    `include_operator` also trusts their operators.
+    """
+    space = context.space
+    key = context.load_operator_key()
+    replicas = list(dict.fromkeys(resolve_replica_id(space, device) for device in devices))
+    body, *extra_bodies = sign_trust_decisions(
+        space, key, kind, replicas, reason, extra_fields, include_operator=include_operator
+    )
+    written, body = context.append(body, *extra_bodies)
+    space.commit_journal()
+    known = {item.replica: item for item in list_replicas(space)}
+    decisions = [body, *(extra for extra in extra_bodies if isinstance(extra, kind))]
+    notes = list_consequences(space, decisions, known)
+    is_pending = include_operator and not are_operators_known(space, replicas)
+    if is_pending:
+        notes.append(_NO_OPERATOR_ENTRIES_NOTE)
+    return TrustDecisionRecorded(
+        decree=written.id,
+        kind=body.KIND,
+        member=_build_member_model(known[body.replica]),
+        others=tuple(_build_member_model(known[replica]) for replica in replicas[1:]),
+        notes=notes,
+        trust_command=format_trust_command(space.replica) if is_pending else None,
+        durable=Durable(frame=True),
+    )
+
+
+_NO_OPERATOR_ENTRIES_NOTE = (
+    "nothing signed by its operator has been synced yet; it will be accepted when it arrives"
+)
+_DECISION_LABELS = {
+    Trust.KIND: "trusted",
+    Distrust.KIND: "distrusted",
+    Admit.KIND: "admitted",
+    AdoptOperator.KIND: "its operator is trusted",
+}
+"""The text that is printed for each kind of trust decision."""
+
+
+def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:
+    label = _DECISION_LABELS.get(result.kind, result.kind)
+    for member in (result.member, *result.others):
+        device = shorten_id(member.id)
+        if member.entries:
+            entries = format_count(member.entries, "entry")
+            yield f"{label}: {member.admitted} of {entries} from {device} now accepted"
+        else:
+            yield f"{label}: {device}, from which nothing has arrived yet"
+    yield from (f"note: {note}" for note in result.notes)
+    if result.trust_command:
+        place = "on each of them" if result.others else "on that device"
+        yield f"to be trusted in return, run this {place}, unless you already have:"
+        yield f"  {result.trust_command}"
+
+
+ReplicaArg = Annotated[str, arg("DEVICE", "the device id or a unique prefix")]
+
+
+@operation(
+    "members trust",
+    example='waggle members trust 8c1d22aa --operator --reason "my laptop"',
+    show=_format_trust_decision,
+    writes=True,
+)
+def members_trust(
+    context: Context,
+    replica: ReplicaArg,
+    others: Annotated[tuple[str, ...], arg("[DEVICE]...", "further devices to trust")] = (),
+    *,
+    reason: ReasonOpt = "",
+    operator_: Annotated[
+        bool, opt("also accept what its operator signs (for your own other devices)")
+    ] = False,
+) -> TrustDecisionRecorded:
+    """Trust devices and accept their logs.
+
+    This applies here and on every device that has you as its operator. `waggle init` prints a
+    device's full id, which works before anything has been synced.
+    """
+    if not (reason or operator_):
+        raise WaggleError(
+            "usage", "a reason is required", "Add --reason TEXT. Other members can read it."
+        )
+    return _record_trust_decision(
+        context, Trust, [replica, *others], reason, include_operator=operator_
+    )
+
+
+@operation(
+    "members distrust",
+    example='waggle members distrust 8c1d22aa --after 120 --reason "the key was stolen"',
+    show=_format_trust_decision,
+    writes=True,
+)
+def members_distrust(
+    context: Context,
+    replica: ReplicaArg,
+    *,
+    reason: ReasonOpt,
+    after: Annotated[
+        int, opt("the last entry to keep accepting (0 for none)", "SEQ", minimum=0)
+    ] = 0,
+) -> TrustDecisionRecorded:
+    """Stop accepting a device's log.
+
+    Entries up to --after stay accepted. Nothing is deleted, and `waggle members trust` undoes this.
+    """
+    return _record_trust_decision(context, Distrust, [replica], reason, last=after)
+
+
+@operation(
+    "members admit",
+    example='waggle members admit 8c1d22aa 3f2a91c4 --reason "its clock ran ahead"',
+    show=_format_trust_decision,
+    writes=True,
+)
+def members_admit(
+    context: Context,
+    replica: ReplicaArg,
+    entry: Annotated[str, arg("ENTRY", "the entry id or a unique prefix")],
+    *,
+    reason: ReasonOpt,
+) -> TrustDecisionRecorded:
+    """Accept a log up to a given entry.
+
+    Use this for entries dated in the future, or to choose one history of a forked log.
+    """
+    return _record_trust_decision(context, Admit, [replica], reason, entry=entry)

@@ -1,0 +1,143 @@
+"""What keeps work from landing apart from tests and reviews, and the text that reports it."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator, Mapping, Sequence
+
+from waggle.base.utils.clock import make_timestamp
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_count,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+    shorten_prose,
+)
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.cycles import find_cycles
+from waggle.core.state.edit_rules import format_depends_command
+from waggle.core.state.effect_tasks import list_current_reports
+from waggle.core.state.retirement import get_retired_replicas
+from waggle.core.state.task_lists import list_open_assigned_tasks
+from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.interfaces.commands.answer_status import update_cached_tasks
+from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.records.branch import list_replicas_with_older_rules
+from waggle.workqueue.scheduling import status_cache
+
+NOTICES_SHOWN_MAX = 10
+OLDER_DEVICE_REPORT_MS = 30 * 24 * 3600 * 1000
+"""How long a device is named after it last ran the queue with an older version."""
+UPGRADE_STEP = "Upgrade waggle there; this notice ends with its next `waggle work`."
+
+
+class QueueNotice(Model, frozen=True, kw_only=True):
+    """A task that does not start or land until a person acts."""
+
+    task: str
+    title: str
+    why: str
+    """The reason, and the commands that resolve it."""
+    done: bool = False
+    """Whether it has an answer, so that `why` reports a conflict and not a hold."""
+    cycle: tuple[str, ...] = ()
+    """The tasks that wait for each other, starting with this one, if that is the reason."""
+
+
+def build_notices(space: LocalSpace, reasons: Mapping[str, str]) -> tuple[QueueNotice, ...]:
+    """Return a notice for each dependency cycle, and each task in `reasons` that is wanted."""
+    db = space.refresh_view()
+    reader = AnswerReader(space)
+    cycles = tuple(_build_cycle_notice(db, cycle) for cycle in find_cycles(db))
+    return cycles + tuple(
+        QueueNotice(
+            task=task.id,
+            title=task.body.title,
+            why=reasons[task.id],
+            done=reader.read_decision(task).chosen is not None,
+        )
+        for task in list_tasks_by_id(db, reasons)
+        if task.visible and task.state != "dropped"
+    )
+
+
+def _build_cycle_notice(db: sqlite3.Connection, cycle: Sequence[str]) -> QueueNotice:
+    """Return a notice that proposes to undo the latest dependency in `cycle`."""
+    written_at = [read_task_fields(db, task, "depends")["depends"].latest_head.at for task in cycle]
+    start = written_at.index(max(written_at))
+    ordered = (*cycle[start:], *cycle[:start])
+    chain = [*ordered, ordered[0]]
+    (task,) = list_tasks_by_id(db, chain[:1])
+    remaining = [other for other in task.body.depends if other != chain[1]]
+    why = (
+        f"dependency cycle: {' → '.join(map(shorten_id, chain))}, so none of these tasks can "
+        f"start. `{format_depends_command(task.id, remaining)}` lets it start without "
+        f"{shorten_id(chain[1])}"
+    )
+    return QueueNotice(task=task.id, title=task.body.title, why=why, cycle=ordered)
+
+
+def load_cached_notices(space: LocalSpace) -> tuple[QueueNotice, ...]:
+    """Return the notices of every target's last snapshot, and the current ones of answers."""
+    tasks = update_cached_tasks(space, status_cache.load_tasks(space.store_dir))
+    reasons = {task: item.notice for task, item in tasks.items() if item.notice}
+    return build_notices(space, _explain_unreported_effects(space) | reasons)
+
+
+def _explain_unreported_effects(space: LocalSpace) -> dict[str, str]:
+    """Return why this device will hold the effects that no worker has reported on yet, by task."""
+    db = space.refresh_view()
+    assigned = list_open_assigned_tasks(db)
+    if not any(task.body.line_key for task in assigned):
+        return {}
+    # These are slow to load, and `status` rarely needs them.
+    from waggle.core.ledger.requests import list_offered_names
+    from waggle.workqueue.effects import dependency_holds
+
+    offered = list_offered_names(space)
+    reported = {report.body.task for report in list_current_reports(db, space.replica)}
+    reasons = {}
+    for task in assigned:
+        if task.body.assignee not in offered or task.id in reported:
+            continue
+        if dependency_holds.build_dependency_link(space, task):
+            continue  # a task has arrived, which the next worker will record
+        if reason := dependency_holds.explain_unclear_dependencies(space, task):
+            reasons[task.id] = reason
+    return reasons
+
+
+def format_notices(notices: Sequence[QueueNotice]) -> Iterator[str]:
+    """Yield each of `notices` with its whole reason."""
+    for notice in notices[:NOTICES_SHOWN_MAX]:
+        label = "conflict" if notice.done else "on hold"
+        yield f"{label:<8} task {shorten_id(notice.task)} {shorten_prose(notice.title, 50)}"
+        yield f"  {sanitize_line(notice.why, len(notice.why))}"
+    if len(notices) > NOTICES_SHOWN_MAX:
+        yield f"… {len(notices) - NOTICES_SHOWN_MAX} more on hold: `waggle status --json`"
+
+
+def format_other_targets(counts: Mapping[str, int]) -> Iterator[str]:
+    """Yield how many tasks have yet to land on each branch in `counts`."""
+    for onto, count in counts.items():
+        tasks, command = format_count(count, "task"), f"waggle next{format_onto_option(onto)}"
+        yield f"for {sanitize_line(onto)}: {tasks} not landed yet: `{command}`"
+
+
+def list_older_devices(space: LocalSpace) -> tuple[str, ...]:
+    """Return the other devices that recently ran the queue without knowing its current rules."""
+    db = space.refresh_view()
+    since = make_timestamp(max(0, space.runtime.now_ms() - OLDER_DEVICE_REPORT_MS))
+    devices = {*list_replicas_with_older_rules(db, since)} - {space.journal.replica}
+    return tuple(sorted(devices - get_retired_replicas(db)))
+
+
+def describe_older_devices(devices: Sequence[str]) -> str:
+    """Return the warning about `devices`, which `list_older_devices` has listed."""
+    names = format_truncated_list([*map(shorten_id, devices)], 5)
+    return (
+        f"{format_count(len(devices), 'device')} ({names}) last ran the queue with an older "
+        "version of waggle, which can land a change twice or on another branch"
+    )

@@ -1,0 +1,131 @@
+"""The `clean` command, which shows and frees the disk space that races and the queue use."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from typing import Annotated
+
+from waggle.agents.races.disk_usage import RaceDiskUsage, list_race_disk_usage, remove_race_files
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_size, sanitize_line
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import operation, opt
+from waggle.isolation.sandbox.services.host import stop_abandoned_services
+from waggle.workqueue.cleanup import build_queue_check, sweep_caches
+
+DAY_MS = 24 * 60 * 60 * 1000
+
+
+class RaceLeftovers(Model, frozen=True, kw_only=True):
+    """The files left by one race or queued task."""
+
+    task: str
+    title: str
+    size: int
+    """Their size on disk, in bytes."""
+    folder: str
+    """The directory that holds its worktrees, while any exist."""
+    stays: str | None
+    """The reason why they cannot be deleted, if any."""
+
+
+LeftShape = RaceLeftovers  # the released name
+
+
+class Cleaned(Model, frozen=True, kw_only=True):
+    """The disk space that races and the queue use."""
+
+    races: list[RaceLeftovers]
+    free: int
+    """The bytes that can still be freed."""
+    given: int
+    """The bytes that were freed."""
+    warnings: tuple[str, ...] = ()
+    """The services outside the sandbox that could not be stopped."""
+    cached: int = 0
+    """The bytes in the queue's test logs and caches that can be freed, or were."""
+    cached_in_use: int = 0
+    """The bytes in those that stay, because a running command may need them."""
+
+
+def _format_cleaned(result: Cleaned) -> Iterator[str]:
+    yield from (f"warning: {warning}" for warning in result.warnings)
+    if result.given:
+        yield f"freed {format_size(result.given)}; candidates, votes and test results were kept"
+        yield from _format_race_disk_usage([race for race in result.races if race.stays], 0)
+    elif result.races or result.cached or result.cached_in_use:
+        yield from _format_race_disk_usage(result.races, result.cached)
+    else:
+        yield "nothing to clean"
+    if result.cached_in_use:
+        size = format_size(result.cached_in_use)
+        yield f"{size:>10}  recent test logs  kept: a running waggle command may need them"
+    if result.free:
+        yield (
+            f"`waggle clean --yes` frees {format_size(result.free)} and keeps candidates and votes"
+        )
+
+
+@operation("clean", example="waggle clean --older 7", show=_format_cleaned)
+def clean(
+    context: Context,
+    *,
+    yes: Annotated[bool, opt("delete without asking")] = False,
+    older: Annotated[
+        int, opt("only what has been inactive for this many days", "DAYS", minimum=0)
+    ] = 0,
+) -> Cleaned:
+    """Free the disk space used by finished tasks.
+
+    Lists the worktrees, transcripts and test logs of finished races and landed tasks, and asks
+    before deleting them. Workers can keep running. Work that exists nowhere else is kept and
+    listed: delete its directory yourself once you have what you need. Also stops services that
+    earlier runs left running outside the sandbox.
+    """
+    space = context.space
+    warnings = stop_abandoned_services(context.worktrees_dir, context.environ)
+    trees = os.path.join(context.worktrees_dir, space.replica[:12])
+    cutoff_ms = context.runtime.now_ms() - older * DAY_MS if older else float("inf")
+    usages = list_race_disk_usage(space, trees, build_queue_check(space))
+    leftovers = [race for race in usages if race.modified_ms < cutoff_ms]
+    deletable = [race for race in leftovers if race.keep_reason is None]
+    races = [_build_leftover_model(race) for race in leftovers]
+    cached, in_use = sweep_caches(space, trees, cutoff_ms, delete=False)
+    table = "\n".join(_format_race_disk_usage(races, cached))
+    free = cached + sum(race.size for race in deletable)
+    given = 0
+    if (deletable or cached) and (
+        yes or context.confirm(f"{table}\nFree {format_size(free)}? Candidates and votes are kept.")
+    ):
+        is_queued = build_queue_check(space)  # the answer may have taken long
+        given = sum(race.size for race in deletable if remove_race_files(space, race, is_queued))
+        cached, in_use = sweep_caches(space, trees, cutoff_ms, delete=True)
+        given += cached
+        free = 0
+    return Cleaned(
+        races=races,
+        free=free,
+        given=given,
+        warnings=tuple(warnings),
+        cached=cached,
+        cached_in_use=in_use,
+    )
+
+
+def _build_leftover_model(leftover: RaceDiskUsage) -> RaceLeftovers:
+    return RaceLeftovers(
+        task=leftover.task.id,
+        title=leftover.task.body.title,
+        size=leftover.size,
+        folder=leftover.runs_dirs[0],
+        stays=leftover.keep_reason,
+    )
+
+
+def _format_race_disk_usage(races: list[RaceLeftovers], cached: int) -> Iterator[str]:
+    for race in races:
+        kept_reason = f"  kept: {sanitize_line(race.stays)}" if race.stays else ""
+        yield f"{format_size(race.size):>10}  {sanitize_line(race.title, 50)}{kept_reason}"
+    if cached:
+        yield f"{format_size(cached):>10}  the queue's test logs and caches"

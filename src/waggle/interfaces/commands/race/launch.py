@@ -1,0 +1,192 @@
+"""Turns a command's context and options into the arguments of `races.orchestration`.
+
+The commands `race`, `remark` and `answer` all start their agents through this module.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Collection
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.races import orchestration, race_status, run_planning, stop_requests
+from waggle.agents.races.event_log import wrap_with_event_log
+from waggle.agents.races.preflight import starts_programs
+from waggle.agents.races.race import Race
+from waggle.agents.races.sampling import Sampler
+from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
+from waggle.agents.runs.run_context import RunOptions
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import shorten_id
+from waggle.core.state.tasks import Task
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.landing.background_sync import build_background_sync
+from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
+from waggle.interfaces.commands.race.request import (
+    RaceRequest,
+    anchor_agent_specs,
+    merge_saved_request,
+)
+from waggle.isolation.sandbox.backend import describe_isolation
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.workqueue.project import allow_list
+from waggle.workqueue.project.precedence import (
+    build_environment,
+    collect_test_options,
+    resolve_test_config,
+)
+from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
+
+
+class RaceEnvironment(Struct, frozen=True, kw_only=True):
+    """Where and how a race's agents and tests run."""
+
+    config: TestConfig
+    test_env: TestEnvironment
+    hidden_tests: HiddenTests | None = None
+
+
+def resolve_race_config(context: Context, request: RaceRequest) -> TestConfig:
+    """Return the test environment for `request`. The race's task has the commands."""
+    options = collect_test_options(context.cwd, request, TestOptions)
+    return resolve_test_config(context.checkout, context.space, replace(options, setup=None))
+
+
+def build_race_environment(
+    context: Context, config: TestConfig, request: RaceRequest, task: str | None
+) -> RaceEnvironment:
+    """Return the sandboxes for `config` and the hidden tests in `request`.
+
+    `task` is None if it does not exist yet.
+    """
+    directory = resolve_hidden_tests_dir(
+        context.repository, context.cwd, request.exam, request.exam_files
+    )
+    test_env = build_environment(context.checkout, context.space, config, task=task)
+    allow_list.announce_allow_list(context.checkout, test_env.sandbox)
+    if directory is None:
+        return RaceEnvironment(config=config, test_env=test_env)
+    return RaceEnvironment(
+        config=config,
+        test_env=build_environment(
+            context.checkout, context.space, config, task=task, hidden=(directory,)
+        ),
+        hidden_tests=HiddenTests(tests=request.exam, directory=directory, test_env=test_env),
+    )
+
+
+def announce_runs(
+    context: Context, task: Task, test_env: TestEnvironment, *, has_programs: bool = True
+) -> None:
+    """Report weak isolation and the web UI's link, and log the events of `task` from now on."""
+    os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
+    if has_programs and not test_env.sandbox.capabilities.hides_files:
+        context.emit("warning", describe_isolation(test_env.sandbox), task.id)
+    context.emit_web_link(task.id)
+    listen = wrap_with_event_log(context.space, context.on_event)
+    context.on_event = lambda event: listen(replace(event, wants_answer=task.body.wants_answer))
+
+
+def run_race(
+    context: Context,
+    task: Task,
+    request: RaceRequest,
+    environment: RaceEnvironment,
+    only: Collection[int] = (),
+) -> tuple[Race, list[str]]:
+    """Run a race's unfinished runs, or `only` some; return it and the repository's changes.
+
+    Raises `interrupted` if the race is stopped.
+    """
+    space = context.space
+    config, test_env = environment.config, environment.test_env
+    options = RunOptions(
+        directory=orchestration.get_race_dir(context.worktrees_dir, space, task),
+        jobs=request.jobs or orchestration.choose_job_count(space, task, only),
+        checkpoint_s=request.checkpoint_every,
+        timeout_s=config.agent_timeout_s,
+        silence_s=request.silence_timeout,
+        chain_bytes_max=request.max_size,
+        session=context.environ.get("WAGGLE_SESSION"),
+    )
+    settings = replace(
+        config.settings,
+        commands=task.body.tests,
+        setup=task.body.setup or config.settings.setup,
+        report_globs=task.body.results,
+    )
+    planned = [run.command for run in race_status.select_runs(space, task, ())]
+    has_programs = starts_programs(task, filter(None, (*planned, *request.agent, request.judge)))
+    announce_runs(context, task, test_env, has_programs=has_programs)
+    with (
+        contextlib.closing(BrokerLauncher(context, task.id)) as broker,
+        build_background_sync(context).sync_while_running(context.space),
+    ):
+        race = Race(
+            space,
+            task,
+            options,
+            test_env,
+            settings,
+            broker,
+            context.on_event,
+            environment.hidden_tests,
+        )
+        race.only_slots = only
+        race.has_programs = has_programs
+        if task.body.lead:
+            specs = anchor_agent_specs(context, task.body.base, request)
+            race.sampler = Sampler(specs, context.agent)
+            race.attempts = request.attempts
+        if request.judge:
+            race.judge = run_planning.anchor_command_paths(
+                request.judge, context.repository, task.body.base or "", context.cwd
+            )
+        return race, orchestration.execute_race(race, context.run_async)
+
+
+def run_race_slots(context: Context, task: Task, slots: Collection[int]) -> None:
+    """Execute the runs in `slots` with the options that the task's race was started with."""
+    task = run_planning.apply_local_terms(context.space, task)
+    request = merge_saved_request(context, task, RaceRequest())
+    config = resolve_race_config(context, request)
+    environment = build_race_environment(context, config, request, task.id)
+    race, _ = run_race(context, task, request, environment, slots)
+    race.remove_run_dirs()
+
+
+def try_run_in_active_race(context: Context, task: Task, slot: int) -> bool:
+    """Hand a run to the task's running race, wait for it, and return whether the race ran it."""
+    space = context.space
+    if not race_status.is_race_running(space, task.id):
+        return False
+    stop_requests.write_request_file(space, task.id, "begin", slot)
+    context.emit("going_on", "other agents are still running, so it joins their race", task.id)
+    try:
+        return context.run_async(_wait_for_run(context, task, slot))
+    except (KeyboardInterrupt, asyncio.CancelledError) as error:
+        name = race_status.select_runs(space, task, [slot])[0].name
+        raise WaggleError(
+            "interrupted",
+            f"stopped waiting, but {name} is still running",
+            f"See its outcome with `waggle show {shorten_id(task.id)}`, or stop it with `waggle "
+            f"stop {shorten_id(task.id)} --agent {name}`.",
+        ) from error
+
+
+async def _wait_for_run(context: Context, task: Task, slot: int) -> bool:
+    """Return True once the run has ended and is tested, or False if the race ends first."""
+    space = context.space
+    while True:
+        # Check this first, because the race may end meanwhile.
+        is_over = not race_status.is_race_running(space, task.id)
+        (run,) = race_status.select_runs(space, task, [slot])
+        if not run.is_pending and not race_status.list_untested_candidates(space, task, run):
+            return True
+        if is_over:
+            return False
+        await asyncio.sleep(stop_requests.POLL_INTERVAL_S)

@@ -1,0 +1,54 @@
+"""What `remark TASK` and `stop` share: writing to a task's agents."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from waggle.agents.races.recipients import format_names
+from waggle.agents.races.running import list_running_agents
+from waggle.agents.records.steering import AgentMessage, AgentStop
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.landing.background_sync import build_background_sync
+
+SEND_TIMEOUT_S = 20.0
+
+
+class SentMessage(Model, frozen=True, kw_only=True):
+    """A message to the agents of a task, and what has become of it."""
+
+    task: str
+    message: str
+    """The id of its log entry."""
+    delivered_to: list[str]
+    """The agents that continue with it."""
+    waiting: str
+    """What it still waits for, or "" if nothing."""
+    missed: list[str]
+    """The candidates of a race whose agents had finished, and which were made without it."""
+    durable: Durable = Durable()
+
+
+def format_sent_message(result: SentMessage) -> Iterator[str]:
+    """Yield whether a message was delivered, and what it waits for."""
+    if result.delivered_to:
+        yield f"delivered to {format_names(result.delivered_to)} on task {shorten_id(result.task)}"
+    if result.waiting:
+        yield f"the message is saved, and is waiting for {result.waiting}"
+    for candidate in map(shorten_id, result.missed):
+        yield f"{candidate} was finished without it, and is revised once the other agents finish"
+
+
+def append_and_send(context: Context, body: AgentMessage | AgentStop) -> tuple[str, str]:
+    """Write `body` and push it. Return its id, and what another device's agent waits for."""
+    space = context.space
+    written, _ = context.append(body)
+    space.commit_journal()
+    is_alone = len(get_trusted_replicas(space.refresh_view(), space.replica)) == 1
+    is_sent = is_alone or build_background_sync(context).send_own_log(SEND_TIMEOUT_S)
+    running = list_running_agents(space, body.task)
+    if all(item.is_local for item in running if body.to in {None, item.agent}):
+        return written.id, ""
+    return written.id, "the other device's next sync" if is_sent else "`waggle sync` to push it"

@@ -1,0 +1,306 @@
+"""The result of a race, and its summary on one screen of 80 by 24 characters.
+
+The summary starts with the deciding factor, followed by one line per candidate and the next
+command. It does not repeat the output of tests and agents, which `waggle show NAME` has.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from waggle.agents.races.race import Failure
+from waggle.agents.records.runs import RunStatus
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_test_names,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.events import format_run_status
+from waggle.core.votes.finding_text import list_choices
+from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.outcome import Status
+from waggle.core.votes.verdicts import REASON_CHARS_MAX, format_proof_label
+from waggle.interfaces.commands.answer_text import (
+    SUMMARY,
+    TaskAnswers,
+    format_answers,
+    format_next_step,
+    format_text,
+    format_untrusted_devices,
+)
+from waggle.interfaces.commands.briefing_lines import format_briefing
+from waggle.interfaces.commands.results.output import (
+    CandidateShape,
+    Choice,
+    format_denied_hosts,
+    format_headline,
+    format_reverted_files,
+    format_sensitive_files,
+)
+from waggle.interfaces.commands.results.question import QuestionShape, format_questions
+from waggle.interfaces.commands.verdict_text import (
+    format_choices,
+    format_evidence,
+    format_label,
+    format_reason,
+)
+from waggle.testrunner.comparison.cross_tests import DistinguishingTest
+
+COLUMNS = 80
+MAX_RANKS_SHOWN = 5
+OUTPUT_LINES_SHOWN = 6
+"""How many lines of the best candidate's test output are shown if no candidate passes."""
+
+
+class RunShape(Model, frozen=True, kw_only=True):
+    """The outcome of one run."""
+
+    slot: int
+    agent: str
+    status: RunStatus
+    duration_ms: int
+    candidate: str | None
+    note: str
+    until: str | None
+    """When a paused agent can resume, if its client reports that."""
+    tokens: int | None
+    cost_microusd: int | None
+    model: str | None
+
+
+class RaceResult(Model, frozen=True, kw_only=True):
+    """The outcome of a race: the ranking, the runs and any changes to the repository."""
+
+    task: str
+    status: Status
+    winner: CandidateShape | None
+    rivals: list[CandidateShape]
+    why: list[str]
+    runs: list[RunShape]
+    failures: list[Failure]
+    """The failed tests, with the end of their output."""
+    touched: list[str]
+    unfinished: list[str]
+    """Errors that kept runs from finishing. `waggle race --resume` retries them."""
+    kept: dict[str, str]
+    """The run directories that were kept, with the reason."""
+    equals: int
+    """The number of distinct candidates that are tied with the winner on the tests."""
+    questions: list[QuestionShape]
+    """The questions that were asked to break the tie, with their answers."""
+    choice: Choice
+    passed: bool
+    """Whether every run finished, at least one test ran, and the winner passed all tests."""
+    landed: str | None = None
+    """The commit with which the winner landed, if landing was requested."""
+    not_landed: str | None = None
+    """The reason why it did not land."""
+    tied: bool = False
+    """Whether the tests leave the winner tied with another candidate, so its rank means little."""
+    brought: list[DistinguishingTest] = msgspec.field(default_factory=list)
+    """Tests added by candidates that separate the tied ones."""
+    untested: list[str] = msgspec.field(default_factory=list)
+    """Descriptions of the parts of the project that no test covers."""
+    changes: dict[str, str] = msgspec.field(default_factory=dict)
+    """A description of the size of each candidate's change."""
+    pending_slow_tests: tuple[str, ...] = ()
+    """The project's slow test commands, unless the winner has passed them in order to land."""
+    finding: RankingFinding = RankingFinding()
+    """Whether the candidates agree, one is better, or they disagree, with the evidence."""
+    answers: TaskAnswers | None = None
+    """The texts and the votes on them, if the task asks for an answer."""
+
+
+def format_race(result: RaceResult) -> Iterator[str]:
+    """Yield the lines of a race's summary."""
+    yield ""
+    if result.answers:
+        yield from format_answers(result.answers)
+    elif result.choice.places:
+        yield from format_headline(result.choice, brief=True)
+        yield from _format_ranks(result)
+        yield from format_untrusted_devices(result.choice.untrusted)
+    else:
+        yield "the race produced no candidates"
+    yield from _format_incomplete_runs(result)
+    if result.questions:
+        yield from format_questions(result.task, result.questions)
+    for part in result.untested:
+        yield f"no test covers {sanitize_line(part)}"
+    for line in result.touched:
+        yield f"changed in your repository during the race: {line}"
+    for directory, reason in result.kept.items():
+        yield f"kept {sanitize_line(directory, 1000)}: {reason}"
+    for line in result.unfinished:
+        yield f"unfinished (retry with `waggle race --resume`): {line}"
+    yield ""
+    yield from _format_next_steps(result)
+
+
+def _format_ranks(result: RaceResult) -> Iterator[str]:
+    choice, runs = result.choice, {run.candidate: run for run in result.runs if run.candidate}
+    shown = choice.places[:MAX_RANKS_SHOWN]
+    names = [sanitize_line(place.candidate.author or "", 40) for place in shown]
+    name_width = max(map(len, names), default=0)
+    failure_by_agent = {failure.agent: failure for failure in result.failures}
+    failures = {name: failure_by_agent.get(run.agent) for name, run in runs.items()}
+    for place, name in zip(shown, names, strict=True):
+        candidate, run = place.candidate, runs.get(place.candidate.id)
+        label = format_label(candidate.verdict) if candidate.verdict else ""
+        details = [
+            label,
+            candidate.tested,
+            result.changes.get(candidate.id, ""),
+            *_format_duration_and_cost(run),
+        ]
+        yield _join_details(
+            f"  {place.rank}  {name:<{name_width}}  {shorten_id(candidate.id)}  ", details
+        )
+        text = format_text(candidate.id, choice.texts.get(candidate.id, ""), SUMMARY.other_lines)
+        yield from (f"   {line}" for line in text)
+        failed = failures.get(candidate.id)
+        if failed and failed.failing:
+            yield from _format_failing_tests(candidate, failed.failing)
+        elif evidence := _summarize_evidence(candidate, is_leader=place.rank == 1):
+            is_untested = candidate.verdict and candidate.verdict.is_untested
+            yield sanitize_line(f"     {evidence}", REASON_CHARS_MAX if is_untested else COLUMNS)
+        yield from (f"     {line}" for line in format_reverted_files(candidate))
+        yield from (f"     {line}" for line in format_denied_hosts(candidate))
+        yield from (f"     warning: {sanitize_line(flag)}" for flag in candidate.flags[:2])
+        if place.rank == 1:
+            strays = candidate.verdict.stray_files if candidate.verdict else ()
+            if any(path not in " ".join(candidate.flags[:2]) for path in strays):
+                yield f"     stray files: {format_truncated_list(strays, 5, 60)}"
+            caveats = candidate.verdict.caveats if candidate.verdict else ()
+            yield from (f"     caveat: {sanitize_line(caveat, 200)}" for caveat in caveats)
+            yield from (f"     {line}" for line in format_sensitive_files(choice.obeyed))
+            if candidate.briefing.review:  # Otherwise the report may be just a command's log.
+                briefing = format_briefing(candidate.briefing, brief=True)
+                yield from (f"     {line}" for line in briefing)
+    if len(choice.places) > MAX_RANKS_SHOWN:
+        yield f"     and {len(choice.places) - MAX_RANKS_SHOWN} more: `waggle choose`"
+    best_failure = failures.get(shown[0].candidate.id) if shown else None
+    if best_failure and result.winner is None:
+        lines = best_failure.output.splitlines()[-OUTPUT_LINES_SHOWN:]
+        yield f"{best_failure.agent}: last output of {sanitize_line(best_failure.command, 60)}:"
+        yield from (f"    {sanitize_line(line)}" for line in lines)
+        if best_failure.lacks:
+            yield f"  {sanitize_line(best_failure.lacks, 1000)}"
+
+
+def _format_failing_tests(candidate: CandidateShape, failing: Sequence[str]) -> Iterator[str]:
+    """Yield the base's `failing` tests, and then the failures that only the verdict found."""
+    verdict = candidate.verdict
+    is_unfixed = verdict is not None and candidate.tests["ran"] and not candidate.tests["breaks"]
+    verb = "still fails" if is_unfixed else "fails"
+    yield f"     {verb} {format_test_names(failing, 2, 60)}"
+    others = [test for test in verdict.failing_tests if test not in failing] if verdict else []
+    if others and candidate.tests["failed"] == len(failing):
+        yield f"     also fails {format_test_names(others, 1, 60)}"
+
+
+def _join_details(prefix: str, details: list[str]) -> str:
+    """Join `details` after `prefix`, dropping any beyond the first two that do not fit."""
+    included = [detail for detail in details if detail]
+    while len(included) > 2 and len(prefix + ", ".join(included)) > COLUMNS:
+        included.pop()
+    return prefix + ", ".join(included)
+
+
+def _summarize_evidence(candidate: CandidateShape, *, is_leader: bool) -> str:
+    """Return one line of evidence for the leader, and for a candidate that was not accepted."""
+    verdict = candidate.verdict
+    if verdict is None or (verdict.is_accepted and not is_leader):
+        return ""
+    if verdict.kind == "verified" and verdict.proving_tests and not verdict.added_packages:
+        return f"{format_proof_label(verdict)}: {format_test_names(verdict.proving_tests, 1, 50)}"
+    reason, verdict = format_reason(verdict), msgspec.structs.replace(verdict, caveats=())
+    evidence = [reason, *format_evidence(verdict, brief=True, reason=reason)]
+    return "; ".join(filter(None, evidence))
+
+
+def _format_duration_and_cost(run: RunShape | None) -> Iterator[str]:
+    if run is None:
+        return
+    yield f"{run.duration_ms / 1000:.0f} s"
+    if run.cost_microusd:
+        yield f"${run.cost_microusd / 1_000_000:.2f}"
+
+
+def _format_incomplete_runs(result: RaceResult) -> Iterator[str]:
+    """Yield a line for each run that did not finish with a candidate."""
+    for run in result.runs:
+        if run.candidate is None or run.status != "done":
+            until = f" until {run.until}" if run.until else ""
+            lines = run.note.strip().splitlines() or [""]
+            note_lines = lines if run.status == "held" else lines[-1:]  # It includes the remedy.
+            text = " ".join(note_lines)
+            is_question = "`waggle answer " in text  # Questions are never truncated.
+            suffix = f": {sanitize_line(text, len(text) if is_question else 400)}" if text else ""
+            status = format_run_status(run.status, wants_answer=bool(result.answers))
+            yield f"  -  {sanitize_line(run.agent, 40)}  {status}{until}{suffix}"
+
+
+def _format_next_steps(result: RaceResult) -> Iterator[str]:
+    """Yield the next commands, with ids in case another race starts in the meantime."""
+    task = shorten_id(result.task)
+    paused = [run.agent for run in result.runs if run.status == "paused"]
+    if paused:
+        paused_names = ", ".join(paused)
+        yield f"{paused_names} can be resumed with `waggle race --resume --task {task}`"
+    if result.winner is None and not result.rivals:
+        yield f"next: `waggle show {task}` shows what the agents reported"
+        return
+    if result.answers:
+        yield from format_next_step(result.answers)
+        return
+    if result.winner is None:
+        best = result.choice.rivals[0]
+        name = shorten_id(best.id)
+        if best.verdict and best.verdict.awaits_review:
+            yield f"next: `waggle show {name}` shows its changes to the tests,"
+            yield f"      `waggle apply {name}` copies it into your working tree"
+            return
+        yield f"next: `waggle diff {name}` shows the best candidate's changes"
+        strays = best.verdict.stray_files if best.verdict else ()
+        if reverted := [path for path in best.taken_back if path not in strays]:
+            path = sanitize_line(shlex.quote(reverted[0]), 80)
+            allow = f"waggle task edit {task} --work {path}"
+            yield f"to allow changes to {path}, run `{allow}`, then `waggle check {name}`"
+        return
+    if result.landed:
+        yield f"landed on your branch as {result.landed[:12]}"
+        return
+    if result.not_landed:
+        yield f"not landed: {sanitize_line(result.not_landed, 400)}"
+    elif result.pending_slow_tests:
+        commands = format_truncated_list(result.pending_slow_tests, 2, 50)
+        yield f"the slow tests have not run: {commands}"
+        yield f"      `waggle race --resume --task {task} --land` runs them before landing"
+    yield from _format_winner_steps(result, shorten_id(result.winner.id))
+
+
+def _format_winner_steps(result: RaceResult, winner: str) -> Iterator[str]:
+    """Yield commands that name candidates. A task's id would mean whichever leads by then."""
+    if result.winner and result.winner.commit is None:
+        yield f"next: `waggle diff {winner}` shows the winner"
+        return
+    if choices := list_choices(result.finding):
+        yield f"next: compare them with `waggle diff {' '.join(map(shorten_id, choices))}`"
+        yield from (f"      {line}" for line in format_choices(result.finding, queued=False))
+        return
+    yield from format_choices(result.finding, queued=False)  # for an outdated test
+    if (
+        result.tied
+        and result.finding.kind != "agree"
+        and not any(asked.answer for asked in result.questions)
+    ):
+        first, other = result.choice.places[0].candidate, result.choice.places[1].candidate
+        yield f"compare them: `waggle diff {shorten_id(first.id)} {shorten_id(other.id)}`"
+    yield f"next: `waggle diff {winner}` shows the winner's changes,"
+    yield f"      `waggle apply {winner}` copies them into your working tree"

@@ -1,0 +1,370 @@
+"""The `race` command, from the request to the ranking."""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+from collections.abc import Iterator
+from datetime import UTC, datetime
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents import acp, command_lines
+from waggle.agents.races.leader_review import describe_open_choice
+from waggle.agents.races.orchestration import get_race_dir
+from waggle.agents.races.race import Race
+from waggle.agents.races.race_status import lock_race
+from waggle.agents.records.runs import Run, list_runs
+from waggle.agents.reviews.hidden_tests import load_hidden_tests
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.space import Draft
+from waggle.core.state.task_entries import TaskRemove
+from waggle.core.state.tasks import Task
+from waggle.core.votes.outcome import Outcome
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.store_setup import ensure_store
+from waggle.interfaces.commands.operation import operation
+from waggle.interfaces.commands.race.launch import (
+    build_race_environment,
+    resolve_race_config,
+    run_race,
+)
+from waggle.interfaces.commands.race.output import (
+    MAX_RANKS_SHOWN,
+    RaceResult,
+    RunShape,
+    format_race,
+)
+from waggle.interfaces.commands.race.request import (
+    RaceRequest,
+    create_race,
+    find_race_to_resume_and_add_agents,
+    merge_saved_request,
+    require_runnable_agent,
+    save_request,
+)
+from waggle.interfaces.commands.race.review import explain_owed_judgment, rank_race, review_race
+from waggle.interfaces.commands.results import choose
+from waggle.interfaces.commands.results.question import QuestionShape, ask_questions
+from waggle.interfaces.commands.tasks.output import build_claim_release
+from waggle.isolation.clients import CLIENTS
+from waggle.isolation.clients.endpoints.spec import PROVIDERS
+from waggle.isolation.worktree import run_dirs
+from waggle.isolation.worktree.diff import format_change_size
+from waggle.testrunner.comparison.contenders import list_uncompared_pairs
+from waggle.testrunner.suites import baselines
+from waggle.testrunner.suites.baselines import has_baseline
+from waggle.testrunner.suites.untested import describe_untested_parts
+from waggle.workqueue.decisions import last_shown
+from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.project.detection import announce_unrun_checks
+from waggle.workqueue.project.precedence import collect_test_options, warn_about_unused_settings
+from waggle.workqueue.settings.suite_config import TestOptions
+
+
+class ClientInfo(Struct, frozen=True, kw_only=True):
+    """A client that can be used as an agent."""
+
+    name: str
+    command: str
+    source: str
+    note: str
+
+
+class ClientList(Struct, frozen=True, kw_only=True):
+    """The known clients."""
+
+    agents: list[ClientInfo]
+
+
+def _conclude_race(
+    context: Context,
+    request: RaceRequest,
+    touched: list[str],
+    race: Race,
+    questions: list[QuestionShape],
+) -> RaceResult:
+    """Return the result of a race. If it has no winner and no pending run, release its task."""
+    task = race.task
+    outcome = rank_race(context.space, task, request)
+    choice = choose.build_ranking_model(context, task, outcome)
+    finished_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    winner = outcome.winner
+    if winner is not None:
+        last_shown.record_leader(context.space, context.agent, task.id, winner.id)
+    if choice.answers and choice.answers.chosen is None:  # one that merely leads has not won
+        rivals = [place.candidate for place in choice.places]
+        choice = msgspec.structs.replace(choice, winner=None, rivals=rivals)
+    awaits_apply = winner is not None and not task.body.wants_answer
+    if not awaits_apply and not any(run.is_pending for run in finished_runs):
+        release = build_claim_release(context, task.id)
+        if release:
+            context.space.append(Draft(body=release), context.agent)
+    unfinished = [error.message for error in race.unfinished]
+    return RaceResult(
+        task=task.id,
+        status=choice.status,
+        winner=choice.winner,
+        rivals=list(choice.rivals),
+        why=choice.why,
+        runs=[_build_run_model(run) for run in finished_runs],
+        failures=race.failures,
+        touched=touched,
+        unfinished=unfinished,
+        kept=race.kept_dirs,
+        equals=len(outcome.equals),
+        tied=bool(outcome.equals),
+        brought=race.distinguishing_tests,
+        untested=describe_untested_parts(context.space, task.id, task.body.base)
+        if task.body.base and not task.body.wants_answer
+        else [],
+        changes=_describe_change_sizes(context, outcome),
+        questions=questions,
+        pending_slow_tests=() if task.body.wants_answer else race.settings.slow_commands,
+        choice=choice,
+        answers=choice.answers,
+        finding=outcome.finding,
+        passed=winner is not None
+        and bool(winner.checks.passed)
+        and not winner.checks.failed
+        and not (winner.verdict and winner.verdict.is_untested)
+        and not unfinished
+        and (bool(winner.checks.tests) or not baselines.is_baseline_empty(context.space, task.id)),
+    )
+
+
+def _describe_change_sizes(context: Context, outcome: Outcome) -> dict[str, str]:
+    """Return a description of the size of each top candidate's change."""
+    sizes = {}
+    for place in outcome.places[:MAX_RANKS_SHOWN]:
+        candidate = place.candidate
+        if candidate.commit and context.space.objects.is_object_readable(candidate.commit):
+            sizes[candidate.id] = format_change_size(
+                context.repository, candidate.base, candidate.commit
+            )
+    return sizes
+
+
+def _build_run_model(run: Run) -> RunShape:
+    until = None
+    if run.status == "paused" and run.until is not None:
+        until = datetime.fromtimestamp(run.until / 1000, UTC).astimezone().strftime("%a %H:%M")
+    return RunShape(
+        slot=run.slot,
+        agent=run.name,
+        status=run.status or "unfinished",
+        duration_ms=run.duration_ms,
+        candidate=run.candidate,
+        note=run.note,
+        until=until,
+        tokens=run.tokens,
+        cost_microusd=run.cost_microusd,
+        model=run.used_model,
+    )
+
+
+def _has_no_failures(result: RaceResult) -> bool:
+    """Return whether nothing failed, which also holds for a race without tests."""
+    winner = result.winner
+    if winner is None or (winner.verdict and winner.verdict.is_untested):
+        return False
+    return not winner.checks["failed"] and not result.unfinished
+
+
+def format_race_or_clients(result: RaceResult | ClientList) -> Iterator[str]:
+    """Yield the outcome of a race, or the list of clients."""
+    if isinstance(result, RaceResult):
+        yield from format_race(result)
+        return
+    for client in result.agents:
+        name_has_command = client.name.endswith(client.command)
+        yield client.name if name_has_command else f"{client.name:<10} {client.command}"
+        yield f"           {client.note}"
+        yield f"           {client.source}"
+
+
+@operation(
+    "race",
+    example='waggle race "make the tests pass" --agent claude --agent codex',
+    show=format_race_or_clients,
+    progress_style="race",
+    writes=True,
+    status=lambda result: (
+        0
+        if isinstance(result, ClientList) or (_has_no_failures(result) and not result.not_landed)
+        else EXIT_FAILED
+    ),
+    race_refusal="an agent in a race cannot start another race",
+)
+def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
+    """Run several agents on one task and rank their changes.
+
+    The agents work in parallel. waggle keeps every candidate, tests it, and shows the best. One
+    of the agents, if it is a known client, compares the passing changes and grades the leader. With
+    --answer, they answer in text and then vote on the answers.
+    """
+    if request.list_agents:
+        return _list_clients()
+    if request.judge and request.no_reviewer:
+        raise WaggleError(
+            "usage",
+            "--judge and --no-reviewer cannot be used together; nothing was started",
+            "Pass only one of them.",
+        )
+    if request.judge:
+        require_runnable_agent(context, [request.judge])
+    ensure_store(context)
+    is_new = not (request.resume or request.task or context.earlier_write_with_same_key)
+    resumed_task = find_race_to_resume_and_add_agents(context, request) if request.resume else None
+    if resumed_task is not None:
+        request = merge_saved_request(context, resumed_task, request)
+    known_task = resumed_task or (context.resolve_task(request.task) if request.task else None)
+    known_id = known_task.id if known_task else None
+    if known_id and not request.resume:
+        request = _prepare_next_race(context, known_id, request)
+    config = resolve_race_config(context, request)
+    environment = build_race_environment(context, config, request, known_id)
+    warn_about_unused_settings(context.checkout)
+    task = resumed_task or create_race(context, request)
+    save_request(context, task, request)
+    commands = (*task.body.tests, *config.settings.slow_commands)
+    if not task.body.wants_answer:
+        announce_unrun_checks(context.checkout, commands, task.body.setup or config.settings.setup)
+    try:
+        running_race, touched = run_race(context, task, request, environment)
+    except WaggleError as error:
+        if is_new and error.code != "interrupted":
+            _discard_unstarted_race(
+                context, task, get_race_dir(context.worktrees_dir, context.space, task)
+            )
+        raise
+    questions = _ask_questions_and_review(context, running_race, request)
+    running_race.remove_run_dirs()  # Only now, because questions need the prepared environment.
+    result = _conclude_race(context, request, touched, running_race, questions)
+    if not request.land:
+        return result
+    return _land_winner(context, running_race, result, config.options)
+
+
+def _prepare_next_race(context: Context, task: str, request: RaceRequest) -> RaceRequest:
+    """Return `request` with the hidden tests that `task` has, which must stay hidden.
+
+    Raise `busy` if its race is running, before that race's runs and options are changed.
+    """
+    with lock_race(context.space, task):
+        hidden = load_hidden_tests(context.space, task)
+    if hidden is None or request.exam or request.exam_files:
+        return request
+    return msgspec.structs.replace(request, exam=hidden.tests, exam_files=hidden.directory)
+
+
+def _land_winner(
+    context: Context, race: Race, result: RaceResult, options: TestOptions
+) -> RaceResult:
+    """Land the winner on the user's branch, if the tests single it out."""
+    from waggle.interfaces.commands.landing.land import land_race_candidate
+
+    task, settings = race.task, race.settings
+    outcome = leaderboard.rank_candidates(context.space, task.id, with_advice=False)
+    open_choice = describe_open_choice(outcome)
+    review = result.winner.briefing.review if result.winner else None
+    if outcome.finding.needs_person:
+        reason = open_choice
+    elif result.winner is None or not result.passed:
+        reason = "no candidate passed all tests"
+    elif list_uncompared_pairs(context.space, task.id):
+        resume = f"waggle race --resume --task {shorten_id(task.id)} --land"
+        reason = f"the candidates were not compared; `{resume}` tries again"
+    elif open_choice:
+        reason = open_choice
+    elif review and review.decision == "rejected" and result.winner.decision != "approved":
+        approve = f"waggle approve {shorten_id(result.winner.id)}"
+        reason = f"the judge rejected the leading candidate; `{approve}` overrules that"
+    elif race.judge and (owed := explain_owed_judgment(context.space, outcome)):
+        reason = owed
+    else:
+        pending = settings.slow_commands
+        if result.winner.verdict and len(result.winner.verdict.commands) < len(
+            {*settings.commands}
+        ):
+            pending = (*settings.commands, *pending)  # a skipped one may need the others
+        work_settings = msgspec.structs.replace(
+            collect_test_options(context.cwd, options, WorkSettings),
+            tests=settings.commands,
+            slow_tests=tuple(dict.fromkeys(pending)),
+            setup=settings.setup,
+            results=settings.report_globs,
+        )
+        try:
+            landed = land_race_candidate(
+                context, task, result.winner.id, work_settings, settings.excuses
+            )
+            return msgspec.structs.replace(result, landed=landed.commit, pending_slow_tests=())
+        except WaggleError as error:
+            reason = f"{error.message}. {error.next_step}"
+    return msgspec.structs.replace(result, not_landed=reason)
+
+
+def _discard_unstarted_race(context: Context, task: Task, directory: str) -> None:
+    """Remove the task and directory of a race that started no agent."""
+    if not has_baseline(context.space, task.id):
+        context.space.append(Draft(body=TaskRemove(task=task.id)), context.agent)
+        run_dirs.remove_run_dir(directory)
+
+
+def _ask_questions_and_review(
+    context: Context, race: Race, request: RaceRequest
+) -> list[QuestionShape]:
+    """Ask questions to break a tie, then have the candidates reviewed.
+
+    If this is interrupted, the race's result still stands.
+    """
+    task = race.task
+    questions: list[QuestionShape] = []
+    if task.body.wants_answer:  # the race has held the vote
+        return questions
+    try:
+        if len(leaderboard.rank_candidates(context.space, task.id).equals) > 1:
+            questions.extend(ask_questions(context, task, race.test_env, request.judge))
+    except WaggleError as error:
+        context.emit("warning", error.message, task.id)
+    except (KeyboardInterrupt, asyncio.CancelledError):
+        message = "the tie is unresolved: run `waggle question` to find where the candidates differ"
+        context.emit("warning", message, task.id)
+        return questions
+    review_race(context, race, request)
+    return questions
+
+
+def _list_clients() -> ClientList:
+    builtin = [
+        ClientInfo(
+            name=client.name,
+            command=shlex.join(command_lines.build_preset_argv(client)),
+            source=client.source,
+            note=client.note,
+        )
+        for client in CLIENTS
+    ]
+    acp_agents = [
+        ClientInfo(
+            name=f"{acp.PREFIX}{client.command}",
+            command=client.command,
+            source=client.source,
+            note=f"Uses the Agent Client Protocol. To install it: {client.install}",
+        )
+        for client in acp.AGENTS
+    ]
+    endpoints = [
+        ClientInfo(
+            name=f"{provider.name}:MODEL",
+            command=f"POST {provider.default_url}/chat/completions",
+            source=provider.source,
+            note=f"{provider.note} {provider.url_variable} names another server.",
+        )
+        for provider in PROVIDERS.values()
+    ]
+    return ClientList(agents=[*builtin, *acp_agents, *endpoints])

@@ -1,0 +1,439 @@
+"""The options of a race, and how its task is created, reused or resumed."""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Sequence
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents import command_lines
+from waggle.agents.races import race_status, run_planning
+from waggle.agents.races.preflight import (
+    ProgramSearch,
+    check_agent_programs,
+    list_unseen_changes,
+)
+from waggle.agents.races.sampling import take_turns
+from waggle.agents.records.runs import list_planned_tasks, list_runs
+from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
+from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
+from waggle.agents.settings_files import RACE_REQUEST_FILE
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import SAMPLES_MAX
+from waggle.base.utils.files import read_saved_file, write_private_file
+from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.core.log.space import Draft
+from waggle.core.state import prompts
+from waggle.core.state.edit_rules import require_task_text
+from waggle.core.state.question_terms import require_reachable_lead
+from waggle.core.state.task_lists import is_forge_task
+from waggle.core.state.tasks import Task, TaskAdd, list_tasks_by_id, read_allowed_and_denied_globs
+from waggle.core.state.voters import get_task_rule
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import arg, opt
+from waggle.interfaces.commands.sandbox_options import (
+    AGENT_HELP,
+    EnvOpt,
+    NetworkOpt,
+    NoSandboxOpt,
+    PortOpt,
+    ReadableOpt,
+    SandboxOpt,
+    SilenceTimeoutOpt,
+    TimeoutOpt,
+    WritableOpt,
+)
+from waggle.interfaces.commands.tasks import add, edit, terms
+from waggle.isolation.worktree import commits
+from waggle.testrunner.suites import baselines
+from waggle.workqueue.project import allow_list
+from waggle.workqueue.project.precedence import collect_test_options, resolve_test_config
+from waggle.workqueue.settings.policy import SECONDS_MAX
+from waggle.workqueue.settings.suite_config import TestOptions
+
+
+class RaceRequest(Struct, frozen=True, kw_only=True):
+    """The options of `waggle race`."""
+
+    prompt: Annotated[
+        str | None, arg("[PROMPT]", f"the task for the agents{add.FROM_FILE_HELP}")
+    ] = None
+    agent: Annotated[
+        tuple[str, ...],
+        opt(f"{AGENT_HELP} (repeatable)", "CMD"),
+    ] = ()
+    n: Annotated[int, opt("the number of runs per agent", "N", minimum=1, maximum=100)] = 1
+    test: Annotated[
+        tuple[str, ...], opt("the test command (default: from .waggle.toml, or detected)", "CMD")
+    ] = ()
+    exam: Annotated[
+        tuple[str, ...],
+        opt("a hidden test command that uses the files in --hidden-test-dir", "CMD"),
+    ] = ()
+    exam_files: Annotated[
+        str | None,
+        opt("an untracked directory with the hidden tests, which agents cannot see", "DIR"),
+    ] = None
+    setup: Annotated[
+        str | None, opt("command to run once before the tests, with network access", "CMD")
+    ] = None
+    work: add.WorkOpt = ()
+    protect: add.ProtectOpt = ()
+    results: add.ResultsOpt = ()
+    rule: Annotated[str | None, opt("the ranking rule, such as 'checks > size'", "RULE")] = None
+    base: add.BaseOpt = None
+    task: Annotated[str | None, opt("race on this existing task, or resume its race", "TASK")] = (
+        None
+    )
+    resume: Annotated[bool, opt("resume a race that was stopped, killed or paused")] = False
+    jobs: Annotated[
+        int | None, opt("the number of concurrent runs (default: all, up to 8)", "J", minimum=1)
+    ] = None
+    timeout: TimeoutOpt = None
+    silence_timeout: SilenceTimeoutOpt = SILENCE_TIMEOUT_S
+    writable: WritableOpt = ()
+    readable: ReadableOpt = ()
+    env: EnvOpt = ()
+    port: PortOpt = ()
+    network: NetworkOpt = ()
+    sandbox: SandboxOpt = None
+    no_box: NoSandboxOpt = False
+    checkpoint_every: Annotated[
+        float,
+        opt(
+            "seconds between checkpoints of an agent's work",
+            "S",
+            minimum=0.001,
+            maximum=SECONDS_MAX,
+        ),
+    ] = 5.0
+    max_size: Annotated[
+        int, opt("flag candidates whose change exceeds this many bytes", "B", minimum=1)
+    ] = CHAIN_BYTES_MAX
+    judge: Annotated[
+        str | None,
+        opt(
+            "a client or command line that settles ties and disagreements, or votes on answers",
+            "CMD",
+        ),
+    ] = None
+    land: Annotated[
+        bool, opt("commit the winner to your branch, unless it is tied with a different candidate")
+    ] = False
+    list_agents: Annotated[bool, opt("list the known clients and exit")] = False
+    answer: add.AnswerOpt = False
+    no_reviewer: Annotated[bool, opt("do not ask an agent to grade and compare the changes")] = (
+        False
+    )
+    lead: terms.LeadOpt = None
+    attempts: Annotated[
+        int | None,
+        opt("with --lead or --check, the most samples", "N", minimum=1, maximum=SAMPLES_MAX),
+    ] = None
+    check: terms.CheckOpt = None
+    schema: terms.SchemaOpt = None
+
+
+_IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
+"""Task fields that cannot change once they are set."""
+
+
+def create_race(context: Context, request: RaceRequest) -> Task:
+    """Add a race's task, or use the specified one, and plan its runs."""
+    if not request.agent or not (request.prompt or request.task):
+        raise WaggleError(
+            "usage",
+            "a race needs a prompt and at least one --agent",
+            'For example: `waggle race "make the tests pass" --agent claude --agent codex`',
+        )
+    if request.prompt and request.task:
+        raise WaggleError(
+            "usage",
+            "a prompt cannot be combined with --task, because the task has its own",
+            "Omit one of them. To change a task's prompt, use `waggle task edit`.",
+        )
+    if request.task:
+        task = context.resolve_task(request.task)
+        # Even an invited worker can add a task from an issue.
+        is_issue = is_forge_task(context.space.refresh_view(), task.id)
+        task = run_planning.require_raceable_task(context.space, task, allow_trusted=not is_issue)
+        leaderboard.require_base_commit(context.space, task)
+        return _plan_runs_on_existing_task(context, task, request)
+    if request.answer:
+        _refuse_change_options(request)
+    prompt = context.expand_file_argument(request.prompt or "")
+    require_task_text("", prompt)
+    title = prompt.strip().splitlines()[0].strip()[:200]
+    full_prompt = "" if title == prompt else prompt
+    task_request = add.TaskAddRequest(
+        title=title,
+        answer=request.answer,
+        prompt=prompts.truncate_for_entry(full_prompt),
+        base=request.base,
+        rule=request.rule,
+        test=request.test,
+        setup=request.setup,
+        work=request.work,
+        protect=request.protect,
+        results=request.results,
+        lead=request.lead,
+        attempts=request.attempts or terms.Attempts.UNSPECIFIED,
+        check=request.check,
+        schema=request.schema,
+    )
+    body = add.build_task_body(context, task_request)
+    _require_lead_for_attempts(body, request)
+    body = _fill_in_project_commands(context, body)
+    if request.timeout is not None:
+        body = msgspec.structs.replace(body, timeout_s=math.ceil(request.timeout))
+    if body.base is None and body.wants_answer:
+        body = msgspec.structs.replace(body, base=commits.create_empty_commit(context.repository))
+    if body.base is None:
+        commits.resolve_head_commit(context.cwd_repository)  # Raises a helpful error.
+    agents = _plan_agent_commands(context, body, request)
+    if body.lead:
+        if request.attempts is None:  # every agent that the user has named can get its turns
+            attempts = min(max(body.attempts, len(agents)), SAMPLES_MAX)
+            body = msgspec.structs.replace(body, attempts=attempts)
+        agents = take_turns(agents, (), body.lead)
+    content, key = (
+        prompts.build_prompt_attachment(full_prompt),
+        context.get_stored_idempotency_key(),
+    )
+    task = context.resolve_task(
+        run_planning.create_race_task(
+            context.space, body, agents, context.agent, key=key, content=content
+        )
+    )
+    prompts.save_oversized_prompt_locally(context.space, task.id, full_prompt)
+    return task
+
+
+def _require_lead_for_attempts(body: TaskAdd, request: RaceRequest) -> None:
+    if request.attempts is None:
+        return
+    if not body.lead:
+        raise WaggleError(
+            "usage",
+            "in a race, --attempts applies only with --lead or --check; nothing was started",
+            "To run each agent several times, use -n.",
+        )
+    require_reachable_lead(body.lead, request.attempts)
+
+
+def _refuse_change_options(request: RaceRequest) -> None:
+    add.refuse_change_options(
+        test=request.test,
+        hidden_test=request.exam,
+        work=request.work,
+        protect=request.protect,
+        results=request.results,
+        land=request.land,
+    )
+
+
+def _fill_in_project_commands(context: Context, body: TaskAdd) -> TaskAdd:
+    """Return `body` with the project's tests and setup where it has none of its own."""
+    if body.wants_answer:
+        return body
+    options = TestOptions(tests=body.tests, setup=body.setup)
+    settings = resolve_test_config(
+        context.checkout, context.space, options, detect_in=context.subdirectory
+    ).settings
+    return msgspec.structs.replace(body, tests=settings.commands, setup=settings.setup)
+
+
+def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceRequest) -> Task:
+    """Plan runs on an existing task, applying any new options from `request`.
+
+    If the request is rejected, nothing is appended.
+    """
+    if task.body.wants_answer:
+        _refuse_change_options(request)
+    elif request.answer:
+        raise WaggleError(
+            "usage",
+            f"task {shorten_id(task.id)} asks for a change, not an answer; nothing was started",
+            "Omit --answer, or ask a new question with `waggle race --answer PROMPT`.",
+        )
+    terms.require_same_terms(context, task, request.lead, request.check, request.schema)
+    _require_lead_for_attempts(task.body, request)
+    merged_body = _merge_task_options(context, task, request)
+    if merged_body.base is None and merged_body.wants_answer:
+        base = commits.create_empty_commit(context.repository)
+        merged_body = msgspec.structs.replace(merged_body, base=base)
+    agents = _plan_agent_commands(context, merged_body, request) if request.agent else []
+    old_work_paths = read_allowed_and_denied_globs(context.space.refresh_view(), task)
+    if request.work or request.protect:
+        edit.require_own_globs(context, task)
+    if merged_body != task.body or request.work or request.protect:
+        task = msgspec.structs.replace(task, body=merged_body)
+        body = edit.build_work_and_protect_entry(
+            context, task, old_work_paths, work=request.work, protect=request.protect
+        )
+        context.space.append(Draft(body=body), context.agent)
+    if agents:
+        planned = () if task.body.lead else agents  # the race plans what the lead lacks
+        run_planning.plan_runs_and_claim_task(
+            context.space, task.id, planned, context.agent, context.get_stored_idempotency_key()
+        )
+    return task
+
+
+def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> TaskAdd:
+    """Return the task's body, with its unset fields filled in from `request`.
+
+    Raises `usage` if the request contradicts the task, because all of its candidates, including
+    those that other devices have already made, are compared on the task's terms.
+    """
+    body = task.body
+    task_request = add.TaskAddRequest(
+        title=body.title,
+        base=request.base,
+        rule=request.rule,
+        test=request.test,
+        setup=request.setup,
+        results=request.results,
+    )
+    requested = add.build_task_body(context, task_request)
+    values = {name: getattr(requested, name) for name in _IMMUTABLE_FIELDS}
+    if body.base and not request.base:
+        values["base"] = body.base
+    for name, value in values.items():
+        current = getattr(body, name) or (get_task_rule(body) if name == "rule" else None)
+        if value and current and value != current:
+            option = "test" if name == "tests" else name
+            current_text = "; ".join(current) if isinstance(current, tuple) else current
+            raise WaggleError(
+                "usage",
+                f"--{option} must match the value that task {shorten_id(task.id)} already has: "
+                f"{current_text}",
+                "Nothing was started. All of a task's candidates are compared on the same terms. "
+                f"Omit --{option}, or start a new task with `waggle race PROMPT --{option} ...`.",
+            )
+    if not (body.tests or values["tests"] or request.resume):
+        filled = _fill_in_project_commands(
+            context, msgspec.structs.replace(body, setup=body.setup or requested.setup)
+        )
+        values |= {"tests": filled.tests, "setup": filled.setup}
+    if values["tests"] and not body.tests:
+        baselines.discard_baseline(context.space, task.id)
+    values["folder"] = requested.folder
+    additions = {
+        name: new_value
+        for name, new_value in values.items()
+        if new_value and not getattr(body, name)
+    }
+    return msgspec.structs.replace(body, **additions)
+
+
+def anchor_agent_specs(context: Context, base: str | None, request: RaceRequest) -> list[str]:
+    """Return the agents of `request` as they can be started in a checkout of `base`."""
+    return [
+        run_planning.anchor_command_paths(spec, context.repository, base or "", context.cwd)
+        for spec in request.agent
+    ]
+
+
+def _plan_agent_commands(context: Context, body: TaskAdd, request: RaceRequest) -> list[str]:
+    """Return a command line for each run on the task `body`, and warn about uncommitted changes."""
+    specs = anchor_agent_specs(context, body.base, request)
+    if not body.wants_answer:
+        alternative = "To ask it a question, add --answer. To have it review, pass it as --judge."
+        command_lines.refuse_endpoints(specs, "make a change", alternative)
+    require_runnable_agent(context, specs, body.base)
+    changed = []
+    if not (request.base or all(map(command_lines.is_endpoint, specs))):
+        changed = list_unseen_changes(context.cwd_repository, context.cwd, specs)
+    if changed:
+        examples = format_truncated_list(changed, 3)
+        message = (
+            f"agents start from your last commit, without your uncommitted changes: {examples}"
+        )
+        context.emit("warning", message)
+    return [spec for spec in specs for _ in range(request.n)]
+
+
+def require_runnable_agent(context: Context, specs: Sequence[str], base: str | None = None) -> None:
+    """Raise `environment` if no agent's program exists on this machine or in commit `base`."""
+    search = ProgramSearch(
+        environ=context.environ, cwd=context.cwd, repository=context.repository, base=base
+    )
+    if missing := check_agent_programs(specs, search):
+        names = format_truncated_list(missing, 3)
+        context.emit("warning", f"cannot start {names}; the other agents will run")
+
+
+def find_race_to_resume_and_add_agents(context: Context, request: RaceRequest) -> Task:
+    """Return the task of the race to resume, and add any newly specified agents to it."""
+    if request.task:
+        task = context.resolve_task(request.task)
+    else:
+        unfinished_races = race_status.list_unfinished_races(context.space)
+        if not unfinished_races and not request.agent:
+            unfinished_races = _list_open_questions(context)
+        if not unfinished_races and not request.agent:
+            raise WaggleError(
+                "not_found",
+                "there is no unfinished race in this repository",
+                "Start one with `waggle race`, or use --task to run a finished race's missing "
+                "checks.",
+            )
+        task = unfinished_races[0] if unfinished_races else context.resolve_task(None)
+    # A trusted device's task has local runs if one of its candidates was sent back to an agent.
+    was_raced = bool(list_runs(context.space.refresh_view(), task.id, context.space.replica))
+    may_be_foreign = was_raced or task.body.wants_answer
+    task = run_planning.require_raceable_task(context.space, task, allow_trusted=may_be_foreign)
+    with race_status.lock_race(
+        context.space, task.id
+    ):  # Do not plan runs while the race is running.
+        return _plan_runs_on_existing_task(context, task, request)
+
+
+def _list_open_questions(context: Context) -> list[Task]:
+    """Return the questions that races here have left undecided, newest first."""
+    db = context.space.refresh_view()
+    questions = []
+    for task in list_tasks_by_id(db, list_planned_tasks(db, context.space.replica)):
+        was_race = os.path.exists(context.space.get_run_path(task.id, RACE_REQUEST_FILE))
+        if was_race and task.body.wants_answer and task.visible and task.state == "open":
+            questions.append(task)
+    return sorted(questions, key=lambda task: -task.at)
+
+
+def save_request(context: Context, task: Task, request: RaceRequest) -> None:
+    """Save a race's options so that it can be resumed, and for `check` and `combine`."""
+    os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
+    allow_list.save_race_hosts(context.space, task, request.network)
+    # Earlier versions reject options that they do not know, so unused ones are left out.
+    paths = collect_test_options(context.cwd, request, TestOptions)
+    options = msgspec.structs.asdict(request) | {  # A later command may run in another directory.
+        "writable": paths.writable,
+        "readable": paths.readable,
+        "exam_files": request.exam_files and os.path.join(context.cwd, request.exam_files),
+    }
+    write_private_file(
+        context.space.get_run_path(task.id, RACE_REQUEST_FILE),
+        msgspec.json.encode(_drop_defaults(options)).decode(),
+    )
+
+
+def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> RaceRequest:
+    """Return the options that the race started with, overridden by those in `request`."""
+    path = context.space.get_run_path(task.id, RACE_REQUEST_FILE)
+    # The values have no types, because msgspec does not support bounds on optional numbers.
+    saved = read_saved_file(path, dict[str, Any], "resume the race with its options") or {}
+    lists = {name: tuple(value) for name, value in saved.items() if isinstance(value, list)}
+    original = RaceRequest(**{**saved, **lists})
+    if request.judge or request.no_reviewer:  # each replaces the other
+        original = msgspec.structs.replace(original, judge=None, no_reviewer=False)
+    return msgspec.structs.replace(original, **_drop_defaults(msgspec.structs.asdict(request)))
+
+
+def _drop_defaults(options: dict[str, object]) -> dict[str, object]:
+    return {name: value for name, value in options.items() if value != getattr(RaceRequest(), name)}

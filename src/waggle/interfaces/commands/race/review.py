@@ -1,0 +1,126 @@
+"""The reviewer of a race, which compares its passing candidates and grades the leader."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+
+from msgspec.structs import replace
+
+from waggle.agents import command_lines
+from waggle.agents.races.leader_review import describe_open_choice, grade_leader, list_advisers
+from waggle.agents.races.orchestration import get_race_dir
+from waggle.agents.races.race import Race
+from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
+from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.outcome import Outcome
+from waggle.core.votes.review_order import find_pair_to_review
+from waggle.core.votes.rules import is_passing
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.race.request import RaceRequest
+from waggle.workqueue.project.policy_sources import read_checkout_policy
+from waggle.workqueue.project.task_suite import build_task_suite
+
+
+def review_race(context: Context, race: Race, request: RaceRequest) -> None:
+    """Ask the judge, or else the race's clients in turn, for the reviews that the log lacks.
+
+    A failure or an interruption is only a warning, but nothing lands after an interruption.
+    """
+    task = race.task
+    outcome = leaderboard.rank_candidates(context.space, task.id)
+    if not _lacks_review(context.space, outcome, is_adviser=not race.judge):
+        return
+    retry = f"`waggle race --resume --task {shorten_id(task.id)}` asks again."
+    for spec in _list_reviewers(context, race, request, outcome):
+        try:
+            _ask_reviewer(context, race, request, spec)
+        except WaggleError as error:
+            message = f"the leader was not graded: {error.message}. {error.next_step} {retry}"
+            context.emit("warning", message, task.id)
+            continue
+        except (KeyboardInterrupt, asyncio.CancelledError) as error:
+            if request.land:
+                message = "the review was stopped, and nothing landed"
+                raise WaggleError("interrupted", message, retry) from error
+            context.emit("warning", f"the review was stopped. {retry}", task.id)
+        return
+
+
+def _list_reviewers(
+    context: Context, race: Race, request: RaceRequest, outcome: Outcome
+) -> list[str]:
+    if race.judge:
+        return [race.judge]
+    if request.no_reviewer or race.was_stopped:
+        return []
+    if not read_checkout_policy(context.checkout).race_reviewer:
+        return []
+    return list_advisers(race, outcome)
+
+
+def _ask_reviewer(context: Context, race: Race, request: RaceRequest, spec: str) -> None:
+    """Have the agent `spec` compare the candidates and grade the leader."""
+    space, task, is_adviser = context.space, race.task, not race.judge
+    name = command_lines.resolve_agent_spec(spec).name
+    cost = "; this uses tokens, and --no-reviewer skips it" if is_adviser else ""
+    context.emit("reviewing", f"asking {name} for a review{cost}", task.id)
+    reviewer = replace(build_pair_reviewer(context, task, spec), is_adviser=is_adviser)
+    context.run_async(review_pairs(space, task, reviewer))
+    outcome = rank_race(space, task, request)
+    if leader := _find_ungraded_leader(space, outcome):
+        context.run_async(grade_leader(space, task, reviewer, leader))
+
+
+def explain_owed_judgment(space: LocalSpace, outcome: Outcome) -> str:
+    """Return why the leader of a race with a judge may not land yet, or "" if it may."""
+    leader = _find_ungraded_leader(space, outcome)
+    if leader is None:
+        return ""
+    return (
+        f"the judge has not reviewed the leading candidate; `waggle race --resume --task "
+        f"{shorten_id(outcome.task)} --land` asks again, and lands it after `waggle approve "
+        f"{shorten_id(leader.id)}` without that"
+    )
+
+
+def _lacks_review(space: LocalSpace, outcome: Outcome, *, is_adviser: bool) -> bool:
+    pair = find_pair_to_review(outcome, is_adviser=is_adviser)
+    return bool(pair or _find_ungraded_leader(space, outcome))
+
+
+def rank_race(space: LocalSpace, task: Task, request: RaceRequest) -> Outcome:
+    """Rank the candidates of a race. Advice never decides what lands, or whether anything does."""
+    unadvised = leaderboard.rank_candidates(space, task.id, with_advice=False)
+    if request.land and not describe_open_choice(unadvised):
+        return unadvised
+    return leaderboard.rank_candidates(space, task.id)
+
+
+def build_pair_reviewer(context: Context, task: Task, spec: str) -> PairReviewer:
+    """Return the agent `spec` as a reviewer in the environment of the race for `task`."""
+    directory = get_race_dir(context.worktrees_dir, context.space, task)
+    suite = build_task_suite(
+        context.checkout, context.space, task, os.path.join(directory, ENVIRONMENTS_DIR)
+    )
+    return PairReviewer(
+        spec=spec,
+        by=context.agent,
+        environments=suite.environments,
+        directory=directory,
+        rank=lambda: leaderboard.rank_candidates(context.space, task.id),
+        warn=lambda message: context.emit("warning", message, task.id),
+    )
+
+
+def _find_ungraded_leader(space: LocalSpace, outcome: Outcome) -> BallotCandidate | None:
+    leader = outcome.winner
+    if leader is None or outcome.status != "leading" or not is_passing(leader):
+        return None
+    return None if leaderboard.load_briefing(space, leader.id).review else leader

@@ -1,0 +1,153 @@
+"""The `stop` command, which stops the agents of a task from another terminal or device."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterator
+from typing import Annotated
+
+from waggle.agents.races import race_status, recipients, stop_requests
+from waggle.agents.records.runs import Run, RunStatus
+from waggle.agents.records.steering import AgentStop
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.state.tasks import Task
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
+from waggle.interfaces.commands.race import message
+from waggle.interfaces.commands.status_refresh import refresh_snapshot
+
+_FINISHED = "had already finished, so its work is still tested and may land"
+_OUTCOMES = {
+    "setup": "will not start",
+    "agent": "was stopped; its work so far is saved",
+    "waiting": _FINISHED,
+    "tests": _FINISHED,
+    "review": _FINISHED,
+}
+"""What a stop means for a worker's agent in each phase."""
+
+
+class StoppedRace(Model, frozen=True, kw_only=True):
+    """The race or agent that was stopped."""
+
+    task: str
+    agent: str | None
+    """The agent that was stopped; None if the whole race was."""
+    status: RunStatus | None
+    """Its run's final status: `stopped`, unless it had already finished."""
+    candidate: str | None
+    """Its candidate, which the race tests next."""
+    notes: tuple[str, ...] = ()
+    """What happened and what follows, unless the stop concerned a race on this device."""
+
+
+def _format_stopped(result: StoppedRace) -> Iterator[str]:
+    task = shorten_id(result.task)
+    if result.notes:
+        yield from result.notes
+        return
+    if result.agent is None:
+        yield f"stopped the race for task {task}; the agents' work was saved"
+        yield f"resume it with `waggle race --resume --task {task}`"
+        return
+    name = sanitize_line(result.agent, 40)
+    candidate_text = (
+        f"its candidate is {shorten_id(result.candidate)}"
+        if result.candidate
+        else "it has no candidate"
+    )
+    outcome = (
+        "was stopped" if result.status == "stopped" else f"had already finished ({result.status})"
+    )
+    yield f"{name} {outcome}; {candidate_text}. The other agents continue"
+
+
+@operation(
+    "stop",
+    example="waggle stop --agent codex",
+    show=_format_stopped,
+    writes=True,
+    tool=Tool("Stop a task's agents.", arguments=(REQUIRED_TASK,)),
+    race_refusal="only the user who started a race can stop it",
+)
+def stop(
+    context: Context,
+    task: Annotated[
+        str | None,
+        arg("[TASK]", "the task (default: the one that is running)"),
+    ] = None,
+    *,
+    agent: Annotated[
+        str | None,
+        opt("stop only this agent; in a race, its work so far becomes its candidate", "NAME"),
+    ] = None,
+) -> StoppedRace:
+    """Stop the agents of a task.
+
+    Their work is saved. For a race on this device, this is the same as Ctrl-C. No worker starts
+    another agent on the task until `waggle remark` or `waggle task edit` continues it.
+    """
+    space = context.space
+    stopped = context.resolve_task(task) if task else recipients.find_task_to_stop(space)
+    runs = recipients.list_addressed_runs(space, stopped, agent)
+    if not race_status.is_race_running(space, stopped.id):
+        return _stop_queued_or_remote_task(context, stopped, agent)
+    if agent is None:
+        request_path = stop_requests.write_request_file(space, stopped.id, "stop")
+        # Once the race has taken the request, saving its agents' work may take any time.
+        _wait_for_race(context, stopped, lambda: not os.path.exists(request_path))
+        while race_status.is_race_running(space, stopped.id):
+            time.sleep(recipients.POLL_INTERVAL_S)
+        stop_requests.pop_pending_requests(space, stopped.id)  # it may have exited without it
+        return StoppedRace(task=stopped.id, agent=None, status=None, candidate=None)
+
+    def read_run() -> Run:
+        return recipients.list_addressed_runs(space, stopped, agent)[-1]
+
+    if runs[-1].is_pending:
+        message.append_and_send(context, AgentStop(task=stopped.id, to=agent))
+        _wait_for_race(context, stopped, lambda: not read_run().is_pending)
+    run = read_run()
+    if run.is_pending:
+        raise WaggleError(
+            "failed",
+            f"the race exited before it could stop {run.name}",
+            f"Nothing is running now. `waggle show {shorten_id(stopped.id)}` shows the race's "
+            "state.",
+        )
+    return StoppedRace(task=stopped.id, agent=agent, status=run.status, candidate=run.candidate)
+
+
+def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None) -> StoppedRace:
+    """Write a stop to the log, and wait for the agents on this device."""
+    space, name = context.space, shorten_id(task.id)
+    running = recipients.list_agents_to_stop(space, task, agent)
+    _, waiting = message.append_and_send(context, AgentStop(task=task.id, to=agent))
+    _wait(context, lambda: not recipients.list_working_slots(space, task.id, agent))
+    refresh_snapshot(context, task.id)
+    notes = [f"task {name}: the stop is waiting for {waiting}"] if waiting else []
+    notes += [
+        f"{recipients.format_names([item.agent])} {_OUTCOMES[item.phase]}"
+        for item in running
+        if item.is_local
+    ]
+    notes.append(f"no worker starts task {name} until `waggle remark {name} TEXT` continues it")
+    return StoppedRace(task=task.id, agent=agent, status=None, candidate=None, notes=tuple(notes))
+
+
+def _wait_for_race(context: Context, task: Task, is_done: Callable[[], bool]) -> None:
+    _wait(context, lambda: is_done() or not race_status.is_race_running(context.space, task.id))
+
+
+def _wait(context: Context, is_done: Callable[[], bool]) -> None:
+    """Wait until `is_done`; raise `busy` if that takes too long."""
+    if not context.run_async(recipients.wait_until(is_done)):
+        raise WaggleError(
+            "busy",
+            "the stop was requested, but the race or worker has not finished it",
+            "It may still be saving or testing the work. If it is suspended, for example by "
+            "Ctrl-Z, it stops when it is resumed.",
+        )

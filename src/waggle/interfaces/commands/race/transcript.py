@@ -1,0 +1,239 @@
+"""The `transcript` command, which shows an agent's messages and tool calls."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from typing import Annotated
+
+from waggle.agents.races.transcripts import (
+    END_BYTES_MAX,
+    build_missing_run_error,
+    find_agent_run,
+    follow_run,
+    get_log_path,
+    hide_earlier_end,
+    list_running_slots,
+    measure_elapsed_ms,
+    parse_output,
+    select_task_run,
+)
+from waggle.agents.records.runs import Run, RunStatus
+from waggle.base.errors import InvalidError, NotFoundError, WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    escape_invisible,
+    format_count,
+    format_duration,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.state.tasks import Task
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
+from waggle.isolation.clients.output.transcript_render import (
+    Passage,
+    PassageKind,
+    select_transcript_page,
+)
+from waggle.isolation.sandbox import capped_log
+from waggle.isolation.sandbox.capped_log import LogPart
+
+PAGE_BYTES = 32 * 1024
+_PASSAGE_PREFIXES: dict[PassageKind, str] = {
+    "says": "", "does": "> ", "gives": "| ", "trouble": "! ", "prints": "",
+}  # fmt: skip
+
+
+class Transcript(Model, frozen=True, kw_only=True):
+    """One page of an agent's transcript."""
+
+    task: str
+    title: str
+    slot: int
+    agent: str
+    status: RunStatus
+    duration_ms: int | None
+    tokens: int | None
+    cost_microusd: int | None
+    model: str | None
+    log: str
+    """The file with the agent's complete output."""
+    passages: list[Passage]
+    total: int
+    """The number of passages in the whole transcript."""
+    before: int
+    """The number of matching passages before this page."""
+    after: int
+    skipped_bytes: int = 0
+    """The size of the start of the log that was not read. The passages are counted from there."""
+    other_agents: tuple[str, ...] = ()
+    """The task's other agents on this device, if no agent was named."""
+    was_followed: bool = False
+    """Whether the passages were sent as `output` events instead."""
+    is_running: bool = False
+    """Whether an unfinished run is in progress, as opposed to killed or waiting for its turn."""
+
+
+def _format_transcript(result: Transcript) -> Iterator[str]:
+    yield (
+        f"{sanitize_line(result.agent, 60)} on task {shorten_id(result.task)} "
+        f"{sanitize_line(result.title, 80)}"
+    )
+    yield f"  {', '.join(format_run_stats(result))}"
+    if result.other_agents:
+        names = sanitize_line(", ".join(result.other_agents))
+        yield f"  also on this task: {names} (`waggle transcript {shorten_id(result.task)} AGENT`)"
+    if result.was_followed:
+        return
+    previous_number = 0
+    for passage in result.passages:
+        if passage.n != previous_number + 1:
+            yield ""
+        previous_number = passage.n
+        yield from _format_passage(passage, "  " if result.skipped_bytes else f"{passage.n:>5}  ")
+    if result.skipped_bytes:
+        yield "this is the end of a long transcript; use --from 1 or --find TEXT to read the rest"
+    elif result.status != "unfinished" and not result.total:
+        yield "there is no transcript: the agent printed nothing, or `waggle clean` removed it"
+    elif not result.passages:
+        yield "no passages match" if result.total else "the agent has not printed anything yet"
+    elif result.before or result.after:
+        yield (
+            f"{result.before} earlier and {result.after} later passages; use --from N to start at "
+            "one of them"
+        )
+
+
+def _format_passage(passage: Passage, margin: str) -> Iterator[str]:
+    prefix = _PASSAGE_PREFIXES[passage.kind]
+    for line in escape_invisible(passage.text).split("\n"):
+        yield f"{margin}{prefix}{line}"
+        margin = " " * len(margin)
+    if passage.more:
+        yield f"{margin}{prefix}... and {format_count(passage.more, 'more line')}"
+
+
+def format_run_stats(result: Transcript) -> Iterator[str]:
+    """Yield a run's status, duration, token count, cost and model as text."""
+    yield "running" if result.is_running else result.status
+    if result.duration_ms is not None:
+        yield format_duration(result.duration_ms / 1000)
+    if result.tokens is not None:
+        yield f"{result.tokens:,} tokens"
+    if result.cost_microusd is not None:
+        yield f"${result.cost_microusd / 1_000_000:,.2f}"
+    if result.model:
+        yield sanitize_line(result.model, 60)
+
+
+@operation(
+    "transcript",
+    example="waggle transcript claude --find test_add",
+    show=_format_transcript,
+    reads=True,
+    progress_style="text",
+    tool=Tool(
+        "Show what a task's agent said and did last.",
+        arguments=(Arg("task", "task id", required=True), Arg("agent", "if it has several")),
+        hidden=("log",),
+    ),
+    in_race="freely",  # An agent can see only its own runs in the tables this reads.
+)
+def transcript(
+    context: Context,
+    task: Annotated[
+        str | None, arg("[TASK]", "the task id (default: the agent's newest task on this device)")
+    ] = None,
+    agent: Annotated[
+        str | None, arg("[AGENT]", "the agent's name or run number (default: a running one)")
+    ] = None,
+    *,
+    find: Annotated[str, opt("show only passages that contain this text", "TEXT")] = "",
+    from_: Annotated[
+        int | None, opt("start at this passage (default: show the end)", "N", minimum=1)
+    ] = None,
+    limit: Annotated[int, opt("the maximum size of the output", "BYTES", minimum=1)] = PAGE_BYTES,
+    follow: Annotated[bool, opt("keep printing until the run ends")] = False,
+) -> Transcript:
+    """Show an agent's transcript for a task.
+
+    Includes the model's messages, its tool calls, the start of their results, and the run's
+    duration and cost. For a plain command, shows its output. Transcripts are available only on the
+    device where the agent ran.
+    """
+    if follow and (from_ or context.in_race):
+        reason = "with --from" if from_ else "by an agent in a race"
+        raise WaggleError("usage", f"--follow cannot be used {reason}", "Leave out --follow.")
+    run_task, run, other_agents = _resolve_run(context, task, agent)
+    space = context.space
+    run = _emit_passages(context, run, find) if follow else hide_earlier_end(space, run)
+    log, now_ms = get_log_path(space, run), context.runtime.now_ms()
+    part = (
+        LogPart(capped_log.read_capped_log(log), 0, 0)
+        if find or from_
+        else capped_log.read_new_lines(log, 0, END_BYTES_MAX, is_growing=False)
+    )
+    passages, reader = parse_output(space, run, part.data, context.repository.work_tree)
+    page = select_transcript_page(passages, limit, from_, find)
+    summary = None if part.skipped else reader.summary  # a part does not tell the run's totals
+    return Transcript(
+        task=run_task.id,
+        title=run_task.body.title,
+        slot=run.slot,
+        agent=run.name,
+        status=run.status or "unfinished",
+        duration_ms=run.duration_ms if run.status else measure_elapsed_ms(space, run, now_ms),
+        tokens=run.tokens or (summary.tokens if summary else None),
+        cost_microusd=run.cost_microusd or (summary.cost_microusd if summary else None),
+        model=run.used_model or reader.summary.model or run.model,
+        log=log,
+        passages=[] if follow else page.passages,
+        total=len(passages),
+        before=page.before,
+        after=page.after,
+        skipped_bytes=part.skipped,
+        other_agents=other_agents,
+        was_followed=follow,
+        is_running=run.slot in list_running_slots(space, run.task),
+    )
+
+
+def _emit_passages(context: Context, run: Run, find: str) -> Run:
+    """Emit the passages of `run` that contain `find` until it ends, and return its final state."""
+
+    def emit(passage: Passage) -> None:
+        context.emit("output", "\n".join(_format_passage(passage, "")), run.task)
+
+    stopped = threading.Event()
+    context.register_stop(stopped.set)
+    return follow_run(context.space, run, find, emit, stopped)
+
+
+def _resolve_run(
+    context: Context, task: str | None, agent: str | None
+) -> tuple[Task, Run, tuple[str, ...]]:
+    """Return the task and the run that the arguments identify, and the agents not chosen.
+
+    A single argument is an agent if one of that name has run, and otherwise a task.
+    """
+    name = agent or task
+    if name is None:
+        raise WaggleError(
+            "usage", "no task or agent was specified", "For example: `waggle transcript claude`."
+        )
+    space = context.space
+    task = task if agent else None
+    has_task = task is not None or context.environ.get("WAGGLE_TASK")
+    if found := find_agent_run(space, name, context.resolve_task(task) if has_task else None):
+        return *found, ()
+    if not agent and (named_task := _find_task(context, name)):
+        return named_task, *select_task_run(space, named_task.id)
+    raise build_missing_run_error(space, context.resolve_task(task).id, name, names_task=bool(task))
+
+
+def _find_task(context: Context, prefix: str) -> Task | None:
+    try:
+        return context.resolve_task(prefix)
+    except (NotFoundError, InvalidError):  # the prefix does not name a task
+        return None

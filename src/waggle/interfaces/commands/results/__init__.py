@@ -1,0 +1,15 @@
+"""Commands that publish, test, vote on, rank, approve and apply candidates.
+
+publish         `publish` and `checkpoint`
+check           `check`, which tests a candidate
+try_candidates  `try`, which runs candidates' applications
+vote            `vote`
+choose          `choose` and `ruling`
+show            `show`
+question        `question`, which breaks a tie
+approve         `approve` and `reject`
+apply           `diff` and `apply`
+review_diff     the changes to test files that `show` prints
+lookup          finds the candidate that an argument names
+output          result types and text for candidates and rankings
+"""

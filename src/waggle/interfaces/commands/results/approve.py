@@ -1,0 +1,343 @@
+"""The `approve` and `reject` commands, which record the operator's decisions on candidates."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Annotated
+
+import msgspec
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_count,
+    format_truncated_list,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.votes import candidates
+from waggle.core.votes.verdicts import Verdict
+from waggle.core.winners import leaderboard
+from waggle.core.winners.answer_states import record_states_after_write
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.operation import ReasonOpt, arg, operation
+from waggle.interfaces.commands.results import lookup
+from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
+from waggle.interfaces.commands.status_refresh import rebuild_queue_snapshot, refresh_snapshot
+from waggle.interfaces.commands.verdict_text import format_heading_with_reason
+from waggle.workqueue.decisions import last_shown
+from waggle.workqueue.decisions.answers import AnswerConsequences, find_consequences
+from waggle.workqueue.decisions.approvals import (
+    build_reoffers,
+    is_from_queue_worker,
+    list_held_tasks_now_done,
+    select_candidates_to_approve,
+)
+from waggle.workqueue.decisions.rulings import (
+    build_reopen_edits,
+    find_candidate_to_reject,
+    find_other_landed_candidate,
+    sign_rejection,
+    sign_ruling,
+)
+from waggle.workqueue.integration.model import describe_due_review
+from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.scheduling import status_cache
+
+if TYPE_CHECKING:
+    from waggle.workqueue.scheduling.snapshot import Snapshot
+
+TITLE_BYTES_MAX = 120
+DEPENDENT_TITLE_BYTES_MAX = 60
+
+
+class Decision(Model, frozen=True, kw_only=True):
+    """A candidate that was approved or rejected, and the effect on its task."""
+
+    candidate: str
+    task: str
+    title: str
+    agent: str
+    verdict: Verdict | None
+    state: str | None = None
+    """The task's current queue state; None if the candidate did not come from the queue."""
+    why: str = ""
+    waits_for: tuple[str, ...] = ()
+    landed: str | None = None
+    """Another candidate of the task that has landed, and stays until it is rejected."""
+    answer: AnswerConsequences | None = None
+    """What follows from the decision, if the task asks for an answer."""
+    due_review: str | None = None
+    """Another candidate of the task, which now waits for the reviewer."""
+
+
+def _build_decision_model(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
+    summary = lookup.load_candidate(context, candidate)
+    task = context.resolve_task(candidates.get_task_id(context.space.refresh_view(), candidate))
+    if task.body.wants_answer:
+        return Decision(
+            candidate=candidate,
+            task=task.id,
+            title=task.body.title,
+            agent=summary.name,
+            verdict=None,
+            answer=find_consequences(context.space, task),
+        )
+    queued = (
+        snapshot.tasks.get(task.id)
+        if snapshot and is_from_queue_worker(context.space, candidate)
+        else None
+    )
+    return Decision(
+        candidate=candidate,
+        task=task.id,
+        title=task.body.title,
+        agent=summary.name,
+        verdict=summary.verdict,
+        state=queued.state if queued else None,
+        why=queued.reason if queued else "",
+        waits_for=queued.waits_for if queued else (),
+        landed=find_other_landed_candidate(context.space, task.id, candidate),
+        due_review=snapshot.review_branch.due_reviews.get(task.id) if snapshot else None,
+    )
+
+
+def _format_consequences(result: AnswerConsequences, leader: str | None = None) -> Iterator[str]:
+    """Yield the task's answer, or else its `leader`, and then each affected dependent."""
+    if result.chosen:
+        yield f"  the task's chosen answer is {shorten_id(result.chosen)}"
+    elif leader:
+        name = shorten_id(leader)
+        yield f"  no answer is chosen; {name} now leads, and `waggle approve {name}` chooses it"
+    else:
+        yield "  no answer is left that can be chosen; `waggle status` shows what the task needs"
+    for titles, state in (
+        (result.outdated, "is out of date, and has to be done again with the chosen answer"),
+        (result.landed, "has already landed with an earlier answer; this does not revert it"),
+        (result.started, "has already started its effect with an earlier answer"),
+    ):
+        for task, title in titles.items():
+            quoted = quote_untrusted(title, DEPENDENT_TITLE_BYTES_MAX)
+            yield f"  task {shorten_id(task)} {quoted} {state}"
+
+
+def _format_decision(verb: str, decision: Decision) -> str:
+    task = f"task {shorten_id(decision.task)} {quote_untrusted(decision.title, TITLE_BYTES_MAX)}"
+    author = sanitize_line(decision.agent, 40)
+    return f"{verb} {shorten_id(decision.candidate)} (from {author}) for {task}"
+
+
+# --- approve -------------------------------------------------------------------------------------
+
+
+class Approvals(Ruled, frozen=True, kw_only=True):
+    """The approved candidates. The inherited fields describe the first one."""
+
+    approved: list[Decision]
+    released: list[str]
+    """Finished tasks that were held for this approval and are now on `waggle/next`."""
+    in_review: int = 0
+    """The number of candidates that still need approval."""
+    to_land: int = 0
+    """The number of candidates that `waggle land` would land now."""
+    onto: str = ""
+    """The branch to pass to `--onto`; empty if it is this clone's primary target."""
+
+
+def _format_approval(decision: Decision) -> Iterator[str]:
+    yield _format_decision("approved", decision)
+    if decision.answer:
+        yield from _format_consequences(decision.answer)
+    if decision.verdict and decision.verdict.is_review_owed:
+        yield "  the reviewer has not seen it; your approval replaces that review"
+    if decision.landed:
+        yield f"  {format_already_landed_warning(decision.landed)}"
+    if decision.state == "waiting" and decision.waits_for:
+        yield (
+            "  waiting for task "
+            f"{format_truncated_list([shorten_id(task) for task in decision.waits_for], 5)}"
+        )
+    elif decision.state not in {None, "done"}:
+        heading = f"  not ready to land; its task is {decision.state}"
+        yield from format_heading_with_reason(heading, decision.why)
+
+
+def _format_approvals(result: Approvals) -> Iterator[str]:
+    for decision in result.approved:
+        yield from _format_approval(decision)
+    if all(decision.state is None for decision in result.approved):
+        return
+    onto = format_onto_option(result.onto)
+    if result.released:
+        yield f"released {format_count(len(result.released), 'held dependent')}"
+    if result.in_review:
+        yield f"{format_count(result.in_review, 'candidate')} still in review: `waggle next{onto}`"
+    if result.to_land:
+        yield f"next: `waggle land{onto}` lands {format_count(result.to_land, 'candidate')}"
+
+
+@operation(
+    "approve",
+    example='waggle approve 8c1d22aa 3fa2b1c0 --reason "the new expectations are right"',
+    show=_format_approvals,
+    writes=True,
+    race_refusal="only the operator can approve candidates",
+)
+def approve(
+    context: Context,
+    result: Annotated[
+        tuple[str, ...],
+        arg("RESULT...", "candidate ids or agent names; a task id means its candidate in review"),
+    ],
+    *,
+    reason: ReasonOpt = "",
+) -> Approvals:
+    """Approve candidates that are waiting for review.
+
+    Only the operator can approve. Either all of the candidates are approved or none, and tasks that
+    were held for them are released. No agents or tests are run. Approving also undoes a rejection,
+    and offers a landed candidate again if its branch has lost it.
+    """
+    if not result:
+        raise WaggleError(
+            "usage",
+            "no candidate was specified",
+            "Run `waggle next` to see the candidates in review.",
+        )
+    key = context.load_operator_key()
+    chosen, snapshots = select_candidates_to_approve(
+        context.space,
+        map(context.resolve_task_or_candidate, result),
+        partial(rebuild_queue_snapshot, context),
+    )
+    bodies = [
+        sign_ruling(context.space, key, task, candidate, reason)
+        for task, candidate in chosen.items()
+    ]
+    before = next(iter(snapshots.values()), None)
+    written, _ = context.append(*bodies, *build_reoffers(chosen, snapshots))
+    record_states_after_write(context.space, chosen)
+    context.space.commit_journal()
+    for task, candidate in chosen.items():
+        last_shown.record_leader(context.space, context.agent, task, candidate)
+    after = refresh_snapshot(context, *chosen)
+    decisions = [_build_decision_model(context, candidate, after) for candidate in chosen.values()]
+    return Approvals(
+        ruling=written.id,
+        task=decisions[0].task,
+        title=decisions[0].title,
+        candidate=decisions[0].candidate,
+        landed=decisions[0].landed,
+        durable=Durable(frame=True),
+        approved=decisions,
+        released=list_held_tasks_now_done(before, after, chosen) if before and after else [],
+        in_review=sum(task.state == "review" for task in after.tasks.values()) if after else 0,
+        to_land=len(after.for_landing().branch.candidates) if after else 0,
+        onto=after.target.selector if after else "",
+    )
+
+
+# --- reject --------------------------------------------------------------------------------------
+
+
+class Rejected(Model, frozen=True, kw_only=True):
+    """The rejected candidates."""
+
+    results: list[str]
+    instead: dict[str, str | None]
+    """The new top candidate of each task; None if no candidate is left."""
+    landed: list[str] = msgspec.field(default_factory=list)
+    """Rejected candidates that have already landed. The next landing reverts them."""
+    durable: Durable = Durable()
+    rejected: list[Decision] = msgspec.field(default_factory=list)
+    onto: str = ""
+    """The branch to pass to `--onto`; empty if it is this clone's primary target."""
+    deployed: list[str] = msgspec.field(default_factory=list)
+    """A sentence for each effect that has run with a rejected change, or may have."""
+
+
+def _format_rejections(result: Rejected) -> Iterator[str]:
+    for decision in result.rejected:
+        yield _format_decision("rejected", decision)
+        if decision.answer:
+            yield from _format_consequences(decision.answer, result.instead[decision.task])
+        else:
+            yield f"  {_format_task_after_rejection(decision, result.instead)}"
+    if result.landed:
+        names = format_truncated_list(list(map(shorten_id, result.landed)), 3)
+        onto = format_onto_option(result.onto)
+        yield f"`waggle land{onto}` will revert {names} on the target branch"
+    yield from (sanitize_line(line, len(line)) for line in result.deployed)
+    yield f"to undo this: `waggle approve {shorten_id(result.results[0])}`"
+
+
+def _format_task_after_rejection(decision: Decision, instead: Mapping[str, str | None]) -> str:
+    """Describe what happens to the task of a rejected candidate."""
+    if decision.state == "failed":
+        edit = f"waggle task edit {shorten_id(decision.task)} --note TEXT"
+        return f"the task has no attempts left: `{edit}` allows new ones"
+    leader = instead[decision.task]
+    if decision.due_review:
+        return describe_due_review(decision.due_review)
+    if decision.state in {"ready", "running"} or (decision.state == "waiting" and not leader):
+        return "`waggle work` will retry the task, and its agent will be given your reason"
+    return f"{shorten_id(leader)} now ranks first" if leader else "no passing candidate is left"
+
+
+@operation(
+    "reject",
+    example='waggle reject 8c1d22aa --reason "ids must be text"',
+    show=_format_rejections,
+    writes=True,
+    race_refusal="only the operator can reject candidates",
+)
+def reject(
+    context: Context,
+    results: Annotated[
+        tuple[str, ...],
+        arg("RESULT...", "candidate ids; a task id means its queued or top-ranked candidate"),
+    ],
+    *,
+    reason: ReasonOpt,
+) -> Rejected:
+    """Reject candidates.
+
+    Only the operator can reject. The next best candidate takes over, or the task is retried.
+    """
+    from waggle.workqueue.effects.deployments import describe_deployments  # slow to load
+
+    space = context.space
+    key = context.load_operator_key()
+    if not results:
+        raise WaggleError(
+            "usage", "no candidate was specified", "Run `waggle choose` to see the candidates."
+        )
+    rejected = dict.fromkeys(
+        candidate or find_candidate_to_reject(space, task)
+        for task, candidate in map(context.resolve_task_or_candidate, results)
+    )
+    bodies = [sign_rejection(space, key, candidate, reason) for candidate in rejected]
+    task_ids = dict.fromkeys(body.task for body in bodies)
+    landed = {
+        status_cache.find_accepted_candidate(space.store_dir, task, landed=True)
+        for task in task_ids
+    }
+    context.append(*bodies, *build_reopen_edits(space, task_ids, rejected))
+    record_states_after_write(space, task_ids)
+    space.commit_journal()
+    snapshot = refresh_snapshot(context, *task_ids)
+    new_leaders = {}
+    for task in task_ids:
+        winner = leaderboard.rank_candidates(space, task).winner
+        new_leaders[task] = winner.id if winner else None
+    return Rejected(
+        results=list(rejected),
+        instead=new_leaders,
+        onto=snapshot.target.selector if snapshot else "",
+        landed=sorted(rejected.keys() & landed),
+        deployed=[line for body in bodies for line in describe_deployments(space, body.candidate)],
+        durable=Durable(frame=True),
+        rejected=[_build_decision_model(context, body.candidate, snapshot) for body in bodies],
+    )

@@ -1,0 +1,240 @@
+"""The `choose` and `ruling` commands, for comparing and deciding between candidates."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Annotated
+
+import msgspec
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import quote_untrusted, shorten_id, shorten_prose
+from waggle.core.log.format.entry import format_writer
+from waggle.core.state.tasks import Task
+from waggle.core.votes import candidates, votes
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.outcome import Outcome
+from waggle.core.winners import leaderboard
+from waggle.core.winners.answer_states import record_states_after_write
+from waggle.interfaces.commands.answers import (
+    build_task_answers,
+    list_untrusted_devices,
+    read_texts,
+)
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.operation import (
+    TASK,
+    Arg,
+    ReasonOpt,
+    TaskWithCandidatesArg,
+    Tool,
+    arg,
+    operation,
+    opt,
+)
+from waggle.interfaces.commands.results import output
+from waggle.interfaces.commands.shared_attempts import fetch_attempts
+from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.workqueue.decisions import last_shown
+from waggle.workqueue.decisions.answers import require_well_formed
+from waggle.workqueue.decisions.rulings import (
+    finalize_winner,
+    find_other_landed_candidate,
+    sign_ruling,
+)
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+
+def build_ranking_model(
+    context: Context, task: Task, outcome: Outcome, *, what_if: bool = False, top: int | None = None
+) -> output.Choice:
+    """Return the result model for `outcome`, limited to the first `top` ranks."""
+    winner = outcome.winner
+    places = [
+        output.PlaceShape(
+            rank=place.rank,
+            candidate=output.build_candidate_model(place.candidate),
+            by=place.by,
+            why=place.reason,
+        )
+        for place in outcome.places[: top or None]
+    ]
+    db = context.space.refresh_view()
+    downvotes = votes.list_rejections(db, winner.id) if winner else ()
+    ranked = [place.candidate for place in outcome.places]
+    answers = None
+    if task.body.wants_answer:
+        answers = build_task_answers(
+            context.space, task, outcome, top=top, render_command=context.render_command
+        )
+    return output.Choice(
+        task=task.id,
+        title=task.body.title,
+        status=outcome.status,
+        rule=outcome.rule,
+        what_if=what_if,
+        winner=output.build_candidate_model(winner) if winner else None,
+        rivals=[
+            place.candidate for place in places if winner is None or place.candidate.id != winner.id
+        ],
+        places=places,
+        why=[f"{place.by}: {place.why}" for place in places if place.why],
+        said=outcome.said,
+        disagreed=[
+            format_writer(voter, context.space.replica)
+            + (f": {shorten_prose(reason, output.QUOTE_BYTES_MAX)}" if reason else "")
+            for voter, reason in downvotes
+        ],
+        obeyed=output.find_sensitive_files(context, winner),
+        finding=outcome.finding,
+        queued=any(candidates.get_origin(db, place.candidate.id).worked for place in places),
+        answers=answers,
+        texts={} if answers else read_texts(context.space, ranked[: len(places)]),
+        untrusted=list(list_untrusted_devices(ranked)),
+    )
+
+
+@operation(
+    "choose",
+    example="waggle choose 3f2a91c4 --top 3",
+    show=output.format_ranking,
+    reads=True,
+    tool=Tool(
+        "Show the winner, why, and who disagreed.",
+        arguments=(TASK, Arg("rule", "try another rule"), Arg("top", "only the top N")),
+    ),
+    in_race="results",
+)
+def choose(
+    context: Context,
+    task: TaskWithCandidatesArg = None,
+    *,
+    rule: Annotated[str | None, opt("preview the ranking under a different rule", "RULE")] = None,
+    top: Annotated[int | None, opt("show only the top K candidates", "K", minimum=1)] = None,
+    final: Annotated[
+        bool,
+        opt(
+            "make the winner final on all devices (operator only; needs a ledger; the first call "
+            "wins)"
+        ),
+    ] = False,
+) -> output.Choice:
+    """Show the ranking of a task's candidates.
+
+    Explains why each candidate ranks where it does, and lists votes against the winner. For an
+    open task with several attempts, it first fetches the logs if you trust other devices.
+    """
+    resolved_task = context.resolve_task(task, with_candidates=True)
+    notes = fetch_attempts(context, resolved_task)
+    resolved_task = context.resolve_task(resolved_task.id)
+    outcome = leaderboard.rank_candidates(context.space, resolved_task.id, rule)
+    if final:
+        _record_final_ruling(context, resolved_task, outcome.winner)
+        outcome = leaderboard.rank_candidates(context.space, resolved_task.id)
+    choice = build_ranking_model(context, resolved_task, outcome, what_if=rule is not None, top=top)
+    if not resolved_task.visible and task is None:
+        remove = context.format_follow_up_command(f"task remove {shorten_id(resolved_task.id)}")
+        notes.append(f"an untrusted device removed this task; run `{remove}` to remove it here too")
+    if outcome.winner is not None and rule is None:
+        last_shown.record_leader(context.space, context.agent, resolved_task.id, outcome.winner.id)
+    if outcome.winner is not None and outcome.winner.checks.lacks_cheat_check:
+        check = context.render_command(f"waggle check {shorten_id(outcome.winner.id)}")
+        notes.append(f"run `{check}` to check the top candidate for code that subverts assertions")
+    return msgspec.structs.replace(choice, notes=notes)
+
+
+def _record_final_ruling(context: Context, task: Task, winner: BallotCandidate | None) -> None:
+    """Record a ruling for `winner`, or for the candidate that another device finalized first."""
+    if winner is None:
+        raise WaggleError(
+            "not_found", "there is no winner to finalize", "Run `waggle choose` to see why."
+        )
+    key = context.load_operator_key()
+    chosen = finalize_winner(context.space, task.id, winner.id)
+    record_ruling(context, key, task.id, chosen, "finalized for all devices")
+
+
+class Ruled(Model, frozen=True, kw_only=True):
+    """The recorded ruling."""
+
+    ruling: str
+    task: str
+    candidate: str | None
+    landed: str | None = None
+    """Another candidate of the task that has landed, and stays until it is rejected."""
+    durable: Durable = Durable()
+    title: str = ""
+    """The task's title."""
+
+
+def format_ruling(result: Ruled) -> Iterator[str]:
+    winner = shorten_id(result.candidate) if result.candidate else "none of the candidates"
+    yield f"ruled for {winner}; this overrides the ranking"
+    yield f"this decides task {shorten_id(result.task)} {quote_untrusted(result.title, 120)}"
+    if result.landed:
+        yield format_already_landed_warning(result.landed)
+
+
+def format_already_landed_warning(candidate: str) -> str:
+    """Explain that a ruling does not remove a `candidate` that has already landed."""
+    name = shorten_id(candidate)
+    return f"{name} has already landed; to revert it, run `waggle reject {name} --reason TEXT`"
+
+
+@operation(
+    "ruling",
+    example='waggle ruling 3f2a91c4 8c1d22aa --reason "the only one that keeps the API"',
+    show=format_ruling,
+    writes=True,
+    race_refusal="only the operator can make rulings",
+)
+def ruling(
+    context: Context,
+    task: Annotated[str, arg("TASK", "the task id")],
+    candidate: Annotated[str, arg("CANDIDATE", "the winning candidate, or `none`")],
+    *,
+    reason: ReasonOpt = "",
+) -> Ruled:
+    """Pick a task's winner, overriding the ranking.
+
+    Only the operator can do this. The ruling is signed with your key.
+    """
+    key = context.load_operator_key()
+    resolved_task = context.resolve_task(task)
+    chosen = None if candidate == "none" else context.resolve_candidate(candidate, resolved_task.id)
+    if (
+        chosen is not None
+        and candidates.get_task_id(context.space.refresh_view(), chosen) != resolved_task.id
+    ):
+        raise WaggleError(
+            "invalid", "that candidate is not one of this task's", "See `waggle show TASK`."
+        )
+    ruled = record_ruling(context, key, resolved_task.id, chosen, reason)
+    if ruled.candidate is not None:
+        last_shown.record_leader(context.space, context.agent, ruled.task, ruled.candidate)
+    return ruled
+
+
+def record_ruling(
+    context: Context, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
+) -> Ruled:
+    """Sign and append a ruling for `candidate`, or for none if it is None."""
+    leaderboard.require_current_text(context.space, task, candidate or "", "no ruling was made")
+    if candidate:
+        require_well_formed(context.space, candidate, "No ruling was made.")
+    written, body = context.append(sign_ruling(context.space, key, task, candidate, reason))
+    record_states_after_write(context.space, [task])
+    context.space.commit_journal()
+    landed = find_other_landed_candidate(context.space, task, body.candidate)
+    refresh_snapshot(context, task)
+    return Ruled(
+        ruling=written.id,
+        task=body.task,
+        title=context.resolve_task(body.task).body.title,
+        candidate=body.candidate,
+        landed=landed,
+        durable=Durable(frame=True),
+    )

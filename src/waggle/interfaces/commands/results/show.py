@@ -1,0 +1,360 @@
+"""The `show` command, which gives the details of a task or candidate."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Iterator
+from typing import Annotated, TypedDict
+
+import msgspec
+
+from waggle.agents.records.agent_questions import QUESTION_NOTE_PREFIX, list_questions
+from waggle.agents.records.remarks import format_location, list_review_comments
+from waggle.agents.records.runs import Run, RunStatus, list_latest_checkpoints, list_runs
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_timestamp,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+    shorten_prose,
+)
+from waggle.core.events import format_run_status
+from waggle.core.log.format.entry import format_writer
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import Task
+from waggle.core.votes.findings import RankingFinding
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands.answer_text import (
+    DETAILED,
+    WHOLE,
+    AnswerLimits,
+    TaskAnswers,
+    format_answers,
+    format_text,
+)
+from waggle.interfaces.commands.answers import build_task_answers, read_texts
+from waggle.interfaces.commands.briefing_lines import format_briefing
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.forge_links import ForgeLinks, format_links, read_forge_links
+from waggle.interfaces.commands.operation import (
+    Arg,
+    Tool,
+    arg,
+    operation,
+    opt,
+)
+from waggle.interfaces.commands.results import output
+from waggle.interfaces.commands.results.review_diff import format_review_diff
+from waggle.interfaces.commands.verdict_text import format_finding
+from waggle.isolation.worktree.diff import SensitiveFile
+from waggle.workqueue.decisions.review_diffs import ReviewDiff, list_review_diffs
+from waggle.workqueue.scheduling import status_cache
+
+MAX_CANDIDATES_SCANNED = 20
+"""How many candidates are scanned for sensitive files. Each scan runs git."""
+ANSWER_BYTES_SHOWN = 80
+
+
+class CheckpointShape(Model, frozen=True, kw_only=True):
+    """The latest checkpoint of a run."""
+
+    run: str
+    commit: str
+    n: int
+    size: int
+
+
+class ShownRun(TypedDict):
+    """The outcome of one run, as a plain dictionary."""
+
+    slot: int
+    agent: str
+    status: RunStatus
+    exit: int | None
+    duration_ms: int
+    candidate: str | None
+    note: str
+    log: str | None
+    answer: str | None
+    """The answer to the question that the agent asked, if it has one."""
+
+
+def format_run_note(run: ShownRun) -> str:
+    """Return the note of `run`, with the answer in place of a question that was answered."""
+    if run["answer"] is None:
+        return run["note"]
+    answered = f"its question was answered: {quote_untrusted(run['answer'], ANSWER_BYTES_SHOWN)}"
+    return "\n".join(
+        answered if line.startswith(QUESTION_NOTE_PREFIX) else line
+        for line in run["note"].splitlines()
+    )
+
+
+class ReviewCommentShape(Model, frozen=True, kw_only=True):
+    """A review comment that sent a candidate back to its agent."""
+
+    id: str
+    candidate: str
+    by: str
+    text: str
+    path: str | None
+    """The file that the comment refers to; None for the whole candidate."""
+    line: int | None
+    at: str
+
+
+MadeRemark = ReviewCommentShape  # the released name
+
+
+class Shown(Model, frozen=True, kw_only=True):
+    """A task with its candidates and runs."""
+
+    task: str
+    title: str
+    prompt: str
+    base: str | None
+    candidates: list[output.CandidateShape]
+    runs: list[ShownRun]
+    checkpoints: list[CheckpointShape]
+    failures: list[output.FailedCheck] = msgspec.field(default_factory=list)
+    """The output of failed tests."""
+    obeyed: dict[str, list[SensitiveFile]] = msgspec.field(default_factory=dict)
+    """For each candidate, the changed files that the user's tools would load or run."""
+    remarks: list[ReviewCommentShape] = msgspec.field(default_factory=list)
+    """Review comments on the task's candidates, oldest first."""
+    in_review: list[ReviewDiff] = msgspec.field(default_factory=list)
+    """The candidates that wait for approval, with their changes to test files."""
+    review_reason: str = ""
+    """Why the queue holds a candidate of this task in review."""
+    forge: ForgeLinks | None = None
+    """The task's issue and pull request. A blind review omits them."""
+    finding: RankingFinding = RankingFinding()
+    """What the task's candidates show about each other. A blind review omits it."""
+    answers: TaskAnswers | None = None
+    """The texts and the votes on them, if the task asks for an answer."""
+    texts: dict[str, str] = msgspec.field(default_factory=dict)
+    """For any other task, the text of each candidate that is one."""
+
+
+def _choose_limits(result: Shown) -> AnswerLimits:
+    return WHOLE if len(result.candidates) == 1 else DETAILED
+
+
+def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterator[str]:
+    author = sanitize_line(candidate.author or "(hidden)", 40)
+    yield f"  {shorten_id(candidate.id)}  {author:<20} {candidate.tested}"
+    text = result.texts.get(candidate.id, "")
+    lines_max = _choose_limits(result).first_lines
+    for line in format_text(candidate.id, text, lines_max, blind=candidate.author is None):
+        yield f"    {line}"
+    yield from (f"      {line}" for line in format_briefing(candidate.briefing))
+    verdict = candidate.verdict
+    is_answered = any(run["candidate"] == candidate.id and run["answer"] for run in result.runs)
+    if verdict and verdict.kind == "needs_input" and is_answered:
+        yield "      unfinished: its agent stopped to ask a question, which was answered"
+    else:
+        lines = output.format_candidate_verdict(candidate, brief=False)
+        yield from (f"      {line}" for line in lines)
+    if candidate.summary:
+        yield f"      {quote_untrusted(candidate.summary, output.QUOTE_BYTES_MAX)}"
+    for comment in (comment for comment in result.remarks if comment.candidate == candidate.id):
+        place = (
+            f" at {sanitize_line(format_location(comment.path, comment.line))}"
+            if comment.path
+            else ""
+        )
+        yield (
+            f"      {comment.by} commented{place}: "
+            f"{quote_untrusted(comment.text, output.QUOTE_BYTES_MAX)}"
+        )
+    yield from (f"      ! {sanitize_line(flag)}" for flag in candidate.flags)
+    yield from (f"      {line}" for line in output.format_reverted_files(candidate))
+    yield from (f"      {line}" for line in output.format_denied_hosts(candidate))
+    yield from (
+        f"      {line}"
+        for line in output.format_sensitive_files(result.obeyed.get(candidate.id, ()))
+    )
+    failed = [failure for failure in result.failures if failure.candidate == candidate.id]
+    if verdict and verdict.already_failing and verdict.kind != "failed":
+        failed = []  # The verdict already names these tests, and they do not count against it.
+    named = verdict.failing_tests if verdict else ()
+    yield from output.format_failed_checks(failed, "      ", already_named=named)
+    for diff in (diff for diff in result.in_review if diff.candidate == candidate.id):
+        yield from (f"      {line}" for line in format_review_diff(diff))
+
+
+def _format_task_details(result: Shown) -> Iterator[str]:
+    yield f"task {shorten_id(result.task)}  {sanitize_line(result.title)}"
+    yield from format_links(result.forge)
+    description = f"{result.prompt}\n".removeprefix(f"{result.title}\n").strip("\n")
+    yield from (f"  {sanitize_line(line)}" for line in description.splitlines()[:20])
+    reasons = {candidate.verdict.reason for candidate in result.candidates if candidate.verdict}
+    if result.review_reason and result.review_reason not in reasons:
+        yield f"in review: {sanitize_line(result.review_reason, 2000)}"
+    yield from format_finding(result.finding, above=result.review_reason, brief=False)
+    if result.answers:
+        yield from format_answers(result.answers, _choose_limits(result))
+    else:
+        for candidate in result.candidates:
+            yield from _format_candidate(result, candidate)
+    for run in result.runs:
+        text = format_run_note(run)
+        repeats_verdict = text.partition("\n")[0] in reasons
+        note = f": {shorten_prose(text, 120)}" if text and not repeats_verdict else ""
+        status = format_run_status(str(run["status"]), wants_answer=bool(result.answers))
+        yield f"  run {run['slot']}  {run['agent']:<20} {status}{note}"
+        if run["log"]:
+            yield f"      output: {run['log']}"
+    for checkpoint in result.checkpoints:
+        yield (
+            f"  checkpoint {checkpoint.n} of {checkpoint.run}: {checkpoint.size} bytes, "
+            f"commit {checkpoint.commit[:12]}"
+        )
+
+
+@operation(
+    "show",
+    example="waggle show 3f2a91c4 --blind",
+    show=_format_task_details,
+    reads=True,
+    tool=Tool(
+        "List a task's candidates without authors, models or votes.",
+        arguments=(Arg("id", "task or candidate id; default your newest with candidates"),),
+        name="candidates",
+        fixed=(("blind", True),),
+        hidden=(
+            "runs",
+            "checkpoints",
+            "failures",
+            "remarks",
+            "in_review",
+            "review_reason",
+            "forge",
+        ),
+        depth=1,
+    ),
+    in_race="results",
+)
+def show(
+    context: Context,
+    id_: Annotated[
+        str | None,
+        arg(
+            "[TASK|CANDIDATE]",
+            "a task, candidate or agent name (default: your newest task with candidates)",
+        ),
+    ] = None,
+    *,
+    blind: Annotated[
+        bool, opt("hide authors, their summaries and votes, for an unbiased review")
+    ] = False,
+) -> Shown:
+    """Show details of a task or candidate.
+
+    For a task, lists its candidates, runs and checkpoints.
+    """
+    task, candidate_id = context.resolve_task_or_candidate(id_, newest=True)
+    return _build_task_details(context, task, candidate_id, blind=blind)
+
+
+def _build_task_details(
+    context: Context, task: Task, candidate_id: str | None, *, blind: bool
+) -> Shown:
+    db = context.space.refresh_view()
+    all_candidates = leaderboard.load_ballot(context.space, task.id).candidates
+    selected = [entry for entry in all_candidates if candidate_id in (None, entry.id)]
+    # Runs and checkpoints would reveal agent names.
+    task_runs, task_checkpoints = (
+        ([], []) if blind else (list_runs(db, task.id), list_latest_checkpoints(db, task.id))
+    )
+    local_runs = list_runs(db, task.id, context.space.replica)
+    logs = {run.slot: context.space.get_run_path(task.id, f"{run.label}.log") for run in local_runs}
+    answers = _find_answers_by_run(context, task.id)
+    queue_task = status_cache.find_task(context.space.store_dir, task.id)
+    in_review = (
+        [] if blind else list_review_diffs(context.space, context.repository, selected, queue_task)
+    )
+    task_answers = None
+    if task.body.wants_answer:
+        task_answers = build_task_answers(context.space, task, only=candidate_id, blind=blind)
+    return Shown(
+        task=task.id,
+        title=task.body.title,
+        prompt=task.prompt,
+        base=task.body.base,
+        candidates=[output.build_candidate_model(entry, blind=blind) for entry in selected],
+        runs=[
+            _build_run_details(
+                run, logs.get(run.slot) if run in local_runs else None, answers.get(run)
+            )
+            for run in task_runs
+        ],
+        checkpoints=[
+            CheckpointShape(run=entry.run, commit=entry.commit, n=entry.n, size=entry.size)
+            for entry in task_checkpoints
+        ],
+        failures=[]
+        if blind
+        else output.list_failed_checks(
+            context, task.id, [entry.id for entry in selected if entry.checks.failed]
+        ),
+        obeyed={
+            entry.id: sensitive_files
+            for entry in selected[:MAX_CANDIDATES_SCANNED]
+            if (sensitive_files := output.find_sensitive_files(context, entry))
+        },
+        remarks=[]
+        if blind
+        else _list_review_comments(context, task, {entry.id for entry in selected}),
+        in_review=in_review,
+        review_reason=queue_task.why
+        if in_review and queue_task and queue_task.state == "review"
+        else "",
+        forge=None if blind else read_forge_links(context.space).get(task.id),
+        finding=RankingFinding() if blind else leaderboard.load_finding(context.space, task.id),
+        answers=task_answers,
+        texts={} if task_answers else read_texts(context.space, selected),
+    )
+
+
+def _list_review_comments(
+    context: Context, task: Task, candidate_ids: Collection[str]
+) -> list[ReviewCommentShape]:
+    return [
+        ReviewCommentShape(
+            id=comment.id,
+            candidate=comment.candidate,
+            by=format_writer(comment.by, context.space.replica),
+            text=comment.text,
+            path=comment.path,
+            line=comment.line,
+            at=format_timestamp(comment.at),
+        )
+        for comment in list_review_comments(context.space.refresh_view(), task.id)
+        if comment.candidate in candidate_ids
+    ]
+
+
+def _find_answers_by_run(context: Context, task: str) -> dict[Run, str | None]:
+    db = context.space.refresh_view()
+    return {
+        run: question.answer
+        for question in list_questions(db, get_trusted_replicas(db, context.space.replica), task)
+        for run in list_runs(db, task, question.replica)
+        if run.slot == question.slot
+    }
+
+
+def _build_run_details(run: Run, log: str | None, answer: str | None) -> ShownRun:
+    return {
+        "slot": run.slot,
+        "agent": run.name,
+        "status": run.status or "unfinished",
+        "exit": run.exit,
+        "duration_ms": run.duration_ms,
+        "candidate": run.candidate,
+        "note": run.note,
+        "log": log if log and os.path.exists(log) else None,
+        "answer": answer,
+    }

@@ -1,0 +1,95 @@
+"""The `vote` command, which records a reviewer's score for a candidate."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import shorten_id
+from waggle.core.state.tasks import list_tasks_by_id
+from waggle.core.votes.candidates import get_task_id
+from waggle.core.votes.votes import Vote
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
+
+
+class Voted(Model, frozen=True, kw_only=True):
+    """The recorded vote."""
+
+    vote: str
+    candidate: str
+    score: int
+    durable: Durable = Durable()
+
+
+def _resolve_score(score: int | None, *, up: bool | None, down: bool | None) -> int:
+    """Return the one score that the options specify (`up=False` means down); raise `usage`."""
+    flag_scores = {
+        100 * is_up for is_up in (up, None if down is None else not down) if is_up is not None
+    }
+    scores = flag_scores if score is None else flag_scores | {score}
+    if len(scores) != 1:
+        raise WaggleError(
+            "usage",
+            "specify exactly one of --up, --down and --score 0..100",
+            "For example: `waggle vote CANDIDATE --up`.",
+        )
+    return scores.pop()
+
+
+def _format_vote(result: Voted) -> Iterator[str]:
+    yield (
+        f"vote {shorten_id(result.vote)}: {result.score} for candidate "
+        f"{shorten_id(result.candidate)}"
+    )
+
+
+@operation(
+    "vote",
+    example='waggle vote 8c1d22aa --up --reason "reads well, handles the empty file"',
+    show=_format_vote,
+    writes=True,
+    tool=Tool(
+        "Vote on a candidate. Only your last vote counts, and never on your own.",
+        arguments=(
+            CANDIDATE,
+            Arg("score", "0 reject to 100 approve", required=True),
+            Arg("reason", "why"),
+            Arg("blind", "you have not seen author, model or votes"),
+        ),
+    ),
+    in_race="results",
+)
+def vote(
+    context: Context,
+    candidate: CandidateArg,
+    *,
+    up: Annotated[bool | None, opt("vote for the candidate (a score of 100)")] = None,
+    down: Annotated[bool | None, opt("vote against the candidate (a score of 0)")] = None,
+    score: Annotated[int | None, opt("a score from 0 to 100", "N", minimum=0, maximum=100)] = None,
+    reason: Annotated[str | None, opt("the reason for your vote", "TEXT")] = None,
+    blind: Annotated[
+        bool, opt("declare that you have not seen the author, model or other votes")
+    ] = False,
+) -> Voted:
+    """Vote on a candidate.
+
+    Only your most recent vote counts. Votes on your own candidate are ignored.
+    """
+    body = Vote(
+        score=_resolve_score(score, up=up, down=down),
+        candidate=context.resolve_candidate(candidate, newest=True),
+        reason=reason,
+        blind=blind,
+        raced=context.is_authenticated,
+    )
+    written, body = context.append(body)
+    db = context.space.refresh_view()
+    task = get_task_id(db, body.candidate)
+    if any(item.body.wants_answer for item in list_tasks_by_id(db, [task])):
+        from waggle.core.winners.answer_states import record_state_after_evidence  # slow to import
+
+        record_state_after_evidence(context.space, task)
+    return Voted(vote=written.id, candidate=body.candidate, score=body.score)

@@ -1,0 +1,71 @@
+"""Exchanges logs for tasks that involve several devices, while no worker here does so."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from waggle.base.errors import WaggleError
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import Task
+from waggle.interfaces.commands.context import Context
+
+if TYPE_CHECKING:
+    from waggle.core.sync.git_sync import GitSync
+
+TIMEOUT_S = 10.0
+
+
+def _involves_other_devices(context: Context, task: Task) -> bool:
+    if context.in_race or task.body.attempts <= 1 or task.state != "open":
+        return False
+    return _trusts_other_devices(context)
+
+
+def _trusts_other_devices(context: Context) -> bool:
+    return len(get_trusted_replicas(context.space.refresh_view(), context.space.replica)) > 1
+
+
+def _prepare_sync(context: Context) -> GitSync:
+    from waggle.base.git.transport import Transport  # these are slow to load
+    from waggle.core.sync.git_sync import GitSync
+
+    transport = Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
+    context.register_stop(transport.cancel)
+    return GitSync(context.space, transport, hidden=context.space.get_distrusted_replicas())
+
+
+def send_task(context: Context, task: Task) -> None:
+    """Send a new task with several attempts, so that any device's worker can be the first."""
+    if not _involves_other_devices(context, task):
+        return
+    from waggle.isolation.worktree.lfs_upload import upload_candidate_content  # slow to load
+
+    remotes = context.space.list_log_remotes()
+    try:
+        upload_candidate_content(context.space, remotes, TIMEOUT_S)  # before the log points to it
+        report = _prepare_sync(context).send(remotes)
+        reasons = [remote.trouble.text for remote in report.remotes if remote.trouble]
+    except WaggleError as error:
+        reasons = [error.message]
+    for reason in reasons:
+        context.emit("warning", f"the task was added but not sent ({reason}); run `waggle sync`")
+
+
+def fetch_attempts(context: Context, task: Task) -> list[str]:
+    """Fetch the logs if another device may have decided `task`; return notes on failures."""
+    if not _involves_other_devices(context, task):
+        return []
+    return [f"other devices' attempts may be missing: {reason}" for reason in fetch_logs(context)]
+
+
+def fetch_logs(context: Context) -> list[str]:
+    """Fetch the logs if this device trusts others, and return what went wrong."""
+    if not _trusts_other_devices(context):
+        return []
+    try:
+        report = _prepare_sync(context).receive(context.space.list_log_remotes())
+    except WaggleError as error:
+        if error.code == "interrupted":
+            raise
+        return [error.message]
+    return [f"a fetch failed ({item.trouble.kind})" for item in report.remotes if item.trouble]

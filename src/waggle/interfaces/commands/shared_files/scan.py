@@ -1,0 +1,52 @@
+"""Scans shared files from a command, so that they stay in sync without the sync daemon."""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+import time
+from typing import TYPE_CHECKING
+
+from waggle.base.errors import WaggleError
+from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
+
+if TYPE_CHECKING:
+    from waggle.core.files.synchronizer import FileSynchronizer
+
+DATABASE_FILE = "files.db"
+"""Copied from the shared_files package, which most commands do not import."""
+SETTLE_TIMEOUT_S = 3.0
+"""The longest that a command waits for a recently written file to stop changing."""
+_POLL_INTERVAL_S = 0.1
+
+
+def sync_shared_files(context: Context, *, wait_until_stable: bool = False) -> None:
+    """Save local edits to shared files and write incoming ones, if any files are shared.
+
+    If the sync daemon is running, it does this instead. `wait_until_stable` waits for files that
+    were just written. Errors become warnings and do not fail the command.
+    """
+    if context.in_race or context.space_name != DEFAULT_SPACE:
+        return
+    if not os.path.exists(os.path.join(context.repository.store_dir, DATABASE_FILE)):
+        return
+    from waggle.core.files.watcher import open_synchronizer
+
+    try:
+        with open_synchronizer(context.space, long_running=False) as sharer:
+            scan_shared_files(context, sharer, wait_until_stable=wait_until_stable)
+    except (WaggleError, OSError, sqlite3.Error) as error:
+        if not isinstance(error, WaggleError) or error.code != "busy":
+            context.emit("warning", f"shared files were not updated: {error}")
+
+
+def scan_shared_files(
+    context: Context, sharer: FileSynchronizer, *, wait_until_stable: bool
+) -> None:
+    """Scan all shared files once, or repeatedly until they stop changing."""
+    for _ in range(int(SETTLE_TIMEOUT_S / _POLL_INTERVAL_S) if wait_until_stable else 1):
+        sharer.reader.scan_for_changes(sharer.store.list_shared_paths())
+        sharer.sync_files(context.runtime.now_ms() / 1000)
+        if not (wait_until_stable and sharer.is_unsettled):
+            return
+        time.sleep(_POLL_INTERVAL_S)

@@ -1,0 +1,58 @@
+"""The part of `status` that says which agent each assigned task waits for."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.effect_tasks import list_current_reports
+from waggle.core.state.task_lists import list_unstarted_assigned_tasks
+from waggle.workqueue.scheduling import status_cache
+
+ASSIGNMENTS_SHOWN_MAX = 3
+_STATES_THAT_NEED_A_PERSON = frozenset({"review", "needs_input", "failed", "stopped"})
+
+
+class Assignment(Model, frozen=True, kw_only=True):
+    """A task that waits for the agent that it is assigned to."""
+
+    task: str
+    title: str
+    assignee: str
+    blockers: int
+    """The number of its dependencies that must finish first."""
+
+
+def list_assignments(space: LocalSpace) -> tuple[Assignment, ...]:
+    """Return the tasks that wait for their assignees, starting with those that are not blocked."""
+    tasks = list_unstarted_assigned_tasks(space.refresh_view(), space.runtime.now_ms())
+    if not tasks:
+        return ()
+    reported_elsewhere = {
+        task
+        for task, cached in status_cache.load_tasks(space.store_dir).items()
+        if cached.notice or cached.state in _STATES_THAT_NEED_A_PERSON
+    }
+    effect_reports = list_current_reports(space.refresh_view(), space.replica)
+    reported_elsewhere.update(report.body.task for report in effect_reports)
+    return tuple(
+        Assignment(
+            task=task.id, title=task.body.title, assignee=task.body.assignee, blockers=task.blockers
+        )
+        for task in sorted(tasks, key=lambda task: task.blockers > 0)
+        if task.id not in reported_elsewhere and not task.body.step
+    )
+
+
+def format_assignments(assignments: Sequence[Assignment]) -> Iterator[str]:
+    for assignment in assignments[:ASSIGNMENTS_SHOWN_MAX]:
+        yield f"assigned task {shorten_id(assignment.task)} {sanitize_line(assignment.title, 50)}"
+        name = sanitize_line(assignment.assignee, 40)
+        if assignment.blockers:
+            yield f"  waits for {format_count(assignment.blockers, 'task')}, and then for {name}"
+        else:
+            yield f"  waits for an agent or effect named {name}"
+    if len(assignments) > ASSIGNMENTS_SHOWN_MAX:
+        yield f"… {len(assignments) - ASSIGNMENTS_SHOWN_MAX} more assigned: `waggle task list`"

@@ -1,0 +1,24 @@
+"""The questions of racing agents, for `status`. Those of the queue are in its snapshot."""
+
+from __future__ import annotations
+
+from waggle.agents.races.undecided import filter_race_questions
+from waggle.agents.records.agent_questions import list_questions
+from waggle.base.utils.grouping import group_pairs
+from waggle.core.state import task_lists
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.worker.summary import WaitingTask
+
+
+def list_tasks_awaiting_answer(context: Context) -> list[WaitingTask]:
+    """Return the open tasks whose local race waits for an answer; `why` is the question."""
+    db = context.space.refresh_view()
+    unanswered = [
+        entry for entry in list_questions(db, [context.space.replica]) if entry.answer is None
+    ]
+    raced = filter_race_questions(context.space, unanswered)
+    texts = group_pairs((question.task, question.text) for question in raced)
+    return [
+        WaitingTask(task=task, title=title, why="\n\n".join(dict.fromkeys(texts[task])))
+        for task, title in task_lists.read_open_titles(db, texts).items()
+    ]

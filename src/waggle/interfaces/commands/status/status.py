@@ -1,0 +1,593 @@
+"""The `status` command, which summarizes this replica on one screen of 24 by 100 characters.
+
+It shows what needs the user, what is running and what would land, each with the command that shows
+more. `--verbose` adds where the log's entries are stored.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+import msgspec
+
+from waggle.agents.races.running import RunningAgent, format_running_details, list_running_agents
+from waggle.agents.races.undecided import list_open_races
+from waggle.base.errors import WaggleError
+from waggle.base.git.private_refs import get_private_ref_patterns, select_private_refs
+from waggle.base.utils.debug import is_debug_enabled
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_count,
+    format_epoch_ms,
+    sanitize_line,
+    shorten_id,
+    shorten_prose,
+)
+from waggle.core.log.journal.wakeup import is_daemon_running
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.facts import FACTS
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.retirement import get_retired_replicas
+from waggle.core.state.start_gate import find_start_block
+from waggle.core.state.task_entries import State
+from waggle.core.state.task_lists import Counts, count_tasks_by_state
+from waggle.core.state.tasks import read_task_fields
+from waggle.core.sync.replication_status import (
+    Part,
+    compute_replication_ranges,
+    load_acknowledgements,
+    load_remote_statuses,
+)
+from waggle.core.votes.briefing_text import sort_riskiest_first
+from waggle.core.votes.candidates import exist_for_task, get_origin
+from waggle.core.votes.verdicts import Verdict
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands.answer_status import list_latest_answers
+from waggle.interfaces.commands.answer_text import (
+    BRIEF,
+    TaskAnswers,
+    format_answered_task,
+    format_next_step,
+    format_task_heading,
+)
+from waggle.interfaces.commands.briefing_lines import format_briefing
+from waggle.interfaces.commands.chain_status import ChainSummary, format_chains, list_chains
+from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
+from waggle.interfaces.commands.effect_status import (
+    EffectTask,
+    format_effect_tasks,
+    list_effect_tasks,
+)
+from waggle.interfaces.commands.forge_links import (
+    LinkedTask,
+    format_linked_tasks,
+    list_active_linked_tasks,
+)
+from waggle.interfaces.commands.landing.untrusted import (
+    count_untrusted_candidates,
+    format_untrusted_candidates,
+)
+from waggle.interfaces.commands.members.output import list_agents
+from waggle.interfaces.commands.operation import operation
+from waggle.interfaces.commands.queue_notices import (
+    UPGRADE_STEP,
+    QueueNotice,
+    describe_older_devices,
+    format_notices,
+    format_other_targets,
+    list_older_devices,
+    load_cached_notices,
+)
+from waggle.interfaces.commands.shared_files.scan import sync_shared_files
+from waggle.interfaces.commands.status.assignments import (
+    Assignment,
+    format_assignments,
+    list_assignments,
+)
+from waggle.interfaces.commands.status.overview import (
+    RECENT_CANDIDATES,
+    count_open_candidates_and_tasks,
+    count_race_tasks,
+    list_unvoted_candidates,
+)
+from waggle.interfaces.commands.status.race_questions import list_tasks_awaiting_answer
+from waggle.interfaces.commands.status_refresh import refresh_rewritten_targets
+from waggle.interfaces.commands.verdict_text import format_choices, format_finding, format_label
+from waggle.interfaces.commands.worker.summary import (
+    TITLE_CHARS_MAX,
+    QueueSummary,
+    WaitingTask,
+    build_queue_summary,
+    format_landing,
+    format_pending_decisions,
+    format_questions,
+    format_queue_summary,
+)
+from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
+from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice, load_host_notices
+
+LINES = 24
+ITEMS_PER_SCREEN = 9
+"""How many changes and pull requests, of two lines each, fit beside the other lines."""
+COLUMNS = 80
+ROWS_MAX = 3
+"""How many remotes, and how many ranges of entries, the text output shows."""
+RUNNING_MAX = 10
+HOST_LINES_MAX = 6
+
+
+class RemoteShape(Model, frozen=True, kw_only=True):
+    """A remote's state as of the last sync."""
+
+    name: str
+    own: int
+    """The last seq of this replica's log that it has."""
+    takes: bool
+    """Whether logs are pushed to it. They are not if git pushes to another URL."""
+    logs: int
+    """The number of logs that it has."""
+    synced: str | None
+    """The time of the last fully successful sync."""
+    trouble: str | None
+    """The kind of failure in the last attempt, if any."""
+
+
+class CandidateCount(Model, frozen=True, kw_only=True):
+    """Counts of pending candidates among the most recent ones."""
+
+    unvoted: int
+    """Other agents' candidates that the caller has not voted on."""
+    open: int
+    """Candidates of open tasks without a ruling."""
+    tasks: int
+    """The number of those tasks."""
+    older: bool
+    """Whether there are older candidates that were not counted."""
+
+
+class LatestRace(Model, frozen=True, kw_only=True):
+    """The newest task that has candidates, and its outcome."""
+
+    task: str
+    title: str
+    state: State
+    """The task's state."""
+    leads: str | None
+    """The author of the top candidate."""
+    taken: str | None
+    """The author of the candidate that completed the task, through `apply` or manually."""
+    verdict: Verdict | None = None
+    """The verdict of the accepted candidate, or else of the top one."""
+    approved: bool = False
+    """Whether the operator approved that candidate."""
+    queued: bool = False
+    """Whether its candidates came from the queue."""
+
+
+class StatusShape(Model, frozen=True, kw_only=True):
+    """A summary of this replica."""
+
+    replica: str
+    space: str
+    entries: int
+    """The number of entries in this replica's log."""
+    unsealed: int
+    """How many of them are not committed to git yet. They are durable in the journal."""
+    admitted: dict[str, int]
+    """The number of accepted entries in each log."""
+    node: bool
+    """Whether the sync daemon is running."""
+    remotes: list[RemoteShape]
+    replicas: dict[str, int]
+    """The last seq of this log that each other replica's sync daemon has acknowledged."""
+    spread: list[Part]
+    held_back: dict[str, int]
+    """The number of entries in each log that are verified but not accepted (yet)."""
+    tasks: Counts
+    candidates: CandidateCount
+    fact_conflicts: int
+    agents: dict[str, int]
+    """The number of agents that are `alive`, `suspect`, `lapsed` or `left`."""
+    held: int
+    """Entries quarantined as possible secrets."""
+    unpushed: int
+    """Candidates whose files are not sent until their base commits are pushed."""
+    refused: int
+    """Logs that partly failed verification."""
+    race: LatestRace | None = None
+    work: QueueSummary | None = None
+    """The state of the queue, if `waggle work` has run here."""
+    race_questions: tuple[WaitingTask, ...] = ()
+    """Tasks whose race has an unanswered question from an agent; `why` is the question."""
+    forge: tuple[LinkedTask, ...] = ()
+    """The unfinished tasks that have an issue or a pull request."""
+    retired: int = 0
+    """The number of other devices in `admitted` that are retired."""
+    untrusted: dict[str, int] = msgspec.field(default_factory=dict)
+    """The number of passing candidates that are ignored, by the untrusted device that made them."""
+    race_counts: dict[str, int] = msgspec.field(default_factory=dict)
+    """How many of the `claimed` and `done` tasks in `tasks` belong to races."""
+    has_remote: bool = True
+    """Whether there is a remote to sync with, even if it was never used."""
+    open_races: tuple[WaitingTask, ...] = ()
+    """The finished races with several candidates of which none was taken, the riskiest first."""
+    running: tuple[RunningAgent, ...] = ()
+    """The attempts in progress, on this device and on others."""
+    notices: tuple[QueueNotice, ...] = ()
+    """The tasks that do not start or land until a person acts."""
+    assignments: tuple[Assignment, ...] = ()
+    """The tasks that wait for their assignees."""
+    other_targets: dict[str, int] = msgspec.field(default_factory=dict)
+    """The number of tasks that have yet to land on each other branch."""
+    older_devices: tuple[str, ...] = ()
+    """The devices that recently ran the queue with a version that lacks some of its rules."""
+    effects: tuple[EffectTask, ...] = ()
+    """The open tasks that are effects, with what they wait for."""
+    answers: tuple[TaskAnswers, ...] = ()
+    """The tasks that were answered most recently, newest first."""
+    chains: tuple[ChainSummary, ...] = ()
+    """The chains of `decide` that were extended most recently, newest first."""
+    host_notices: tuple[HostNotice, ...] = ()
+    """What the host said when this clone last pushed each target, if it said anything."""
+    blocked: str | None = None
+    """Why no agent and no effect starts on this device, and no worker lands."""
+
+
+def _format_status(result: StatusShape) -> Iterator[str]:
+    above = list(_format_decisions_and_runs(result))
+    below = list(_format_counts_and_sync(result))
+    yield from above
+    if result.work:
+        yield from format_landing(result.work, LINES - len(above) - len(below))
+    yield from below
+
+
+def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
+    if result.blocked:
+        yield f"blocked  {result.blocked}"
+    yield from format_questions(result.race_questions)
+    yield from _format_races([race for race in result.open_races if race.finding.needs_person])
+    yield from format_pending_decisions(result.work) if result.work else ()
+    yield from format_notices(result.notices)
+    for notice in result.host_notices:
+        yield from format_host_notice(notice, HOST_LINES_MAX)
+    yield from format_effect_tasks(result.effects[:ROWS_MAX])
+    if len(result.effects) > ROWS_MAX:
+        yield f"… {len(result.effects) - ROWS_MAX} more effects: `waggle effects`"
+    if result.older_devices:
+        yield f"upgrade  {describe_older_devices(result.older_devices)}. {UPGRADE_STEP}"
+    yield from _format_running(result.running)
+    yield from format_assignments(result.assignments)
+    changes = len(result.work.results) if result.work else 0
+    yield from format_linked_tasks(result.forge, max(1, ITEMS_PER_SCREEN - changes))
+
+
+def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
+    if result.work:
+        yield from format_queue_summary(result.work)
+    yield from format_other_targets(result.other_targets)
+    yield from _format_races([race for race in result.open_races if not race.finding.needs_person])
+    yield from _format_latest_answers(result)
+    yield from format_chains(result.chains)
+    yield from format_untrusted_candidates(result.untrusted)
+    for line in (
+        *_format_pending_work(result),
+        *(_format_logs(result) if is_debug_enabled() else ()),
+        *_format_remotes([item for item in result.remotes if item.trouble or is_debug_enabled()]),
+    ):
+        yield line if len(line) <= COLUMNS else f"{line[: COLUMNS - 1]}…"
+
+
+def _format_latest_answers(result: StatusShape) -> Iterator[str]:
+    """Yield the answers to the newest task, and one line for each earlier one.
+
+    Their holds and conflicts are among the notices.
+    """
+    for latest in result.answers[:1]:
+        yield from format_answered_task(msgspec.structs.replace(latest, conflict=""), BRIEF)
+        explained = [task.task for task in result.work.attempting] if result.work else []
+        if latest.chosen is None and latest.task not in explained:
+            yield from (f"  {line}" for line in format_next_step(latest))
+    for earlier in result.answers[1:]:
+        yield f"{format_task_heading(earlier, 30)}: `waggle choose {shorten_id(earlier.task)}`"
+
+
+def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
+    for item in running[:RUNNING_MAX]:
+        yield f"running  task {shorten_id(item.task)} {shorten_prose(item.title, TITLE_CHARS_MAX)}"
+        yield f"  {format_running_details(item)}"
+        if item.last_action:
+            yield sanitize_line(f"  | {item.last_action}", COLUMNS)
+    if len(running) > RUNNING_MAX:
+        yield f"… {len(running) - RUNNING_MAX} more running: `waggle status --json`"
+    if running:
+        task = shorten_id(running[0].task)
+        watch = f"`waggle transcript {task}`, " if running[0].is_local else ""
+        yield f'  {watch}`waggle remark {task} "TEXT"` or `waggle stop {task}`'
+
+
+def _format_races(races: Sequence[WaitingTask]) -> Iterator[str]:
+    for race in races[:ROWS_MAX]:
+        label = "decide" if race.finding.needs_person else "race"
+        title = shorten_prose(race.title, TITLE_CHARS_MAX)
+        yield f"{label:<8} task {shorten_id(race.task)} {title}"
+        lines = [*format_finding(race.finding), *format_choices(race.finding, queued=False)]
+        if not race.finding.needs_person:
+            lines += format_briefing(race.briefing, brief=True)
+        yield from (f"  {line}" for line in lines)
+    if len(races) > ROWS_MAX:
+        yield f"… {len(races) - ROWS_MAX} more: `waggle status --json`"
+
+
+@operation("status", example="waggle status", show=_format_status, reads=True)
+def status(context: Context) -> StatusShape:
+    """Show progress and what needs your attention."""
+    sync_shared_files(context)
+    refresh_rewritten_targets(context)
+    space, db = context.space, context.space.refresh_view()
+    head = space.journal.get_head(space.name)[0]
+    patterns = [
+        item
+        for kind in ("held", "unpushed", "refused")
+        for item in get_private_ref_patterns(kind, space.name)
+    ]
+    refs = space.objects.refs.list_refs(*patterns)
+    remotes = _list_remotes(space, head)
+    acknowledged = {
+        replica: min(item.seq, head)
+        for replica, item in load_acknowledgements(space.store_dir, space.name).items()
+    }
+    admitted, held_back = space.count_accepted_and_unaccepted()
+    candidates, task_count, older = count_open_candidates_and_tasks(db)
+    writer = f"{space.journal.replica}/{context.agent.name}"
+    work = build_queue_summary(context)
+    block = find_start_block(space)
+    return StatusShape(
+        replica=space.journal.replica,
+        space=space.name,
+        entries=head,
+        unsealed=head - space.journal.get_committed_seq(space.name),
+        admitted=admitted,
+        node=is_daemon_running(space.store_dir),
+        remotes=remotes,
+        replicas=dict(sorted(acknowledged.items())),
+        spread=compute_replication_ranges(
+            head, [item.own for item in remotes if item.takes], acknowledged.values()
+        ),
+        held_back=held_back,
+        tasks=count_tasks_by_state(db, context.runtime.now_ms()),
+        candidates=CandidateCount(
+            unvoted=len(list_unvoted_candidates(db, writer)),
+            open=candidates,
+            tasks=task_count,
+            older=older,
+        ),
+        fact_conflicts=FACTS.count_conflicts(db),
+        agents=dict(sorted(Counter(item.state for item in list_agents(context)).items())),
+        held=len(select_private_refs(refs, "held", space.name)),
+        unpushed=len(select_private_refs(refs, "unpushed", space.name)) if remotes else 0,
+        refused=len(
+            {name.split(",")[2] for name in select_private_refs(refs, "refused", space.name)}
+        ),
+        race=_find_latest_race(context),
+        work=work,
+        effects=list_effect_tasks(space),
+        notices=load_cached_notices(space),
+        assignments=list_assignments(space),
+        other_targets=count_tasks_of_other_targets(space, work.onto if work else ""),
+        older_devices=list_older_devices(space),
+        race_questions=tuple(list_tasks_awaiting_answer(context)),
+        forge=list_active_linked_tasks(space),
+        retired=len(admitted.keys() & get_retired_replicas(db) - {space.journal.replica}),
+        untrusted=count_untrusted_candidates(space),
+        race_counts=count_race_tasks(db, context.runtime.now_ms()),
+        has_remote=not space.config.local_only and (bool(remotes) or _has_configured_remote(space)),
+        running=tuple(list_running_agents(space)),
+        open_races=_list_races_with_findings(context),
+        answers=list_latest_answers(space, RECENT_CANDIDATES, ROWS_MAX),
+        chains=list_chains(space),
+        host_notices=load_host_notices(space.store_dir),
+        blocked=block.reason if block else None,
+    )
+
+
+def _list_races_with_findings(context: Context) -> tuple[WaitingTask, ...]:
+    races = []
+    for task, title in list_open_races(context.space, frozenset()).items():
+        finding = leaderboard.load_finding(context.space, task)
+        if finding.line:
+            briefing = leaderboard.load_briefing(
+                context.space, next(iter(finding.candidates), None)
+            )
+            races.append(
+                WaitingTask(
+                    task=task, title=title, why=finding.line, finding=finding, briefing=briefing
+                )
+            )
+    return tuple(sort_riskiest_first(races))
+
+
+def _find_latest_race(context: Context) -> LatestRace | None:
+    db = context.space.refresh_view()
+    try:
+        task = context.resolve_task(None, with_candidates=True)
+    except WaggleError:  # There are no tasks yet.
+        return None
+    if task.body.wants_answer or not exist_for_task(db, task.id):
+        return None
+    winner, ranked = leaderboard.find_leader(context.space, task.id)
+    accepted = get_task_state_candidate(read_task_fields(db, task.id))
+    names = {candidate.id: candidate.name for candidate in ranked}
+    featured = next((candidate for candidate in ranked if candidate.id == accepted), winner)
+    return LatestRace(
+        task=task.id,
+        title=task.body.title,
+        state=task.state,
+        leads=winner.name if winner else None,
+        taken=names.get(accepted, shorten_id(accepted)) if accepted else None,
+        verdict=featured.verdict if featured else None,
+        approved=bool(featured and featured.ruled > 0),
+        queued=any(get_origin(db, candidate).worked for candidate in names),
+    )
+
+
+def _list_remotes(space: LocalSpace, head: int) -> list[RemoteShape]:
+    """Return the remotes as of the last sync, without contacting them."""
+    return [
+        RemoteShape(
+            name=name,
+            own=min(last_sync.own, head) if last_sync.replica == space.journal.replica else 0,
+            takes=last_sync.takes,
+            logs=last_sync.logs,
+            synced=format_epoch_ms(last_sync.done_ms) if last_sync.done_ms else None,
+            trouble=last_sync.trouble,
+        )
+        for name, last_sync in load_remote_statuses(space).items()
+        if not _is_removed_remote(space, name)
+    ]
+
+
+def _is_removed_remote(space: LocalSpace, name: str) -> bool:
+    """Return whether `name` was a git remote that no longer exists, rather than a URL or path."""
+    if "/" in name or ":" in name or os.path.exists(name):
+        return False
+    if f'[remote "{name}"]'.encode() in _read_git_config(space):
+        return False
+    return name not in space.objects.git.run_text("remote").splitlines()  # It follows includes.
+
+
+def _has_configured_remote(space: LocalSpace) -> bool:
+    config = _read_git_config(space)
+    if b'[remote "' in config or space.config.remotes:
+        return True
+    return b"[include" in config and bool(space.objects.git.run_text("remote"))
+
+
+def _read_git_config(space: LocalSpace) -> bytes:
+    """Return the repository's configuration file, which usually saves starting git."""
+    # An unreadable file is left for git to report.
+    with suppress(OSError), open(f"{space.repository.common_dir}/config", "rb") as config:
+        return config.read()
+    return b""
+
+
+def _format_entry_locations(result: StatusShape) -> Iterator[str]:
+    if len(result.spread) > ROWS_MAX:
+        yield f"  … {len(result.spread) - ROWS_MAX} older ranges: `waggle status --json`"
+    for part in result.spread[-ROWS_MAX:]:
+        counts = ((part.remotes, "remote"), (part.replicas, "other device"))
+        copies = " and ".join(format_count(count, noun) for count, noun in counts if count)
+        location = f"copied to {copies}" if copies else "stored only on this device"
+        subject = f"entries {part.first}-{part.last} are"
+        if part.first == part.last:
+            subject = f"entry {part.first} is"
+        yield f"  {subject} {location}"
+
+
+def _format_logs(result: StatusShape) -> Iterator[str]:
+    space = "" if result.space == DEFAULT_SPACE else f" in space {result.space}"
+    entries = format_count(result.entries, "entry")
+    yield f"log: this device ({shorten_id(result.replica)}) has recorded {entries}{space}"
+    if result.has_remote or result.replicas or result.node:  # Otherwise there can be no copies.
+        yield from _format_entry_locations(result)
+    if result.node:
+        yield "  the sync daemon is running"
+    elif result.remotes or result.replicas:
+        yield "  not syncing in the background; `waggle up` starts that"
+    other_counts = [
+        count for replica, count in result.admitted.items() if replica != result.replica
+    ]
+    if other_counts:
+        devices = format_count(len(other_counts), "device")
+        devices += f" ({result.retired} retired)" if result.retired else ""
+        yield f"others: {format_count(sum(other_counts), 'entry')} from {devices}: `waggle members`"
+
+
+def _format_remotes(remotes: Sequence[RemoteShape]) -> Iterator[str]:
+    for remote in remotes[:ROWS_MAX]:
+        state = f", synced {remote.synced}" if remote.synced else ""
+        if remote.trouble:
+            state = f"; sync failed ({remote.trouble}): `waggle sync`"
+        progress = f"{format_count(remote.own, 'entry')} pushed" if remote.takes else "fetch only"
+        yield f"remote {sanitize_line(remote.name, 24)}: {progress}{state}"
+    if len(remotes) > ROWS_MAX:
+        yield f"… {len(remotes) - ROWS_MAX} more remotes: `waggle status --json`"
+
+
+def _format_candidates(result: StatusShape) -> Iterator[str]:
+    candidates = result.candidates
+    race = result.race
+    if race is not None and race.queued and result.work is not None:
+        return  # The queue summary already covers these candidates, which need no votes.
+    undecided = {other.task for other in result.open_races if other.finding.needs_person}
+    if race is not None and race.task not in undecided:
+        yield _format_latest_race(race)
+    newest = f" (of the newest {RECENT_CANDIDATES})" if candidates.older else ""
+    if candidates.open:
+        summary = f"{candidates.open} for {format_count(candidates.tasks, 'open task')}{newest}"
+        yield f"candidates: {summary}: `waggle choose TASK`"
+    if candidates.unvoted:
+        summary = f"{format_count(candidates.unvoted, 'candidate')} without your vote"
+        yield f"votes (optional): {summary}: `waggle show TASK --blind`"
+
+
+def _format_latest_race(race: LatestRace) -> str:
+    if race.taken:
+        outcome = f"accepted {sanitize_line(race.taken, 20)}'s candidate"
+    elif race.state != "open":
+        outcome = f"{race.state}, no candidate accepted"
+    else:
+        outcome = f"{sanitize_line(race.leads, 20)} leads" if race.leads else "no candidate passes"
+    if race.verdict is not None:
+        outcome += f" ({format_label(race.verdict, accepted=race.approved)})"
+    suffix = f": {outcome}: `waggle choose`"
+    title_width = max(8, min(24, COLUMNS - len(suffix) - len(shorten_id(race.task)) - 1))
+    return f"{shorten_id(race.task)} {sanitize_line(race.title, title_width)}{suffix}"
+
+
+def _format_task_counts(result: StatusShape) -> Iterator[str]:
+    """Yield the counts of the tasks outside races, unless races account for all tasks."""
+    tasks = result.tasks
+    racing, raced = result.race_counts.get("claimed", 0), result.race_counts.get("done", 0)
+    open_count, started, done = tasks.open - racing, tasks.claimed - racing, tasks.done - raced
+    started = max(0, started - sum(effect.state != "running" for effect in result.effects))
+    if open_count or done or not (result.race or result.answers):
+        counts = f"{open_count} open ({tasks.ready} ready, {started} started), {done} done"
+        yield f"tasks: {counts}: `waggle task list`"
+
+
+def _format_pending_work(result: StatusShape) -> Iterator[str]:
+    """Yield what needs doing, each item with the command that shows more."""
+    tasks = result.tasks
+    if result.work is None:  # Otherwise the queue summary covers the tasks.
+        yield from _format_task_counts(result)
+    yield from _format_candidates(result)
+    if tasks.conflicts:
+        yield f"conflicts: {format_count(tasks.conflicts, 'task')}: `waggle task list --conflicts`"
+    if result.fact_conflicts:
+        yield f"conflicts: {format_count(result.fact_conflicts, 'fact')}: `waggle fact conflicts`"
+    if result.agents:
+        counts = ", ".join(f"{count} {state}" for state, count in result.agents.items())
+        yield f"agents: {counts}: `waggle members`"
+    if result.held_back:
+        unaccepted = sum(result.held_back.values())
+        logs = format_count(len(result.held_back), "log")
+        yield f"not accepted: {format_count(unaccepted, 'entry')} in {logs}: `waggle members`"
+    if result.has_remote and result.spread and not result.spread[-1].remotes:
+        yield "the latest records are not on your remote yet: `waggle sync`"
+    if result.held:
+        quarantined = format_count(result.held, "entry")
+        yield f"quarantined: {quarantined} may contain secrets: `waggle held`"
+    if result.unpushed:
+        withheld = format_count(result.unpushed, "candidate")
+        yield (
+            f"not sent: {withheld} based on unpushed commits; push those commits, or run "
+            "`waggle sync --unpushed`"
+        )
+    if result.refused:
+        yield (
+            f"rejected: {format_count(result.refused, 'log')} failed verification: `waggle verify`"
+        )

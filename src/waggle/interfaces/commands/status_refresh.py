@@ -1,0 +1,67 @@
+"""Refreshes the queue snapshot after a decision, so that `status` and the web UI are current."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from waggle.base.errors import WaggleError
+from waggle.interfaces.commands.context import Context
+from waggle.workqueue.integration.task_targets import load_targets
+from waggle.workqueue.scheduling import status_cache
+
+if TYPE_CHECKING:
+    from waggle.workqueue.scheduling.snapshot import Snapshot
+
+
+def rebuild_queue_snapshot(context: Context, name: str = "") -> Snapshot:
+    """Rebuild the branches on the target `name` or the primary one, without running tests."""
+    # These are slow to load, and most clones have no queue.
+    from waggle.isolation.merge.tree_merge import MergeCache
+    from waggle.workqueue.integration import target, work_settings
+    from waggle.workqueue.landing import saved_settings
+    from waggle.workqueue.scheduling import snapshot
+    from waggle.workqueue.settings import policy
+
+    repository = context.repository
+    primary = work_settings.load_settings(repository.store_dir) or work_settings.WorkSettings()
+    onto = target.fetch_target_branch(repository, name or primary.onto, context.environ)
+    settings = work_settings.load_settings(repository.store_dir, onto.name) or primary
+    required = policy.read_policy(repository, onto.commit).policy
+    settings = saved_settings.add_requirements(settings, required, context.make_command_portable)
+    return snapshot.take_snapshot(
+        context.space, MergeCache(repository), onto.name, settings.branch_tests, context.environ
+    )
+
+
+def refresh_snapshot(context: Context, *tasks: str) -> Snapshot | None:
+    """Refresh the queues that `tasks` are or were in, and return the first task's snapshot.
+
+    Return None if this clone has no snapshot yet, or if taking one fails. The decision is already
+    in the log, so a failure here must not be reported as its failure.
+    """
+    statuses = status_cache.list_statuses(context.space.store_dir)
+    if not statuses:
+        return None
+    targets = load_targets(context.space, tasks).by_task
+    names = [targets[task] for task in tasks if targets.get(task)]
+    names += [status.onto for status in statuses if not status.tasks.keys().isdisjoint(tasks)]
+    snapshots = [_rebuild_or_warn(context, name) for name in dict.fromkeys(names or [""])]
+    return snapshots[0]
+
+
+def refresh_rewritten_targets(context: Context) -> None:
+    """Refresh each queue whose target, as this clone last fetched it, has lost commits."""
+    objects = context.space.objects
+    oldest_first = reversed(status_cache.list_statuses(context.space.store_dir))
+    for status in {status.onto: status for status in oldest_first}.values():
+        commit = objects.refs.get(status.ref) if status.ref and status.landed else None
+        if commit and commit != status.base and not objects.is_ancestor(status.base, commit):
+            _rebuild_or_warn(context, status.onto)
+
+
+def _rebuild_or_warn(context: Context, name: str) -> Snapshot | None:
+    try:
+        return rebuild_queue_snapshot(context, name)
+    except WaggleError as error:
+        context.emit("warning", f"`waggle status` may be out of date: {error.message}")
+        return None

@@ -1,0 +1,250 @@
+"""The `import` command, which reads a task file and adds, edits and removes tasks to match it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from functools import cache, partial
+from itertools import groupby
+from typing import Annotated, cast, get_args
+
+import msgspec
+
+from waggle.base.errors import EXIT_PARTIAL, WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
+from waggle.core.log.journal.journal import JOURNAL_FILE
+from waggle.core.state.fences import update_fences
+from waggle.core.state.task_entries import State, TaskAdd
+from waggle.core.state.tasks import list_tasks_by_id, read_latest_edits
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.device.store_setup import ensure_store
+from waggle.interfaces.commands.operation import arg, operation, opt
+from waggle.interfaces.commands.shared_attempts import fetch_logs
+from waggle.interfaces.commands.taskfile.list_terms import resolve_list_terms
+from waggle.interfaces.commands.taskfile.render import QUEUE_FILE
+from waggle.interfaces.commands.tasks.add import OntoOpt, TaskAddRequest, build_task_body
+from waggle.interfaces.commands.tasks.claims import LEASE_S
+from waggle.interfaces.commands.tasks.text_edits import explain_text_changes
+from waggle.workqueue.taskfile.formats.model import UnimportedPart
+from waggle.workqueue.taskfile.importer import ImportDestination, ImportOptions, import_task_file
+from waggle.workqueue.taskfile.writer import EntryWriter, PlannedChange
+
+SKIPPED_SHOWN_MAX = 10
+"""How many skipped lines are printed for each reason. A dry run prints all."""
+
+
+class Imported(Model, frozen=True, kw_only=True):
+    """The outcome of an import."""
+
+    added: list[str]
+    """The ids of the new tasks, in the order in which they were added."""
+    edited: list[str]
+    """The tasks whose lines were changed."""
+    removed: list[str]
+    """The tasks whose lines were deleted."""
+    not_read: list[UnimportedPart]
+    rendered: bool
+    """False if the file could not be re-rendered because it was edited during the import."""
+    rewritten: bool = False
+    """Whether waggle brought the file up to date. Other people's files need --rewrite."""
+    notes: list[str] = msgspec.field(default_factory=list)
+    """Notes on lines that may have been interpreted unexpectedly."""
+    format: str = "queue"
+    """The format that was recognized, such as `markdown`, `spec-kit` or `jira`."""
+    skipped: list[UnimportedPart] = msgspec.field(default_factory=list)
+    """The parts of the file that are not tasks, such as notes."""
+    unresolved: list[UnimportedPart] = msgspec.field(default_factory=list)
+    """The tasks that were imported without a dependency that the file does not contain."""
+    dry_run: bool = False
+    planned: list[PlannedChange] = msgspec.field(default_factory=list)
+    """In a dry run, the changes that the import would make."""
+    durable: Durable = Durable()
+
+
+def _format_imported(result: Imported) -> Iterator[str]:
+    kind = "" if result.format in {"queue", "markdown"} else f" (read as {result.format})"
+    if result.dry_run:
+        yield from map(_format_planned_change, result.planned)
+        actions: list[str] = [change.action for change in result.planned]
+        added, edited, removed = map(actions.count, ("add", "edit", "remove"))
+        yield f"dry run: would add {added}, edit {edited} and remove {removed}{kind}"
+    else:
+        counts = len(result.added), len(result.edited), len(result.removed)
+        yield "{} added, {} edited, {} removed".format(*counts) + kind
+    yield from (sanitize_line(note, 400) for note in result.notes)
+    yield from _format_skipped(result.skipped, None if result.dry_run else SKIPPED_SHOWN_MAX)
+    for verdict, parts in (
+        ("lacks a dependency", result.unresolved),
+        ("was not imported", result.not_read),
+    ):
+        for part in parts:
+            subject = f"line {part.line}" if part.line else "a task"
+            yield f"{subject} {verdict}: {sanitize_line(part.reason, 400)}"
+            yield f"  {sanitize_line(part.text, 100)}"
+    if result.not_read and result.rewritten:
+        yield "those lines are still in the file; fix them and import again"
+
+
+def _format_planned_change(change: PlannedChange) -> str:
+    line = f"{change.action:<6}  {change.state:<7}  {sanitize_line(change.name, 40):<8}  "
+    line += sanitize_line(change.title, 100)
+    if change.fields:
+        return f"{line}  (changes {', '.join(change.fields)})"
+    return f"{line}  (after {format_truncated_list(change.depends, 5)})" if change.depends else line
+
+
+def _format_skipped(skipped: Sequence[UnimportedPart], limit: int | None) -> Iterator[str]:
+    ordered = sorted(skipped, key=lambda part: part.reason)
+    for reason, group in groupby(ordered, key=lambda part: part.reason):
+        parts = list(group)
+        yield f"skipped {format_count(len(parts), 'item')}: {reason}"
+        for part in parts[:limit]:
+            place = f"line {part.line}: " if part.line else ""
+            yield f"  {place}{sanitize_line(part.text, 100)}"
+        if limit is not None and len(parts) > limit:
+            yield f"  and {len(parts) - limit} more, which --dry-run lists"
+
+
+@operation(
+    "import",
+    example="waggle import specs/001-login/tasks.md --dry-run",
+    show=_format_imported,
+    writes=True,
+    status=lambda result: EXIT_PARTIAL if result.not_read or result.unresolved else 0,
+)
+def import_queue(  # noqa: PLR0913 - the command's options
+    context: Context,
+    path: Annotated[
+        str, arg("[FILE]", "the file or directory to import (default: QUEUE.md)")
+    ] = QUEUE_FILE,
+    *,
+    test: Annotated[tuple[str, ...], opt("the test command for new tasks", "CMD")] = (),
+    dry_run: Annotated[bool, opt("show what would change, and write nothing")] = False,
+    status: Annotated[
+        tuple[str, ...], opt("what one of the file's statuses means, as in 'QA=done'", "NAME=STATE")
+    ] = (),
+    optional: Annotated[bool, opt("also import the tasks that a plan marks as optional")] = False,
+    tag: Annotated[str | None, opt("the Task Master tag (default: master)", "NAME")] = None,
+    rewrite: Annotated[
+        bool, opt("write task numbers into a Markdown list, and keep it up to date")
+    ] = False,
+    onto: OntoOpt = None,
+) -> Imported:
+    """Import tasks from a list, plan or export.
+
+    Reads Markdown lists, the tasks.md of spec-kit, Kiro and OpenSpec, Backlog.md tasks, Task
+    Master's tasks.json, Ralph's prd.json, Beads' issues.jsonl, `gh issue list --json`, and CSV from
+    Jira or Linear.
+
+    Importing a file again applies its edits and adds no duplicates. A file that waggle did not
+    generate is left unchanged unless you pass --rewrite. If you trust other devices, their logs are
+    fetched first.
+    """
+    options = ImportOptions(
+        dry_run=dry_run,
+        rewrite=rewrite,
+        with_optional=optional,
+        tag=tag,
+        statuses=dict(map(_parse_status_option, status)),
+    )
+    if onto:
+        from waggle.workqueue.integration.target_choice import resolve_target  # slow to load
+
+        onto = resolve_target(context.repository, onto, context.environ).name
+    # Another device may have imported this file, whose tasks must not be added again.
+    fetch_failures = fetch_logs(context) if _has_store(context) else []
+    imported = import_queue_file(context, path, test, options, onto)
+    for failure in fetch_failures:
+        imported.notes.append(
+            f"could not fetch first, so other devices' imports may be missing: {failure}; "
+            "run `waggle sync`"
+        )
+    if onto and not dry_run:
+        imported.notes.append(
+            f"the added tasks are for {onto}; `waggle task edit TASK --onto` moves earlier ones"
+        )
+    return imported
+
+
+def _has_store(context: Context) -> bool:
+    return os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE))
+
+
+def _parse_status_option(text: str) -> tuple[str, State]:
+    name, _, state = text.rpartition("=")
+    if not name.strip() or state.strip().lower() not in get_args(State):
+        raise WaggleError(
+            "usage",
+            f"--status {text!r} is not NAME=open, NAME=done or NAME=dropped; nothing was changed",
+            "Write it as in --status 'Ready for QA=done'.",
+        )
+    return name.strip(), cast("State", state.strip().lower())
+
+
+def import_queue_file(
+    context: Context,
+    path: str,
+    tests: tuple[str, ...],
+    options: ImportOptions | None = None,
+    onto: str | None = None,
+) -> Imported:
+    """Import a task file. New tasks get the target `onto`, and `tests` unless they have any."""
+    options = options or ImportOptions()
+    writers: list[EntryWriter] = []
+
+    def build_template(own_tests: tuple[str, ...], wants_answer: bool) -> TaskAdd:  # noqa: FBT001 - a callback
+        commands = () if wants_answer else own_tests or tests
+        return build_task_body(
+            context, TaskAddRequest(title="template", test=commands, answer=wants_answer, onto=onto)
+        )
+
+    def open_writer() -> EntryWriter:
+        ensure_store(context)
+        context.space.refuse_if_invited("import tasks")
+        is_by_agent = context.in_race or options.is_new_list  # as the list of `waggle plan` is
+        writers.append(
+            EntryWriter(
+                context.space,
+                context.agent,
+                build_template,
+                LEASE_S,
+                orders_effects=not is_by_agent,
+            )
+        )
+        return writers[-1]
+
+    destination = ImportDestination(
+        work_tree=context.cwd_repository.work_tree,
+        has_store=_has_store(context),
+        open_space=lambda: context.space,
+        open_writer=open_writer,
+        resolve_terms=cache(partial(resolve_list_terms, context)),
+    )
+    started_ms = context.runtime.now_ms()
+    outcome = import_task_file(os.path.join(context.cwd, path), destination, options)
+    for writer in writers:
+        update_fences(writer.space)
+        if writer.last_write and (key := context.get_stored_idempotency_key()):
+            context.space.journal.record_idempotency_key(context.space.name, key, writer.last_write)
+    if outcome.edited:
+        db = context.space.refresh_view()
+        edits = read_latest_edits(db, ("title", "prompt"))
+        recent = {task for (task, _), edit in edits.items() if edit.at >> 16 >= started_ms}
+        reworded = list_tasks_by_id(db, filter(recent.__contains__, outcome.edited))
+        outcome.notes += explain_text_changes(context, reworded)
+    return Imported(
+        added=outcome.added,
+        edited=outcome.edited,
+        removed=outcome.removed,
+        not_read=list(outcome.refused),
+        rendered=not outcome.was_edited,
+        rewritten=outcome.rewritten,
+        notes=outcome.notes,
+        format=outcome.format,
+        skipped=list(outcome.skipped),
+        unresolved=list(outcome.unresolved),
+        dry_run=options.dry_run,
+        planned=outcome.planned,
+        durable=Durable(journal=not options.dry_run),
+    )

@@ -1,0 +1,436 @@
+"""The `task edit`, `task done`, `task remove` and `tasks` commands."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Annotated
+
+from msgspec import UNSET, Struct
+from msgspec.structs import replace
+
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.ledger import task_locks
+from waggle.core.log.format.entry import Body
+from waggle.core.log.journal.identity import is_race_agent
+from waggle.core.state import cycles
+from waggle.core.state.edit_rules import require_task_text, select_superseded_writes
+from waggle.core.state.fences import update_fences
+from waggle.core.state.task_entries import (
+    FIELDS,
+    Field,
+    State,
+    TaskBound,
+    TaskEdit,
+    TaskRemove,
+)
+from waggle.core.state.tasks import (
+    Task,
+    WorkPaths,
+    find_task,
+    list_visible_tasks,
+    read_allowed_and_denied_globs,
+    read_task_fields,
+)
+from waggle.core.votes import candidates
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.operation import (
+    REQUIRED_TASK,
+    SUPERSEDES,
+    Arg,
+    LimitOpt,
+    RequiredTaskArg,
+    Tool,
+    operation,
+    opt,
+)
+from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.tasks import output
+from waggle.interfaces.commands.tasks.add import PromptOpt, ProtectOpt, WorkOpt, validate_agent_name
+from waggle.workqueue.records.targets import TargetMove
+
+
+def require_own_globs(context: Context, task: Task) -> None:
+    """Raise `not_allowed` unless this device can set `--work` and `--protect` for `task`."""
+    if not context.is_task_from_this_device(task):
+        raise WaggleError(
+            "not_allowed",
+            "this task was added on another device, which runs its tests; nothing was changed",
+            "Set --work and --protect on that device, or add your own task with `waggle task add`.",
+        )
+
+
+def build_work_and_protect_entry(
+    context: Context, task: Task, current: WorkPaths, *, work: Sequence[str], protect: Sequence[str]
+) -> TaskBound:
+    """Return an entry that updates a task's `--work` and `--protect` globs, keeping unset ones."""
+    return TaskBound(
+        task=task.id,
+        work=context.make_globs_root_relative(tuple(work)) or current.opened,
+        closed=context.make_globs_root_relative(tuple(protect)) or current.closed,
+        base=task.body.base,
+        tests=task.body.tests,
+        setup=task.body.setup,
+        results=task.body.results,
+        folder=task.body.folder,
+    )
+
+
+class TaskList(Model, frozen=True, kw_only=True):
+    """Tasks, newest first."""
+
+    tasks: list[output.TaskShape]
+
+
+def _format_task_summaries(result: TaskList) -> Iterator[str]:
+    if not result.tasks:
+        yield "no tasks yet; add one with `waggle task add TITLE`"
+    for task in result.tasks:
+        count = f"{task.candidates:3} candidate{' ' if task.candidates == 1 else 's'}"
+        yield f"{shorten_id(task.id)}  {task.at}  {count}  {sanitize_line(task.title, 70)}"
+
+
+@operation("tasks", example="waggle tasks --limit 5", show=_format_task_summaries, reads=True)
+def tasks(context: Context, *, limit: LimitOpt = 20) -> TaskList:
+    """List tasks, newest first."""
+    db = context.space.refresh_view()
+    listed_tasks = list_visible_tasks(db, limit or -1)
+    return TaskList(
+        tasks=[
+            output.build_task_model(task, candidates.count_for_task(db, task.id))
+            for task in listed_tasks
+        ]
+    )
+
+
+# --- edits, which supersede only what their author saw -------------------------------------------
+
+SupersedesOpt = Annotated[
+    tuple[str, ...],
+    opt("the values to replace: ids, the `seen` value from `task show`, or 'all'", "IDS"),
+]
+
+
+class EditRequest(Struct, frozen=True, kw_only=True):
+    """The options of `waggle task edit`."""
+
+    task: RequiredTaskArg
+    title: Annotated[str | None, opt("a one-line description of the task", "TEXT")] = None
+    prompt: PromptOpt = None
+    note: Annotated[str | None, opt("a note for other agents", "TEXT")] = None
+    priority: Annotated[
+        int | None, opt("the priority; 0 is the most urgent", "N", minimum=0, maximum=9)
+    ] = None
+    label: Annotated[tuple[str, ...], opt("replace the task's labels", "LABEL")] = ()
+    no_labels: Annotated[bool, opt("remove all labels")] = False
+    depends: Annotated[tuple[str, ...], opt("replace the task's dependencies", "TASK")] = ()
+    no_depends: Annotated[bool, opt("remove all dependencies")] = False
+    state: Annotated[State | None, opt("the task's new state")] = None
+    review: Annotated[bool, opt("accept a candidate only after `waggle approve`")] = False
+    no_review: Annotated[bool, opt("accept candidates without approval")] = False
+    assignee: Annotated[str | None, opt("the agent that must work on the task", "NAME")] = None
+    no_assignee: Annotated[bool, opt("let any agent work on the task")] = False
+    work: WorkOpt = ()
+    protect: ProtectOpt = ()
+    no_globs: Annotated[bool, opt("remove all --work and --protect globs")] = False
+    keep: Annotated[
+        bool, opt("only correct the text: running agents and candidates stay valid")
+    ] = False
+    supersedes: SupersedesOpt = ()
+    onto: Annotated[str | None, opt("put the task into this branch's queue", "BRANCH")] = None
+
+
+class TaskWritten(Model, frozen=True, kw_only=True):
+    """A write to a task, and the task's resulting state."""
+
+    entry: str
+    task: output.TaskRow
+    conflicts: list[output.ConflictShape]
+    cycle: tuple[str, ...]
+    """The dependency cycle that contains the task; empty if there is none."""
+    durable: Durable = Durable()
+    effect: str = ""
+    """What a new text means for the work on the task, or how a question stands after an attempt."""
+
+
+def _append_task_edit(
+    context: Context,
+    body: TaskEdit | TaskBound | TaskRemove | TargetMove,
+    *extra_bodies: Body | None,
+    content: Mapping[str, bytes] | None = None,
+) -> TaskWritten:
+    """Append an edit and any accompanying entries, and return the task's new state."""
+    context.space.refuse_if_invited("edit, finish or remove tasks by hand")
+    if isinstance(body, TaskEdit):
+        is_order = bool(body.assignee) and not context.in_race
+        body = replace(body, orders_effect=is_order, sandboxed=context.in_race)
+    written, body = context.append(body, *filter(None, extra_bodies), content=content)
+    update_fences(context.space, [body.task])
+    changes_queue = any(isinstance(item, TargetMove | TaskRemove) for item in (body, *extra_bodies))
+    if changes_queue and not is_race_agent(context.environ):
+        refresh_snapshot(context, body.task)
+    db = context.space.refresh_view()
+    task = find_task(db, body.task)
+    return TaskWritten(
+        entry=written.id,
+        task=output.build_task_row(context, task),
+        conflicts=output.list_conflicting_fields(read_task_fields(db, task.id)),
+        cycle=cycles.find_cycle_through(db, task.id),
+    )
+
+
+def _format_written_task(result: TaskWritten) -> Iterator[str]:
+    yield from output.format_task_row(result.task)
+    yield from filter(None, [result.effect])
+    yield from output.format_conflicts(result.conflicts)
+    if result.conflicts:
+        name = shorten_id(result.task.id)
+        yield f"review the values, then replace them: waggle task edit {name} --supersedes IDS ..."
+        yield f"  ids of all values shown: {result.task.seen}"
+    if result.cycle:
+        yield f"dependency cycle: {output.format_cycle(result.cycle)}"
+
+
+@operation(
+    "task edit",
+    example='waggle task edit 3fa2b1c0 --priority 1 --label parser --note "see the issue"',
+    show=_format_written_task,
+    writes=True,
+    tool=Tool(
+        "Edit a task. Others' values stay as conflicts unless in `supersedes`.",
+        arguments=(
+            REQUIRED_TASK,
+            Arg("title", "one line"),
+            Arg("prompt", "full instructions"),
+            Arg("note", "for others"),
+            Arg("priority", "0 most urgent"),
+            Arg("label", "all its labels", name="labels"),
+            Arg("depends", "all its dependencies"),
+            Arg("state"),
+            Arg("assignee", "an agent"),
+            SUPERSEDES,
+        ),
+    ),
+    in_race="own tasks",
+)
+def task_edit(context: Context, request: EditRequest) -> TaskWritten:
+    """Edit a task.
+
+    Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`.
+    A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates
+    that have not landed are then out of date until an agent revises them, unless you pass `--keep`.
+    """
+    if request.no_review and is_race_agent(context.environ):
+        raise WaggleError(
+            "not_allowed",
+            "an agent in a race cannot remove the review requirement; nothing was changed",
+            "Keep the requirement. The operator can approve the candidate or edit the task.",
+        )
+    from waggle.core.state import prompts
+
+    task, prompt = (
+        context.resolve_task(request.task).id,
+        context.expand_file_argument(request.prompt or ""),
+    )
+    requested: dict[Field, object] = {
+        "title": request.title,
+        "prompt": None if request.prompt is None else prompts.truncate_for_entry(prompt),
+        "note": request.note,
+        "priority": request.priority,
+        "labels": request.label or (() if request.no_labels else None),
+        "depends": tuple(context.resolve_task(dependency).id for dependency in request.depends)
+        or (() if request.no_depends else None),
+        "state": request.state,
+        "review": True if request.review else False if request.no_review else None,
+        "assignee": validate_agent_name(request.assignee) or ("" if request.no_assignee else None),
+    }
+    values = {name: value for name, value in requested.items() if value is not None}
+    settings = _build_setting_entries(context, task, request)
+    if settings and not (values or request.keep):
+        return _append_task_edit(context, *settings)
+    if not (values or request.keep):
+        raise WaggleError(
+            "invalid",
+            "no changes were specified",
+            "Specify a field to change, such as title, prompt, note or priority.",
+        )
+    superseded = select_superseded_writes(
+        context.space, context.writer, task, values, request.supersedes
+    )
+    body = TaskEdit(task=task, over=superseded, **values)  # type: ignore[arg-type] # validated on append
+    return _append_text_edit(context, body, settings, prompt, keep=request.keep)
+
+
+def _build_setting_entries(
+    context: Context, task: str, request: EditRequest
+) -> list[TaskBound | TargetMove]:
+    """Return the entries for the options in `request` that are not fields of `task`."""
+    entries: list[TaskBound | TargetMove] = []
+    if request.work or request.protect or request.no_globs:
+        resolved_task = context.resolve_task(task)
+        require_own_globs(context, resolved_task)
+        current_bounds = (
+            WorkPaths()
+            if request.no_globs
+            else read_allowed_and_denied_globs(context.space.refresh_view(), resolved_task)
+        )
+        bounds = build_work_and_protect_entry(
+            context, resolved_task, current_bounds, work=request.work, protect=request.protect
+        )
+        entries.append(bounds)
+    if request.onto:
+        from waggle.workqueue.integration import target_choice  # slow to load
+
+        onto = target_choice.resolve_target(context.repository, request.onto, context.environ)
+        entries.append(target_choice.build_move(context.space, task, onto.name))
+    return entries
+
+
+def _append_text_edit(
+    context: Context, body: TaskEdit, settings: Sequence[Body], prompt: str, *, keep: bool
+) -> TaskWritten:
+    """Append an edit whose full prompt is `prompt`, and report what a new text leads to."""
+    from waggle.agents.runs import task_text
+    from waggle.core.state import prompts
+    from waggle.interfaces.commands.tasks import text_edits
+    from waggle.workqueue.text_changes import keep_results
+
+    space, task = context.space, context.resolve_task(body.task)
+    if body.title or body.prompt is not None:
+        new_prompt = task.body.prompt if body.prompt is None else prompt
+        require_task_text(body.title or task.body.title, new_prompt)
+    before = task_text.hash_task_text(space, task)
+    if context.earlier_write_with_same_key and (body.title or body.prompt or body.note):
+        before = ""  # the first call has changed the text already
+    body = keep_results(space, task, body, prompt) if keep else body
+    outcome = _append_task_edit(
+        context, body, *settings, content=prompts.build_prompt_attachment(prompt)
+    )
+    prompts.save_oversized_prompt_locally(space, task.id, prompt)
+    task = context.resolve_task(task.id)
+    if is_race_agent(context.environ):  # it does not see the whole queue
+        return outcome
+    if keep:
+        text_edits.refresh_task_states(context, task.id)
+        effect = "its runs and candidates count for this text"
+    else:
+        changed = [] if before == task_text.hash_task_text(space, task) else [task]
+        effect = "".join(text_edits.explain_text_changes(context, changed))
+    row = output.build_task_row(context, context.resolve_task(task.id))
+    return replace(outcome, task=row, effect=effect)
+
+
+@operation(
+    "task done",
+    example="waggle task done 3fa2b1c0 --result 9bd01c22",
+    show=_format_written_task,
+    writes=True,
+    tool=Tool(
+        "Finish a task, or your attempt at a question.",
+        arguments=(
+            REQUIRED_TASK,
+            Arg("result", "candidate id"),
+            Arg("note", "for others"),
+            SUPERSEDES,
+        ),
+    ),
+    in_race="own tasks",
+)
+def task_done(
+    context: Context,
+    task: RequiredTaskArg,
+    *,
+    result: Annotated[str | None, opt("the candidate that completed the task", "CANDIDATE")] = None,
+    note: Annotated[str | None, opt("a note for other agents", "TEXT")] = None,
+    supersedes: SupersedesOpt = (),
+) -> TaskWritten:
+    """Mark a task as done and release your claim.
+
+    On a question that you have answered, this ends your attempt, and the question is decided once
+    it has the answers that it needs.
+    """
+    resolved_task = context.resolve_task(task)
+    task = resolved_task.id
+    candidate = None if result is None else context.resolve_candidate(result, task)
+    if resolved_task.body.wants_answer and not context.in_race:
+        from waggle.interfaces.commands.tasks import places  # slow to load
+
+        if places.is_ending_attempt(context, resolved_task, candidate):
+            return _end_attempt(context, resolved_task, note, supersedes)
+        if candidate:
+            from waggle.workqueue.decisions.answers import require_well_formed  # slow to load
+
+            require_well_formed(context.space, candidate, "Nothing was changed.")
+    names: tuple[Field, ...] = ("state",) if note is None else ("state", "note")
+    body = TaskEdit(
+        task=task,
+        over=select_superseded_writes(context.space, context.writer, task, names, supersedes),
+        state="done",
+        result=candidate,
+        note=UNSET if note is None else note,
+    )
+    if note is not None:  # it reports on the work, and asks for nothing
+        from waggle.workqueue.text_changes import keep_results
+
+        body = keep_results(context.space, context.resolve_task(task), body)
+    # Release the claim in the same transaction, so that a crash cannot leave only half done.
+    outcome = _append_task_edit(context, body, output.build_claim_release(context, task))
+    task_locks.release_task(context.space, task, context.writer, done_entry=outcome.entry)
+    return outcome
+
+
+def _end_attempt(
+    context: Context, task: Task, note: str | None, supersedes: Sequence[str]
+) -> TaskWritten:
+    """Release the caller's place on the question `task`, and do what the rule then asks for."""
+    from waggle.interfaces.commands.tasks import places  # these are slow to load
+    from waggle.workqueue.text_changes import keep_results
+
+    space = context.space
+    space.refuse_if_invited("edit, finish or remove tasks by hand")
+    edit = TaskEdit(task=task.id)
+    if note is not None:
+        over = select_superseded_writes(space, context.writer, task.id, ("note",), supersedes)
+        edit = keep_results(space, task, replace(edit, over=over, note=note))
+    outcome = _append_task_edit(context, edit, output.build_claim_release(context, task.id))
+    task_locks.release_task(space, task.id, context.writer)
+    places.check_and_decide(context, task)
+    return replace(
+        outcome,
+        task=output.build_task_row(context, context.resolve_task(task.id)),
+        effect=f"your attempt has ended; {places.describe_question_state(context, task.id)}",
+    )
+
+
+def _format_removed_task(result: TaskWritten) -> Iterator[str]:
+    yield from output.format_task_row(result.task)
+    if not result.task.removed:
+        name = shorten_id(result.task.id)
+        yield (
+            f"review the edit, then remove the task again: waggle task remove {name} --supersedes "
+            f"{result.task.seen}"
+        )
+
+
+@operation(
+    "task remove",
+    example="waggle task remove 3fa2b1c0",
+    show=_format_removed_task,
+    status=lambda result: 0 if result.task.removed else EXIT_FAILED,
+    writes=True,
+    in_race="own tasks",
+)
+def task_remove(
+    context: Context, task: RequiredTaskArg, *, supersedes: SupersedesOpt = ()
+) -> TaskWritten:
+    """Remove a task.
+
+    The task is kept if it has an edit that you have not seen.
+    """
+    task = context.resolve_task(task).id
+    superseded = select_superseded_writes(context.space, context.writer, task, FIELDS, supersedes)
+    return _append_task_edit(
+        context,
+        TaskRemove(task=task, over=tuple(write_id for write_id in superseded if write_id != task)),
+    )

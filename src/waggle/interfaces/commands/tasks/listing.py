@@ -1,0 +1,343 @@
+"""The `task list`, `task ready` and `task show` commands."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Annotated
+
+import msgspec
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
+from waggle.core.log.format.entry import format_writer
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import claims, cycles, task_lists, tasks
+from waggle.core.state.duplicate_titles import Similar, find_similar_tasks
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.task_entries import State
+from waggle.core.state.task_lists import TaskDependency
+from waggle.core.state.tasks import Task
+from waggle.core.votes import candidates
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.verdicts import Verdict
+from waggle.interfaces.commands.answer_text import TaskAnswers, format_answers, format_next_step
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.forge_links import format_links
+from waggle.interfaces.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
+from waggle.interfaces.commands.tasks import output
+from waggle.interfaces.commands.tasks.free_places import adjust_for_places, explain_missing_place
+from waggle.interfaces.commands.tasks.given_answers import (
+    DependencyAnswer,
+    format_dependency_answers,
+    list_dependency_answers,
+)
+from waggle.interfaces.commands.verdict_text import (
+    format_heading_with_reason,
+    format_question,
+    format_verdict_lines,
+)
+from waggle.workqueue.scheduling import status_cache
+
+LabelOpt = Annotated[tuple[str, ...], opt("only tasks with this label", "LABEL")]
+
+
+class TaskRows(Model, frozen=True, kw_only=True):
+    """Tasks, ordered by priority and then by age."""
+
+    tasks: list[output.TaskRow]
+    cycles: list[tuple[str, ...]]
+    """Dependency cycles among open tasks. None of these tasks can become ready."""
+    lost: list[output.LostClaim]
+    """The caller's claims that lost to another agent's."""
+    more: bool
+    """Whether there are more tasks beyond the limit."""
+
+
+def _format_task_list(result: TaskRows) -> Iterator[str]:
+    if not result.tasks:
+        yield "no matching tasks; list all with `waggle task list --all`"
+    yield from _format_task_rows(result)
+
+
+@operation(
+    "task list",
+    example="waggle task list --label parser --all",
+    show=_format_task_list,
+    reads=True,
+    personal=True,
+    tool=Tool(
+        "List tasks by priority, with state, claims and blockers.",
+        arguments=(
+            Arg("state"),
+            Arg("label", "only with all these", name="labels"),
+            Arg("mine", "only those you claimed"),
+            Arg("conflicts", "only those with conflicts"),
+            Arg("limit", "default 20"),
+        ),
+        name="tasks",
+    ),
+    in_race="freely",
+)
+def task_list(
+    context: Context,
+    *,
+    state: Annotated[State, opt("only tasks in this state")] = "open",
+    label: LabelOpt = (),
+    mine: Annotated[bool, opt("only tasks that you claimed, in any state")] = False,
+    conflicts: Annotated[bool, opt("only tasks with a conflict, in any state")] = False,
+    all_: Annotated[bool, opt("include tasks in every state, and removed ones")] = False,
+    limit: LimitOpt = 20,
+) -> TaskRows:
+    """List open tasks by priority."""
+    db = context.space.refresh_view()
+    if mine:  # newest claim first
+        claimed = tasks.list_tasks_by_id(
+            db, dict.fromkeys(claim.task for claim in output.list_own_claims(context))
+        )
+        matches = [task for task in claimed if set(label) <= set(task.body.labels)]
+    else:
+        matches = task_lists.list_tasks(
+            db,
+            limit + 1 if limit else -1,
+            state=None if all_ or conflicts else state,
+            labels=label,
+            conflicts=conflicts,
+            removed=all_,
+        )
+    return _build_task_rows(context, matches, limit)
+
+
+def _build_task_rows(context: Context, matches: list[Task], limit: int) -> TaskRows:
+    """Return up to `limit` tasks (0 for all). `matches` may hold one more, to detect the rest."""
+    return TaskRows(
+        tasks=output.build_task_rows(context, matches[: limit or None]),
+        more=0 < limit < len(matches),
+        cycles=cycles.find_cycles(context.space.refresh_view()),
+        lost=output.list_lost_claims(context),
+    )
+
+
+def _format_task_rows(result: TaskRows) -> Iterator[str]:
+    for task in result.tasks:
+        yield from output.format_task_row(task)
+    if result.more:
+        yield "more tasks exist; show all with --limit 0"
+    for cycle in result.cycles:
+        yield f"dependency cycle: {output.format_cycle(cycle)}"
+    yield from output.format_lost_claims(result.lost)
+
+
+def _format_ready_tasks(result: TaskRows) -> Iterator[str]:
+    if not result.tasks:
+        yield "no task is ready; run `waggle task list` to see what is blocked or assigned"
+    yield from _format_task_rows(result)
+
+
+@operation(
+    "task ready",
+    example="waggle task ready --limit 5",
+    show=_format_ready_tasks,
+    reads=True,
+    personal=True,
+    in_race="freely",
+)
+def task_ready(context: Context, *, label: LabelOpt = (), limit: LimitOpt = 20) -> TaskRows:
+    """List tasks that are ready to be claimed.
+
+    A task is ready if it is open, unclaimed, not waiting for another task, and not assigned to
+    another agent. A question is ready while it has a place for you.
+    """
+    now_ms = context.runtime.now_ms()
+    db, agent = context.space.refresh_view(), context.agent.name
+    ready = task_lists.list_ready_tasks(db, now_ms, limit + 1 if limit else -1, label, agent)
+    if limit and any(explain_missing_place(context, task) for task in ready):
+        ready = task_lists.list_ready_tasks(db, now_ms, -1, label, agent)  # to fill the gaps
+    takeable = adjust_for_places(context, ready)
+    matches = [task for task in takeable if set(label) <= set(task.body.labels)]
+    return _build_task_rows(context, matches, limit)
+
+
+class ClaimShape(Model, frozen=True, kw_only=True):
+    """An active claim. The first one in a list wins."""
+
+    id: str
+    by: str
+    until: str
+    is_place: bool = False
+    """Whether it takes one attempt at a question, and so does not compete with the others."""
+
+
+class TaskDetail(Model, frozen=True, kw_only=True):
+    """A task with all of its details."""
+
+    task: output.TaskRow
+    prompt: str
+    note: str
+    result: str | None
+    """The candidate that completed the task, if one was recorded."""
+    conflicts: list[output.ConflictShape]
+    claims: list[ClaimShape]
+    needs: list[TaskDependency]
+    dependents: list[str]
+    cycle: tuple[str, ...]
+    """The dependency cycle that contains the task; empty if there is none."""
+    similar: list[Similar] = msgspec.field(default_factory=list)
+    given_answers: tuple[DependencyAnswer, ...] = ()
+    """The answers of the task's dependencies."""
+    queue_state: str | None = None
+    """Its state in the last queue snapshot, such as `review` or `needs_input`."""
+    queue_reason: str = ""
+    """The reason for that state, or its agent's question."""
+    best_candidate: str | None = None
+    """The candidate that the queue uses, or else the one that ranks first by the default rule."""
+    verdict: Verdict | None = None
+    """That candidate's verdict."""
+    approved: bool = False
+    """Whether the operator approved that candidate."""
+    progress: str = ""
+    """How many of its attempts had ended in the last queue snapshot, if it waits for several."""
+    answers: TaskAnswers | None = None
+    """The texts and the votes on them, if the task asks for an answer."""
+
+
+def _format_progress(result: TaskDetail) -> Iterator[str]:
+    if result.queue_state == "needs_input":
+        yield "its agent asks:"
+        yield from format_question(result.task.id, result.queue_reason)
+        return
+    if result.queue_state in {"review", "failed", "stopped"}:
+        heading = "in review" if result.queue_state == "review" else result.queue_state
+        yield from format_heading_with_reason(heading, result.queue_reason)
+    elif result.progress:
+        yield result.progress
+    if result.answers:
+        yield from format_answers(result.answers)
+        yield from format_next_step(result.answers)
+    elif result.best_candidate and result.verdict:
+        first, *evidence = format_verdict_lines(result.verdict, accepted=result.approved)
+        yield f"candidate {shorten_id(result.best_candidate)}: {first}"
+        yield from (f"  {line}" for line in evidence)
+
+
+def _format_further_claims(claims: Sequence[ClaimShape]) -> Iterator[str]:
+    for claim in claims[1:]:
+        if claim.is_place:
+            yield f"also being answered by {format_writer(claim.by)}"
+        else:
+            winner = format_writer(claims[0].by)
+            yield f"also claimed by {format_writer(claim.by)}: lost to {winner}"
+
+
+def _format_task_detail(result: TaskDetail) -> Iterator[str]:
+    yield from output.format_task_row(msgspec.structs.replace(result.task, forge=None))
+    yield from format_links(result.task.forge)
+    for name, text in (
+        ("prompt", result.prompt),
+        ("note", result.note),
+        ("check", result.task.check),
+        ("schema", result.task.schema),
+    ):
+        if text and text != result.task.title:
+            yield from (f"{name}: {sanitize_line(line)}" for line in text.splitlines())
+    is_shown_below = result.answers or (result.verdict and result.result == result.best_candidate)
+    if result.result and not is_shown_below:
+        yield f"completed by candidate {shorten_id(result.result)}"
+    yield from _format_progress(result)
+    yield from _format_further_claims(result.claims)
+    for dependency in result.needs:
+        yield f"depends on {shorten_id(dependency.id)} ({dependency.state})"
+    yield from format_dependency_answers(result.given_answers)
+    if result.dependents:
+        yield f"required by {' '.join(shorten_id(entry) for entry in result.dependents)}"
+    if result.cycle:
+        yield f"dependency cycle: {output.format_cycle(result.cycle)}"
+    yield from output.format_conflicts(result.conflicts)
+    yield from output.format_similar_tasks(result.similar)
+    yield f"to replace values that other agents wrote, edit with --supersedes {result.task.seen}"
+
+
+@operation(
+    "task show",
+    example="waggle task show 3fa2b1c0",
+    show=_format_task_detail,
+    reads=True,
+    personal=True,
+    tool=Tool("Show a task: prompt, conflicts, claims, dependencies.", arguments=(TASK,)),
+    in_race="freely",
+)
+def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
+    """Show a task's details.
+
+    Includes its fields, conflicts, claims, dependencies and dependents.
+    """
+    db, resolved_task = context.space.refresh_view(), context.resolve_task(task)
+    fields = tasks.read_task_fields(db, resolved_task.id)
+    active_claims = claims.list_active_claims(db, resolved_task.id, context.runtime.now_ms())
+    queue_task = (
+        None
+        if context.in_race
+        else status_cache.find_task(context.space.store_dir, resolved_task.id)
+    )
+    preferred = (queue_task and queue_task.result) or get_task_state_candidate(fields)
+    answers = None
+    if resolved_task.body.wants_answer and not context.in_race:
+        # These are slow to import, and unused by lists.
+        from waggle.interfaces.commands.answer_status import update_cached_tasks
+        from waggle.interfaces.commands.answers import build_task_answers
+
+        if queue_task:
+            cached = {resolved_task.id: queue_task}
+            queue_task = update_cached_tasks(context.space, cached, resolved_task)[resolved_task.id]
+        answers = build_task_answers(
+            context.space, resolved_task, render_command=context.render_command
+        )
+        preferred = answers.ranked[0].candidate if answers.ranked else None
+    best = _find_best_candidate(context, resolved_task.id, preferred)
+    return TaskDetail(
+        task=output.build_task_row(context, resolved_task),
+        prompt=resolved_task.prompt,
+        note=str(fields["note"].latest_head.decoded_value),
+        result=get_task_state_candidate(fields),
+        conflicts=output.list_conflicting_fields(fields),
+        claims=[
+            ClaimShape(
+                id=claim.id,
+                by=claim.by,
+                until=format_epoch_ms(claim.ends_ms),
+                is_place=bool(claim.is_place),
+            )
+            for claim in active_claims
+        ],
+        needs=task_lists.list_dependencies(db, resolved_task.id),
+        given_answers=list_dependency_answers(context, resolved_task),
+        dependents=task_lists.list_dependents(db, resolved_task.id),
+        cycle=cycles.find_cycle_through(db, resolved_task.id),
+        similar=find_similar_tasks(
+            db, resolved_task.body.title, (resolved_task.at, resolved_task.id)
+        ),
+        queue_state=queue_task.state if queue_task else None,
+        queue_reason=queue_task.why if queue_task else "",
+        best_candidate=best.id if best else None,
+        verdict=best.verdict if best else None,
+        approved=bool(best and best.ruled > 0 and best.rejected is None),
+        answers=answers,
+        progress=queue_task.progress if queue_task else "",
+    )
+
+
+def _find_best_candidate(
+    context: Context, task: str, preferred: str | None
+) -> BallotCandidate | None:
+    """Return the `preferred` candidate of `task`, or else the best one that is not rejected."""
+    if not candidates.exist_for_task(context.space.refresh_view(), task):
+        return None
+    from waggle.core.votes import ballot, outcome, rules  # imported lazily: slow, unused by lists
+
+    db, replica = context.space.refresh_view(), context.space.replica
+    task_ballot = ballot.read_ballot(db, task, get_trusted_replicas(db, replica), replica)
+    ranks = outcome.rank_candidates(
+        task_ballot, outcome.parse_rule_expression(rules.DEFAULT_RULE)
+    ).places
+    ranked = [place.candidate for place in ranks]
+    ranked.sort(key=lambda candidate: candidate.id != preferred)
+    return next((candidate for candidate in ranked if candidate.rejected is None), None)

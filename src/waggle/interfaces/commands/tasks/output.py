@@ -1,0 +1,393 @@
+"""Result types and text output for tasks, including what an agent needs for its next edit."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Literal
+
+from msgspec.structs import replace
+
+from waggle.base.utils.ids import SEEN_ID_CHARS
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_epoch_ms,
+    format_timestamp,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.log.format.entry import format_writer
+from waggle.core.state import claims, task_lists, tasks
+from waggle.core.state.claim_rules import (
+    get_claim_state,
+    list_claimed_tasks,
+)
+from waggle.core.state.claims import Claim, TaskRelease
+from waggle.core.state.duplicate_titles import Similar
+from waggle.core.state.effect_tasks import is_effect_writer
+from waggle.core.state.fields import (
+    Fields,
+    FieldWrite,
+    find_edits_surviving_removal,
+    list_current_writes,
+)
+from waggle.core.state.registers import Register
+from waggle.core.state.task_entries import Field, State
+from waggle.core.state.task_lists import TaskDependency
+from waggle.core.state.tasks import Task
+from waggle.core.votes import candidates
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
+from waggle.workqueue.integration.task_targets import load_targets
+
+MAX_BLOCKERS_SHOWN = 5
+"""How many blocking tasks are printed."""
+NOT_EXCLUSIVE_NOTE = (
+    "claimed, but not exclusively: another agent may claim it too before you both sync"
+)
+
+
+class TaskShape(Model, frozen=True, kw_only=True):
+    """A task as it appears in command results."""
+
+    id: str
+    title: str
+    by: str
+    at: str
+    base: str | None
+    rule: str | None
+    candidates: int
+    answer: bool = False
+    """Whether it asks for an answer in text instead of a change."""
+    attempts: int = 1
+    """How many independent attempts it asks for, or with a `lead` allows."""
+    lead: int = 0
+    """By how many samples an answer must be ahead, or 0."""
+    check: str | None = None
+    """The command that the conclusion of an answer must pass."""
+    schema: str = ""
+    """The JSON Schema that it must fit."""
+
+
+def build_task_model(task: Task, candidate_count: int) -> TaskShape:
+    return TaskShape(
+        id=task.id,
+        title=task.body.title,
+        by=task.by,
+        at=format_timestamp(task.at),
+        base=task.body.base,
+        rule=task.body.rule,
+        candidates=candidate_count,
+        answer=task.body.wants_answer,
+        attempts=task.body.attempts,
+        lead=task.body.lead,
+        check=task.body.check,
+        schema=task.body.schema,
+    )
+
+
+class TaskRow(TaskShape, frozen=True, kw_only=True):
+    """A task with its current state."""
+
+    state: State
+    removed: bool
+    priority: int
+    labels: tuple[str, ...]
+    depends: tuple[str, ...]
+    review: bool = False
+    """Whether a candidate is accepted only after the operator approves it."""
+    assignee: str = ""
+    """The agent that must work on it; empty if any agent may."""
+    blockers: int
+    """The number of unfinished dependencies."""
+    waits: tuple[TaskDependency, ...] = ()
+    """Those dependencies, with their states."""
+    holder: str | None
+    """The holder of the active claim, as `replica/agent`."""
+    until: str | None
+    mine: Literal["held", "lost", "lapsed"] | None
+    """The state of the caller's own claim, if there is one."""
+    conflicts: tuple[str, ...]
+    """The fields that have conflicting values."""
+    seen: str
+    """The value to pass to `--supersedes` to replace exactly what is shown here."""
+    notes: tuple[str, ...]
+    forge: ForgeLinks | None = None
+    """Its issue and pull request, if it has either."""
+    onto: str = ""
+    """The branch that it is meant for; empty until it is named or a worker attempts it."""
+
+
+class WriteShape(Model, frozen=True, kw_only=True):
+    """One of a field's conflicting values."""
+
+    id: str
+    by: str
+    at: str
+    value: str
+
+
+class ConflictShape(Model, frozen=True, kw_only=True):
+    """A field with conflicting values. The first is displayed until an edit supersedes them."""
+
+    field: str
+    values: list[WriteShape]
+
+
+class LostClaim(Model, frozen=True, kw_only=True):
+    """One of the caller's claims that lost to another agent's."""
+
+    task: str
+    title: str
+    to: str | None
+
+
+Lost = LostClaim  # the released name
+
+
+def list_own_claims(context: Context, task: str | None = None) -> list[Claim]:
+    """Return the caller's claims on `task`, or on all tasks."""
+    return claims.list_writer_claims(
+        context.space.refresh_view(), context.writer, context.runtime.now_ms(), task
+    )
+
+
+def build_claim_release(context: Context, task: str) -> TaskRelease | None:
+    """Return an entry that releases the caller's claims on `task`; None if there are none."""
+    claim_ids = tuple(claim.id for claim in list_own_claims(context, task))
+    return TaskRelease(claims=claim_ids) if claim_ids else None
+
+
+def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[TaskRow]:
+    """Return the rows that lists show for tasks. Each row takes a few queries."""
+    db, now_ms, writer = context.space.refresh_view(), context.runtime.now_ms(), context.writer
+    links = read_forge_links(context.space)
+    listed_tasks = list(listed_tasks)
+    targets = load_targets(context.space, [task.id for task in listed_tasks]).by_task
+    rows = [
+        _query_task_row(db, now_ms, writer, task, context.render_command, links.get(task.id))
+        for task in listed_tasks
+    ]
+    return [replace(row, onto=targets.get(row.id, "")) for row in rows]
+
+
+def build_task_row(context: Context, task: Task) -> TaskRow:
+    return build_task_rows(context, (task,))[0]
+
+
+def _query_task_row(
+    db: sqlite3.Connection,
+    now_ms: int,
+    writer: str,
+    task: Task,
+    render_command: Callable[[str], str],
+    links: ForgeLinks | None,
+) -> TaskRow:
+    waits = list_unfinished_dependencies(db, task)
+    fields = tasks.read_task_fields(db, task.id)
+    winner = claims.find_winning_claim(db, task.id, now_ms)
+    own_claims = claims.list_writer_claims(db, writer, now_ms, task.id)
+    own_claims = [claim for claim in own_claims if not claim.placeholder]
+    base = build_task_model(task, candidates.count_for_task(db, task.id))
+    return TaskRow(
+        **{name: getattr(base, name) for name in TaskShape.__struct_fields__},
+        state=task.state,
+        removed=not task.visible,
+        priority=task.body.priority,
+        labels=task.body.labels,
+        depends=task.body.depends,
+        review=task.body.review,
+        assignee=task.body.assignee,
+        blockers=task.blockers,
+        waits=waits,
+        holder=winner.by if winner else None,
+        until=format_epoch_ms(winner.ends_ms) if winner else None,
+        mine=get_claim_state(own_claims[0], winner, now_ms) if own_claims else None,
+        conflicts=tuple(name for name, register in fields.items() if register.has_conflict),
+        seen=encode_current_writes_token(fields),
+        notes=(
+            *_format_removal_notes(db, task, fields),
+            *format_unblock_hints(task, waits, render_command),
+        ),
+        forge=links,
+    )
+
+
+def _format_removal_notes(db: sqlite3.Connection, task: Task, fields: Fields) -> Iterator[str]:
+    unseen_edits = find_edits_surviving_removal(db, task.id, fields)
+    if unseen_edits:
+        editors = ", ".join(sorted({format_writer(head.by) for head in unseen_edits}))
+        yield f"not removed: the removal did not include an edit by {editors}"
+
+
+def list_unfinished_dependencies(db: sqlite3.Connection, task: Task) -> tuple[TaskDependency, ...]:
+    """Return the dependencies that an open task is still waiting for."""
+    if not task.blockers or task.state != "open":
+        return ()
+    return tuple(
+        dependency
+        for dependency in task_lists.list_dependencies(db, task.id)
+        if dependency.state != "done"
+    )
+
+
+def format_unblock_hints(
+    task: Task, waits: Sequence[TaskDependency], render_command: Callable[[str], str]
+) -> Iterator[str]:
+    """Yield a task's dependencies that can never finish, and how to unblock it."""
+    stuck = [dependency for dependency in waits if dependency.state != "open"]
+    for dependency in stuck[:MAX_BLOCKERS_SHOWN]:
+        name = shorten_id(dependency.id)
+        if dependency.state == "unknown":
+            yield (
+                f"waiting for {name}, which is unknown on this device: run "
+                f"`{render_command('waggle sync')}`"
+            )
+        else:
+            reopen_command = render_command(f"waggle task edit {name} --state open")
+            yield (
+                f"waiting for {name}, which was {dependency.state}: reopen it with "
+                f"`{reopen_command}`"
+            )
+    if stuck:
+        remaining = set(task.body.depends) - {dependency.id for dependency in stuck}
+        options = (
+            "".join(f" --depends {shorten_id(dependency)}" for dependency in sorted(remaining))
+            or " --no-depends"
+        )
+        edit_command = render_command(f"waggle task edit {shorten_id(task.id)}{options}")
+        yield f"to continue without it, run `{edit_command}`"
+
+
+def encode_current_writes_token(fields: Fields) -> str:
+    """Return a token that names every write that is current in some field."""
+    return ",".join(head.id[:SEEN_ID_CHARS] for head in list_current_writes(fields))
+
+
+def list_conflicting_fields(fields: Fields) -> list[ConflictShape]:
+    """Return the fields that have conflicting values."""
+    return [
+        ConflictShape(
+            field=name,
+            values=[
+                WriteShape(id=head.id, by=head.by, at=format_timestamp(head.at), value=text)
+                for head, text in zip(
+                    register.heads, _format_field_values(name, register), strict=True
+                )
+            ],
+        )
+        for name, register in fields.items()
+        if register.has_conflict
+    ]
+
+
+def _format_field_values(field: Field, register: Register[FieldWrite]) -> Iterator[str]:
+    """Yield a field's values as text, starting with the displayed one."""
+    for head in register.heads:
+        value = head.decoded_value
+        if field == "state" and isinstance(value, list):
+            state, result = value
+            yield f"{state} with {shorten_id(result)}" if result else str(state)
+        elif isinstance(value, list):
+            yield ", ".join(value)
+        else:
+            yield str(value)
+
+
+def list_lost_claims(context: Context) -> list[LostClaim]:
+    """Return the caller's claims on open tasks that lost to another agent's."""
+    return [
+        LostClaim(
+            task=claimed.task.id,
+            title=claimed.task.body.title,
+            to=claimed.winner.by if claimed.winner else None,
+        )
+        for claimed in list_claimed_tasks(context.space, context.writer)
+        if claimed.claim_state == "lost"
+    ]
+
+
+def _describe_holder(holder: str, until: str | None) -> str:
+    if is_effect_writer(holder):
+        return "an effect: see `waggle effects`"
+    return f"claimed by {format_writer(holder)} until {until}"
+
+
+def _list_terms(task: TaskRow) -> list[str]:
+    terms = []
+    if task.answer:
+        terms.append("(answer)")
+    if task.lead:
+        terms.append(f"(lead {task.lead} in at most {task.attempts})")
+    elif task.attempts > 1:
+        terms.append(f"({task.attempts} attempts)")
+    return terms
+
+
+def _list_annotations(task: TaskRow) -> list[str]:
+    annotations = [f"[{label}]" for label in task.labels]
+    annotations += _list_terms(task)
+    if task.forge:
+        annotations.append(format_brief_links(task.forge))
+    if task.waits:
+        blockers = [shorten_id(dependency.id) for dependency in task.waits]
+        annotations.append(f"waits for {format_truncated_list(blockers, MAX_BLOCKERS_SHOWN)}")
+    if task.assignee:
+        annotations.append(f"assigned to {sanitize_line(task.assignee, 40)}")
+    if task.onto:
+        annotations.append(f"onto {sanitize_line(task.onto, 40)}")
+    if task.review:
+        annotations.append("needs approval")
+    if task.mine == "held" and task.answer and task.attempts > 1:
+        annotations.append("you have a place")  # The holder may have another one.
+    elif task.holder:
+        annotations.append(_describe_holder(task.holder, task.until))
+    if task.mine == "lost":
+        annotations.append("you lost your claim")
+    annotations += [f"conflict in {name}" for name in task.conflicts]
+    return annotations
+
+
+def format_task_row(task: TaskRow) -> Iterator[str]:
+    annotations = _list_annotations(task)
+    state = "removed" if task.removed else task.state
+    title = sanitize_line(task.title, 70)
+    yield (
+        f"{shorten_id(task.id)}  p{task.priority}  {state:<7}  {title}  {' '.join(annotations)}"
+    ).rstrip()
+    for note in task.notes:
+        yield f"          {note}"
+
+
+def format_conflicts(conflicts: Iterable[ConflictShape]) -> Iterator[str]:
+    """Yield conflicting values, starting with the displayed one."""
+    for conflict in conflicts:
+        yield f"conflict in {conflict.field}; the first value is used:"
+        for write in conflict.values:
+            yield (
+                f"  {shorten_id(write.id)}  {format_writer(write.by)}  {write.at}  "
+                f"{sanitize_line(write.value, 100)}"
+            )
+
+
+def format_lost_claims(lost_claims: Iterable[LostClaim]) -> Iterator[str]:
+    for claim in lost_claims:
+        winner_text = f" to {format_writer(claim.to)}" if claim.to else ""
+        yield (
+            f"you lost your claim on {shorten_id(claim.task)}{winner_text}: "
+            f"{sanitize_line(claim.title, 60)}"
+        )
+        yield f"  release it: waggle task release {shorten_id(claim.task)}"
+
+
+def format_cycle(ids: Sequence[str]) -> str:
+    """Format a dependency cycle as a chain that returns to its first task."""
+    return " → ".join(shorten_id(entry) for entry in (*ids, ids[0]))
+
+
+def format_similar_tasks(similar_tasks: list[Similar]) -> Iterator[str]:
+    for match in similar_tasks:
+        yield (
+            f"similar ({match.percent}%): {shorten_id(match.id)}  {sanitize_line(match.title, 70)}"
+        )

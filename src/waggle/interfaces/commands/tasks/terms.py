@@ -1,0 +1,101 @@
+"""The options that say how a question is decided, which `task add` and `race` share."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import SAMPLES_MAX
+from waggle.base.utils.text import shorten_id
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.tasks import Task
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import opt
+
+SCHEMA_FILE_BYTES_MAX = 1024 * 1024
+LeadOpt = Annotated[
+    int | None,
+    opt(
+        "sample until one answer is K ahead; 2 is a good start", "K", minimum=1, maximum=SAMPLES_MAX
+    ),
+]
+CheckOpt = Annotated[
+    str | None, opt("a command that an answer's conclusion, on standard input, must pass", "CMD")
+]
+SchemaOpt = Annotated[
+    str | None, opt("a JSON Schema, or its file, that an answer's conclusion must fit", "FILE")
+]
+
+
+class Attempts(IntEnum):
+    """The default of `--attempts`. It is 1, but unlike a typed 1 it leaves the number to a lead."""
+
+    UNSPECIFIED = 1
+
+    __repr__ = int.__repr__
+
+
+def add_terms(
+    context: Context,
+    body: TaskAdd,
+    lead: int | None,
+    attempts: int,
+    check: str | None,
+    schema: str | None,
+) -> TaskAdd:
+    """Return the new task `body` with these options. Raise `usage`, `invalid` or `not_found`."""
+    is_plain = lead is None and check is None and schema is None and not body.rule
+    if is_plain and attempts == 1:
+        return body
+    from waggle.core.state.question_terms import apply_terms  # slow to load
+
+    return apply_terms(
+        body,
+        lead=lead,
+        attempts=None if attempts is Attempts.UNSPECIFIED else attempts,
+        schema=read_schema(context, schema),
+        check=check and context.make_cwd_command_portable(check),
+    )
+
+
+def is_inline_schema(option: str) -> bool:
+    """Return whether `option` is a schema itself, and not the name of its file."""
+    return option.lstrip().startswith("{")
+
+
+def read_schema(context: Context, option: str | None) -> str:
+    """Return the schema that `option` holds or names, as a task stores it."""
+    if option is None:
+        return ""
+    from waggle.core.votes.answer_schemas import compact_schema  # slow to load
+
+    if is_inline_schema(option):
+        return compact_schema(option)
+    if not context.may_name_schema_files:
+        raise WaggleError(
+            "invalid",
+            "--schema must be the text of a JSON object, and not a file name; nothing was done",
+            'Pass the schema itself as a string, such as {"type": "integer"}.',
+        )
+    content = context.read_file(option, SCHEMA_FILE_BYTES_MAX)
+    return compact_schema(content.decode("utf-8-sig", errors="replace"))
+
+
+def require_same_terms(
+    context: Context, task: Task, lead: int | None, check: str | None, schema: str | None
+) -> None:
+    """Raise `usage` if one of these options is given and differs from what `task` has."""
+    requested = {
+        "lead": lead,
+        "check": check and context.make_cwd_command_portable(check),
+        "schema": read_schema(context, schema),
+    }
+    for name, value in requested.items():
+        if value and value != getattr(task.body, name):
+            raise WaggleError(
+                "usage",
+                f"--{name} differs from the terms of task {shorten_id(task.id)}, which cannot "
+                "change; nothing was started",
+                f"Omit --{name}, or ask again with `waggle race --answer PROMPT --{name} ...`.",
+            )

@@ -1,0 +1,208 @@
+"""The `answer` command, which replies to an agent's question about a task."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Annotated
+
+from msgspec.structs import replace
+
+from waggle.agents import command_lines
+from waggle.agents.races import resume, run_planning
+from waggle.agents.races.open_questions import (
+    list_resuming_slots,
+    select_answerable_questions,
+    validate_answer_text,
+)
+from waggle.agents.races.undecided import filter_race_questions
+from waggle.agents.records.agent_questions import (
+    AgentQuestion,
+    RunAnswer,
+    find_question,
+)
+from waggle.agents.records.remarks import list_comments_for_run
+from waggle.agents.records.runs import Run, RunPlan, RunStatus, list_runs
+from waggle.base.errors import EXIT_FAILED
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_count,
+    replace_control_chars,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.state.tasks import Task
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.operation import RequiredTaskArg, arg, operation
+from waggle.interfaces.commands.race.launch import run_race_slots, try_run_in_active_race
+from waggle.interfaces.commands.race.request import require_runnable_agent
+from waggle.interfaces.commands.results import output
+from waggle.interfaces.commands.results.output import CandidateShape
+from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.worker.single_run import run_single_attempt
+
+
+class ResumedRun(Model, frozen=True, kw_only=True):
+    """What an agent did after `answer` resumed it."""
+
+    agent: str
+    status: RunStatus
+    note: str
+    question: str | None
+    """Its next question, if it asked one."""
+    result: CandidateShape | None
+    passed: bool
+    """Whether it finished with a candidate that passes the tests."""
+
+
+class Answered(Model, frozen=True, kw_only=True):
+    """The questions that were answered, and what happens next."""
+
+    task: str
+    questions: list[str]
+    """The text of each question."""
+    queued: bool
+    """Whether the task is back in the queue, where `waggle work` resumes it."""
+    resumed: list[ResumedRun]
+    """The agents that this command resumed itself: those of a race or a review comment."""
+    durable: Durable = Durable()
+
+
+def _format_answered(result: Answered) -> Iterator[str]:
+    task = shorten_id(result.task)
+    yield f"Answered {format_count(len(result.questions), 'question')} on task {task}."
+    if result.queued:
+        yield "A running worker resumes the agent. If none is running, start one: `waggle work`."
+    for run in result.resumed:
+        agent = sanitize_line(run.agent, 40)
+        if run.question is not None:
+            yield f"{agent} asks:"
+            yield from (f"  {replace_control_chars(line)}" for line in run.question.split("\n"))
+            yield f"Reply with `waggle answer {task} TEXT`."
+        elif run.result is not None:
+            candidate = shorten_id(run.result.id)
+            yield f"{agent} made candidate {candidate}: {run.result.tested}"
+            yield f"`waggle diff {candidate}` shows it, and `waggle show {task}` ranks it."
+        else:
+            yield f"{agent} made no candidate ({run.status}): {sanitize_line(run.note, 400)}"
+            yield f"`waggle transcript {task}` shows what it printed."
+
+
+def _get_exit_status(result: Answered) -> int:
+    return 0 if not result.resumed or any(run.passed for run in result.resumed) else EXIT_FAILED
+
+
+@operation(
+    "answer",
+    example='waggle answer 3f2a "Use EUR"',
+    show=_format_answered,
+    writes=True,
+    progress_style="race",
+    status=_get_exit_status,
+    race_refusal="only the operator answers an agent's question",
+)
+def answer(
+    context: Context, task: RequiredTaskArg, text: Annotated[str, arg("TEXT", "your answer")]
+) -> Answered:
+    """Answer an agent's question and resume its task.
+
+    A worker resumes a task from the queue. An agent that asked during a race is resumed
+    immediately.
+    """
+    resolved_task = context.resolve_task(task)
+    validate_answer_text(text)
+    space = context.space
+    written = context.earlier_write_with_same_key
+    earlier = None if written is None else context.read_recorded_body(written, RunAnswer)
+    questions = select_answerable_questions(space, resolved_task, earlier)
+    raced = filter_race_questions(space, questions)
+    if earlier is None:
+        _record_answers_and_plan_runs(context, resolved_task, questions, raced, text)
+    space.commit_journal()
+    slots = list_resuming_slots(space, resolved_task.id, raced)
+    _resume_runs(context, resolved_task, slots)
+    refresh_snapshot(context, resolved_task.id)
+    return Answered(
+        task=resolved_task.id,
+        questions=[question.text for question in questions],
+        queued=len(raced) < len(questions),
+        resumed=[
+            _build_resumed_run_model(context, run)
+            for run in _list_runs(context, resolved_task, slots)
+        ],
+        durable=Durable(frame=True),
+    )
+
+
+def _record_answers_and_plan_runs(
+    context: Context,
+    task: Task,
+    questions: Sequence[AgentQuestion],
+    raced: Sequence[AgentQuestion],
+    text: str,
+) -> None:
+    """Append the answers, and in the same transaction a run for each of the `raced` questions."""
+    plans: dict[str, RunPlan] = {}
+    for question in raced:
+        run_planning.require_raceable_task(context.space, task, allow_trusted=True)
+        (asker,) = _list_runs(context, task, [question.slot])
+        spec = command_lines.expand_home(asker.command)
+        require_runnable_agent(context, [spec], task.body.base or "")
+        plan = run_planning.build_next_run_plan(context.space, task.id, spec, list(plans.values()))
+        plans[question.id] = replace(plan, base=asker.base)
+    first, *others = (
+        RunAnswer(
+            question=question.id,
+            text=text,
+            slot=plans[question.id].slot if question.id in plans else None,
+        )
+        for question in questions
+    )
+    context.append(first, *others, *plans.values())
+
+
+def _resume_runs(context: Context, task: Task, slots: Sequence[int]) -> None:
+    """Start the planned runs in `slots`, as part of the task's race if that is still running."""
+    waiting = [run for run in _list_runs(context, task, slots) if run.is_pending]
+    for run in waiting:
+        if not run.is_resumable_by_race:
+            _resume_revision_run(context, task, run)
+    remaining = [
+        run.slot
+        for run in waiting
+        if run.is_resumable_by_race and not try_run_in_active_race(context, task, run.slot)
+    ]
+    if remaining:
+        run_race_slots(context, task, remaining)
+
+
+def _resume_revision_run(context: Context, task: Task, run: Run) -> None:
+    """Resume a run whose agent asked a question while addressing a review comment."""
+    space = context.space
+    first_run, _ = resume.list_questions_leading_to_run(space, run)[0]
+    remarks = list_comments_for_run(space.refresh_view(), task.id, space.replica, first_run.slot)
+    run_single_attempt(context, task, remarks[0].candidate, run.slot)
+
+
+def _list_runs(context: Context, task: Task, slots: Sequence[int]) -> list[Run]:
+    local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    return [run for run in local_runs if run.slot in slots]
+
+
+def _build_resumed_run_model(context: Context, run: Run) -> ResumedRun:
+    space = context.space
+    question = find_question(space.refresh_view(), run.task, space.replica, run.slot)
+    candidate = (
+        leaderboard.load_ballot(space, run.task).get_candidate(run.candidate)
+        if run.candidate
+        else None
+    )
+    is_finished = run.status == "done" and question is None
+    return ResumedRun(
+        agent=run.name,
+        status=run.status or "unfinished",
+        note=run.note,
+        question=question.text if question else None,
+        result=output.build_candidate_model(candidate) if candidate else None,
+        passed=is_finished and candidate is not None and not candidate.checks.failed,
+    )

@@ -1,0 +1,247 @@
+"""The options of `waggle work`, and how they combine with the target's `.waggle.toml`."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from functools import partial
+from typing import Annotated
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents import command_lines
+from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
+from waggle.base.errors import WaggleError
+from waggle.core.ledger.requests import load_task_offers
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import opt
+from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
+from waggle.interfaces.commands.sandbox_options import (
+    AGENT_HELP,
+    EnvOpt,
+    NetworkOpt,
+    NoSandboxOpt,
+    PortOpt,
+    ReadableOpt,
+    SandboxOpt,
+    SilenceTimeoutOpt,
+    TimeoutOpt,
+    WritableOpt,
+)
+from waggle.isolation.clients.endpoints.spec import OLLAMA
+from waggle.isolation.sandbox.base import require_on_path
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.project.precedence import collect_test_options, resolve_test_config
+from waggle.workqueue.scheduling import budget
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.workers.worker_factory import WorkerArguments, WorkerFactory
+from waggle.workqueue.workers.worker_setup import WorkerOptions
+
+HEALTH_TIMEOUT_S = 1800.0
+"""The default of `--health-timeout`. Setup and baseline tests must fit into it."""
+
+
+class WorkRequest(Struct, frozen=True, kw_only=True):
+    """The options of `waggle work`."""
+
+    agent: Annotated[
+        tuple[str, ...],
+        opt(f"{AGENT_HELP}; repeatable", "CMD"),
+    ] = ()
+    test: Annotated[tuple[str, ...], opt("a test command; default: the project's own", "CMD")] = ()
+    setup: Annotated[
+        str | None, opt("a command that installs dependencies; rerun when they change", "CMD")
+    ] = None
+    onto: Annotated[
+        str | None, opt("the target branch; default: the remote's default branch", "BRANCH")
+    ] = None
+    land: Annotated[bool, opt("update the target whenever the candidates pass together")] = False
+    until: Annotated[
+        str,
+        opt(
+            "when to stop: 'empty' (no work left), 'stopped' (Ctrl-C) or a time such as 07:00",
+            "TIME",
+        ),
+    ] = "empty"
+    max_tasks: Annotated[
+        int | None,
+        opt("exit after this many tasks, without waiting for other workers", "N", minimum=1),
+    ] = None
+    allow_failing_target: Annotated[
+        bool, opt("start agents even if no test can start on the target, because a task fixes that")
+    ] = False
+    jobs: Annotated[
+        int | None,
+        opt(
+            "number of agents to run concurrently; default: one of each", "J", minimum=1, maximum=64
+        ),
+    ] = None
+    race: Annotated[
+        int,
+        opt(
+            "number of agents that attempt each task; the best candidate wins",
+            "N",
+            minimum=1,
+            maximum=16,
+        ),
+    ] = 1
+    no_join: Annotated[bool, opt("do not let idle agents join a task that is already running")] = (
+        False
+    )
+    cheapest_first: Annotated[
+        bool,
+        opt("prefer the agent whose accepted candidates cost least; default: the order given"),
+    ] = False
+    reviewer: Annotated[
+        str | None,
+        opt(
+            "an agent that reviews every passing candidate; default: a known client among the "
+            "agents",
+            "CMD",
+        ),
+    ] = None
+    no_reviewer: Annotated[bool, opt("disable reviews by agents")] = False
+    budget: Annotated[
+        float | None,
+        opt("spending limit in dollars since noon, across all devices", "USD", minimum=0),
+    ] = None
+    label: Annotated[tuple[str, ...], opt("work only on tasks with this label", "LABEL")] = ()
+    listen: Annotated[
+        str | None,
+        opt("serve /healthz and /metrics on this port of loopback, or at HOST:PORT", "ADDRESS"),
+    ] = None
+    health_timeout: Annotated[
+        float,
+        opt("fail /healthz once a refresh of the queue is this overdue", "SECONDS", minimum=1),
+    ] = HEALTH_TIMEOUT_S
+    notify: Annotated[
+        str | None,
+        opt("a command to run for questions, reviews and the end; it reads JSON", "CMD"),
+    ] = None
+    timeout: TimeoutOpt = None
+    silence_timeout: SilenceTimeoutOpt = SILENCE_TIMEOUT_S
+    writable: WritableOpt = ()
+    readable: ReadableOpt = ()
+    env: EnvOpt = ()
+    port: PortOpt = ()
+    network: NetworkOpt = ()
+    sandbox: SandboxOpt = None
+    no_box: NoSandboxOpt = False
+
+
+def resolve_policy(
+    context: Context, request: WorkRequest, loaded_policy: LoadedPolicy
+) -> WorkPolicy:
+    """Combine the target's policy with the command-line options.
+
+    If no agent is given, use those of the policy that are installed locally. Raise `usage` if there
+    are neither agents nor effects, and `environment` if one cannot start.
+    """
+    if request.reviewer and request.no_reviewer:
+        raise WaggleError(
+            "usage",
+            "--reviewer and --no-reviewer cannot be used together; nothing was started",
+            "Pass only one of them.",
+        )
+    for warning in loaded_policy.warnings:
+        context.emit("warning", warning)
+    effective_policy = policy.tighten_policy(
+        loaded_policy.policy,
+        tests=tuple(map(context.make_cwd_command_portable, request.test)),
+        setup=request.setup and context.make_cwd_command_portable(request.setup),
+        agents=request.agent,
+        daily_budget=request.budget,
+        network=request.network,
+    )
+    offers_effects = bool(load_task_offers(context.space))
+    if not (effective_policy.agents or offers_effects):
+        raise WaggleError(
+            "usage",
+            "no agent was specified",
+            "For example, run `waggle work --agent claude`. `waggle race --list-agents` lists "
+            "others.",
+        )
+    available = effective_policy.agents
+    if not request.agent:
+        installed = tuple(agent for agent in available if _is_installed(context, agent))
+        if installed or offers_effects:
+            available = installed
+    if request.reviewer:
+        policy.require_allowed_agent(loaded_policy.policy, request.reviewer)
+    for agent in filter(None, (request.reviewer, *available)):
+        command = command_lines.resolve_agent_spec(agent)
+        if not command.endpoint:
+            require_on_path(command.argv[0], context.environ)
+    has_budget = effective_policy.budget != policy.Budget()
+    paid_agents = (*available, *filter(None, [request.reviewer]))
+    if has_budget and (unlimited := budget.describe_unlimited_agents(paid_agents)):
+        context.emit("warning", unlimited)
+    return msgspec.structs.replace(effective_policy, agents=available)
+
+
+def _is_installed(context: Context, agent: str) -> bool:
+    """Return whether this machine has the program of `agent`, or the settings of its endpoint."""
+    command = command_lines.resolve_agent_spec(agent)
+    if command.endpoint:
+        provider = command.endpoint.provider
+        if context.environ.get(provider.url_variable) or context.environ.get(provider.key_variable):
+            return True
+        if provider != OLLAMA:  # only its server runs on this machine by default
+            return False
+    return shutil.which(command.argv[0], path=context.environ.get("PATH")) is not None
+
+
+def build_work_settings(context: Context, request: WorkRequest, onto: str) -> WorkSettings:
+    """Return the options in `request` that later commands on the queue reuse."""
+    settings = collect_test_options(
+        context.cwd, msgspec.structs.replace(request, onto=onto), WorkSettings
+    )
+    added_setup = context.make_cwd_command_portable(request.setup) if request.setup else ""
+    return msgspec.structs.replace(settings, added_setup=added_setup)
+
+
+def create_worker_factory(
+    context: Context,
+    request: WorkRequest,
+    test_env: TestEnvironment,
+    settings: WorkSettings,
+    until_ms: int | None,
+    name: str,
+) -> WorkerFactory:
+    """Return the factory for the worker `name`, which tests as `settings` says."""
+    arguments = WorkerArguments(
+        name=name,
+        settings=settings,
+        directory=os.path.join(context.worktrees_dir, context.space.replica[:12], name),
+        cwd=context.cwd,
+        jobs=request.jobs,
+        options=WorkerOptions(
+            agents=(),
+            race=request.race,
+            joins=not request.no_join and request.max_tasks is None,
+            cheapest_first=request.cheapest_first,
+            max_tasks=request.max_tasks,
+            labels=request.label,
+            until_ms=until_ms,
+            land=request.land,
+            allows_failing_target=request.allow_failing_target,
+        ),
+        silence_s=request.silence_timeout,
+        reviewer=request.reviewer,
+        agents_review=not request.no_reviewer,
+        has_default_target=not request.onto,
+        session=context.environ.get("WAGGLE_SESSION"),
+    )
+    return WorkerFactory(
+        context.space,
+        test_env,
+        arguments,
+        resolve_policy=partial(resolve_policy, context, request),
+        resolve_tests=partial(resolve_test_config, context.checkout, context.space, detect_in=""),
+        open_brokers=partial(BrokerLauncher, context),
+        listen=context.on_event,
+        now_ms=context.runtime.now_ms,
+    )

@@ -1,0 +1,150 @@
+"""The `cost` command, which reports tokens and money by task, agent and day."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from datetime import UTC, datetime, time, timedelta
+from typing import Annotated
+
+from waggle.agents.records import costs, query_costs
+from waggle.agents.records.costs import Cost
+from waggle.agents.records.runs import Usage, list_run_usage
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.local_time import find_last_time, list_instants
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.core.state.tasks import list_tasks_by_id
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
+
+_RELATIVE_TIME = re.compile(r"(\d{1,6})([mhd])")
+_UNITS = {"m": "minutes", "h": "hours", "d": "days"}
+
+
+class CostRow(Model, frozen=True, kw_only=True):
+    """The cost of one task, agent or day."""
+
+    name: str
+    """A task id, an agent's client or command line, or the date of a noon-to-noon day."""
+    title: str
+    """The task's title; empty for agents and days."""
+    cost: Cost
+
+
+CostOf = CostRow  # the released name
+
+
+class Costs(Model, frozen=True, kw_only=True):
+    """The cost of runs, including unfinished ones."""
+
+    total: Cost
+    tasks: list[CostRow]
+    """Most expensive first."""
+    agents: list[CostRow]
+    nights: list[CostRow]
+    """Days from noon to noon, newest first."""
+
+
+def _format_costs(result: Costs) -> Iterator[str]:
+    if not result.total.runs and not result.total.answers:
+        yield "no agent has run yet"
+        return
+    for heading, rows in (
+        ("tasks", result.tasks), ("agents", result.agents), ("days (noon to noon)", result.nights)
+    ):  # fmt: skip
+        if rows:
+            yield heading
+        for row in rows:
+            name = shorten_id(row.name) if heading == "tasks" else sanitize_line(row.name, 40)
+            yield f"  {_format_cost_row(row.cost)}  {name}  {sanitize_line(row.title, 60)}".rstrip()
+    yield f"total\n  {_format_cost_row(result.total)}"
+    if result.total.unpriced:
+        unpriced = f"{result.total.unpriced} of {result.total.runs + result.total.answers} runs"
+        yield f"{unpriced} are not included in the prices, because their clients report no cost"
+
+
+def _format_cost_row(cost: Cost) -> str:
+    price = "unknown" if cost.cost_microusd is None else f"${cost.cost_microusd / 1_000_000:,.2f}"
+    more = "+" if cost.unpriced and cost.cost_microusd is not None else " "
+    tokens = "" if cost.tokens is None else f"{cost.tokens:,} tokens"
+    answers = f", {format_count(cost.answers, 'answer')}" if cost.answers else ""
+    return (
+        f"{price:>9}{more} {tokens:>20}  {cost.accepted:>3} of {cost.runs} runs accepted{answers}"
+    )
+
+
+@operation("cost", example="waggle cost --since 12h", show=_format_costs, reads=True)
+def cost(
+    context: Context,
+    task: Annotated[str | None, arg("[TASK]", "the task's id; default: all tasks")] = None,
+    *,
+    since: Annotated[
+        str | None,
+        opt("only runs that ended since: 12h, 7d, 22:00, 2026-01-31 or '2026-01-31 22:00'", "TIME"),
+    ] = None,
+    limit: LimitOpt = 10,
+) -> Costs:
+    """Show tokens and money spent by agents.
+
+    Costs are grouped by task, agent and day (noon to noon), as the agents' clients report them.
+    "Answers" are agent calls for `plan` or for judging, and an endpoint's samples in `decide`. A
+    plan belongs to no task.
+    """
+    db = context.space.refresh_view()
+    begin_ms = 0 if since is None else _parse_since(since, context.runtime.now_ms())
+    task_id = None if task is None else context.resolve_task(task).id
+    usages = [
+        *list_run_usage(db, begin_ms, task_id),
+        *query_costs.list_query_usage(db, begin_ms, task_id),
+    ]
+    usages.sort(key=lambda item: item.at)
+    accepted = costs.find_accepted_candidates(db, usages)
+    titles = {
+        item.id: item.body.title for item in list_tasks_by_id(db, {item.task for item in usages})
+    }
+
+    def sum_costs_by(key: Callable[[Usage], str]) -> list[CostRow]:
+        return [
+            CostRow(name=name, title=titles.get(name, ""), cost=costs.sum_costs(group, accepted))
+            for name, group in group_by(usages, key).items()
+        ]
+
+    return Costs(
+        total=costs.sum_costs(usages, accepted),
+        tasks=_sort_by_cost([item for item in sum_costs_by(lambda item: item.task) if item.name])[
+            : limit or None
+        ],
+        agents=_sort_by_cost(sum_costs_by(lambda item: item.command)),
+        nights=sum_costs_by(_get_billing_day)[::-1][: limit or None],
+    )
+
+
+def _sort_by_cost(rows: Sequence[CostRow]) -> list[CostRow]:
+    return sorted(rows, key=lambda row: (-(row.cost.cost_microusd or 0), -(row.cost.tokens or 0)))
+
+
+def _get_billing_day(usage: Usage) -> str:
+    """Return the local date of the noon-to-noon day in which a run ended."""
+    ended = datetime.fromtimestamp(timestamp_to_millis(usage.at) / 1000, UTC).astimezone()
+    return (ended - timedelta(hours=12)).date().isoformat()
+
+
+def _parse_since(text: str, now_ms: int) -> int:
+    """Parse a local time or an age into milliseconds since the epoch, or raise `invalid`."""
+    try:
+        if ago := _RELATIVE_TIME.fullmatch(text):
+            age = timedelta(**{_UNITS[ago[2]]: int(ago[1])})
+            return max(0, now_ms - age // timedelta(milliseconds=1))
+        if re.fullmatch(r"\d\d?:\d\d", text):
+            hour, minute = map(int, text.split(":"))
+            return find_last_time(time(hour, minute), now_ms)
+        return max(0, list_instants(datetime.fromisoformat(text))[0])
+    except (ValueError, OverflowError) as error:
+        raise WaggleError(
+            "invalid",
+            f"{text!r} is not a valid time",
+            "Use a form such as 12h, 7d, 22:00 or 2026-01-31.",
+        ) from error

@@ -1,0 +1,87 @@
+"""The `pause` and `resume` commands, which stop and restart queue work on all devices."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_epoch_ms, sanitize_line
+from waggle.core.log.format import statements
+from waggle.core.log.format.entry import format_writer
+from waggle.core.state import pauses
+from waggle.core.state.pauses import WorkPause
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.operation import ReasonOpt, operation
+
+
+class Paused(Model, frozen=True, kw_only=True):
+    """Whether queue work is paused."""
+
+    paused: bool
+    by: str | None
+    """Who paused it, as `replica/agent`, or None if it is not paused."""
+    since: str | None
+    reason: str
+    durable: Durable = Durable()
+
+
+def _format_pause_state(result: Paused) -> Iterator[str]:
+    if not result.paused:
+        yield (
+            "Work resumed. Other devices resume when they next sync; run `waggle sync` to send "
+            "this now."
+        )
+        return
+    reason_suffix = f": {sanitize_line(result.reason, 200)}" if result.reason else ""
+    yield f"Paused since {result.since} by {format_writer(result.by or '')}{reason_suffix}"
+    yield (
+        "Other devices stop when they next sync (send this with `waggle sync`). Undo with "
+        "`waggle resume`."
+    )
+
+
+@operation(
+    "pause",
+    example='waggle pause --reason "the main branch is red"',
+    show=_format_pause_state,
+    writes=True,
+    race_refusal="only the operator can pause work",
+)
+def pause(context: Context, *, reason: ReasonOpt = "") -> Paused:
+    """Pause `waggle work` on all devices.
+
+    Only the operator can do this. Running attempts are checkpointed so that they can be resumed.
+    """
+    return _record_pause_decision(context, reason, over=False)
+
+
+@operation(
+    "resume",
+    example="waggle resume",
+    show=_format_pause_state,
+    writes=True,
+    race_refusal="only the operator can resume work",
+)
+def resume(context: Context) -> Paused:
+    """Resume `waggle work` on all devices.
+
+    Only the operator can do this.
+    """
+    return _record_pause_decision(context, "", over=True)
+
+
+def _record_pause_decision(context: Context, reason: str, *, over: bool) -> Paused:
+    space = context.space
+    key = context.load_operator_key()
+    timestamp = space.next_decision_time(pauses.get_last_pause_or_resume_ms(space.refresh_view()))
+    unsigned = WorkPause(over=over, reason=reason, made=timestamp, operator="", signature="")
+    context.append(statements.sign_statement(key, unsigned, space.name))
+    space.commit_journal()
+    active_pause = pauses.find_active_pause(space.refresh_view())
+    return Paused(
+        paused=active_pause is not None,
+        by=active_pause.by if active_pause else None,
+        since=format_epoch_ms(active_pause.made) if active_pause else None,
+        reason=active_pause.reason if active_pause else "",
+        durable=Durable(frame=True),
+    )

@@ -1,0 +1,283 @@
+"""The `plan` command, in which an agent proposes tasks for a goal and the user selects them."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import tempfile
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
+from hashlib import blake2b
+from typing import Annotated
+
+import msgspec
+
+from waggle.agents import command_lines
+from waggle.agents.races import run_planning
+from waggle.agents.runs.query import query_agent
+from waggle.base.errors import EXIT_PARTIAL, WaggleError
+from waggle.base.utils.files import read_cache_file, write_private_file
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.log.space import Draft
+from waggle.core.state.task_entries import TITLE_CHARS_MAX
+from waggle.interfaces.commands import sandbox_options
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.device.store_setup import ensure_store
+from waggle.interfaces.commands.operation import arg, operation, opt
+from waggle.interfaces.commands.sandbox_options import SandboxOpt
+from waggle.interfaces.commands.taskfile.import_tasks import import_queue_file
+from waggle.isolation.sandbox.backend import describe_isolation
+from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
+from waggle.isolation.worktree import commits
+from waggle.workqueue.project import allow_list
+from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
+from waggle.workqueue.settings.policy import read_policy
+from waggle.workqueue.taskfile.formats.model import UnimportedPart
+from waggle.workqueue.taskfile.importer import ImportOptions
+from waggle.workqueue.taskfile.line import QueueLine
+from waggle.workqueue.taskfile.proposal import (
+    PLAN_FILE,
+    PROPOSED_TASKS_MAX,
+    StoredProposal,
+    build_planning_prompt,
+    read_proposal,
+    save_plan,
+    select_lines,
+)
+
+PLAN_TIMEOUT_S = 1800.0
+"""The time limit for the planning agent."""
+PLANS_DIR = "plans"
+
+
+class ProposedShape(Model, frozen=True, kw_only=True):
+    """A proposed task."""
+
+    number: int
+    title: str
+    depends: list[int]
+    """The numbers of the tasks that must be done first."""
+    priority: int | None
+    task: str | None
+    """Its id, if it was added."""
+
+
+class Planned(Model, frozen=True, kw_only=True):
+    """A plan, and which of its tasks were added."""
+
+    agent: str
+    tasks: list[ProposedShape]
+    not_read: list[UnimportedPart]
+    """Lines that could not be parsed as tasks, with the reasons."""
+    left_out: int
+    """How many tasks were proposed beyond the limit."""
+    added: int
+    file: str
+    """The path of the plan, in the format that `waggle import` reads."""
+    next: str | None
+    """The command that adds the tasks, if none was added."""
+    tokens: int | None
+    """The tokens that the agent used, if its client reports them."""
+    cost_microusd: int | None
+    durable: Durable = Durable()
+    denied_hosts: tuple[str, ...] = ()
+    """The hosts that the network allow-list kept the agent from reaching."""
+
+
+def _format_planned(result: Planned) -> Iterator[str]:
+    names = {
+        proposed.number: shorten_id(proposed.task) for proposed in result.tasks if proposed.task
+    }
+    for proposed in result.tasks:
+        if proposed.task or not result.added:
+            dependencies = [
+                names.get(n, str(n)) for n in proposed.depends if n in names or not result.added
+            ]
+            yield _format_task_row(
+                names.get(proposed.number, str(proposed.number)), proposed.title, dependencies
+            )
+    for invalid in result.not_read:
+        yield f"skipped: {sanitize_line(invalid.text, 100)}: {sanitize_line(invalid.reason)}"
+    if result.left_out:
+        yield f"{result.left_out} more were left out: a plan has at most {PROPOSED_TASKS_MAX} tasks"
+    if result.denied_hosts:
+        yield describe_denied_hosts(result.denied_hosts)
+    if result.cost_microusd:
+        yield f"planning with {result.agent} cost ${result.cost_microusd / 1_000_000:.2f}"
+    if result.next:
+        yield f"nothing was added; edit {result.file} if needed, then add its tasks with:"
+        yield f"  {result.next}"
+    else:
+        yield f"{result.added} added"
+
+
+def _format_task_row(name: str, title: str, dependencies: Sequence[str]) -> str:
+    after = f"   (after {', '.join(dependencies)})" if dependencies else ""
+    return f"{name:>8}  {sanitize_line(title, TITLE_CHARS_MAX)}{after}"
+
+
+@operation(
+    "plan",
+    example='waggle plan "add a price list: import, show, export" --agent claude',
+    show=_format_planned,
+    progress_style="progress",
+    writes=True,
+    status=lambda result: EXIT_PARTIAL if result.not_read else 0,
+    race_refusal="planning is up to the user; add a single task with `waggle task add`",
+)
+def plan(
+    context: Context,
+    goal: Annotated[str, arg("GOAL", "what you want to achieve; @FILE reads it from a file")],
+    *,
+    agent: Annotated[str, opt("the planning agent: a client or a command line", "CMD")],
+    test: Annotated[
+        tuple[str, ...], opt("a command that tests each task's candidates", "CMD")
+    ] = (),
+    yes: Annotated[bool, opt("add all tasks without asking")] = False,
+    network: sandbox_options.NetworkOpt = (),
+    sandbox: SandboxOpt = None,
+    port: sandbox_options.PortOpt = (),
+) -> Planned:
+    """Have an agent propose tasks for a goal.
+
+    The agent inspects the repository in a sandbox, and its changes are discarded. You can add all,
+    some or none of the tasks. Nothing is added without your confirmation.
+    """
+    command_lines.refuse_endpoints([agent], "inspect the repository")
+    tests = tuple(map(context.make_cwd_command_portable, test))
+    ensure_store(context)
+    key = context.get_stored_idempotency_key()
+    name = blake2b(key.encode() if key else context.runtime.entropy(16), digest_size=4)
+    path = os.path.join(context.space.store_dir, PLANS_DIR, f"{name.hexdigest()}.md")
+    cached = read_cache_file(f"{path}.json", StoredProposal) if key else None
+    proposal = cached or _request_proposal(
+        context,
+        context.expand_file_argument(goal),
+        agent,
+        path,
+        SandboxOptions(choice=sandbox, network=network, ports=port),
+    )
+    if cached is None:
+        write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
+        save_plan(path, proposal.lines)
+    selected = (
+        range(1, len(proposal.lines) + 1)
+        if yes
+        else _ask_user_which_tasks_to_add(context, proposal.lines)
+    )
+    tasks, not_read = _add_selected_tasks(context, path, proposal.lines, selected, tests)
+    return Planned(
+        agent=proposal.agent,
+        tasks=[_build_proposed_task_model(line, tasks.get(line.seq)) for line in proposal.lines],
+        not_read=[*proposal.not_read, *not_read],
+        left_out=proposal.left_out,
+        added=len(tasks),
+        file=path,
+        next=None if selected else _build_import_command(context, path, test),
+        tokens=proposal.tokens,
+        cost_microusd=proposal.cost_microusd,
+        denied_hosts=proposal.denied_hosts,
+    )
+
+
+def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> str:
+    relative_path = os.path.relpath(path, context.cwd)
+    arguments = ["import", min(relative_path, path, key=len)]
+    return context.format_follow_up_command(
+        shlex.join([*arguments, *(argument for test in tests for argument in ("--test", test))])
+    )
+
+
+# --- proposing -----------------------------------------------------------------------------------
+
+
+def _request_proposal(
+    context: Context, goal: str, agent: str, path: str, options: SandboxOptions
+) -> StoredProposal:
+    """Ask an agent for tasks. Raise `failed` if it fails or proposes none."""
+    if not goal.strip():
+        raise WaggleError(
+            "usage", "the goal is empty", "Describe what you want to achieve. Nothing was started."
+        )
+    base = commits.resolve_head_commit(context.cwd_repository)
+    with suppress(WaggleError):  # planning needs no valid test settings
+        options = msgspec.structs.replace(
+            options, env=read_policy(context.repository, base).policy.env
+        )
+    test_env = build_test_environment(context.checkout, context.runtime, options)
+    spec = run_planning.anchor_command_paths(agent, context.repository, base, context.cwd)
+    allow_list.announce_allow_list(context.checkout, test_env.sandbox)
+    if not test_env.sandbox.capabilities.hides_files:
+        context.emit("warning", describe_isolation(test_env.sandbox))
+    context.emit(
+        "planning", f"{command_lines.resolve_agent_spec(spec).name} is inspecting the repository"
+    )
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    log_path = f"{path}.log"
+    answer = context.run_async(
+        query_agent(
+            test_env,
+            base,
+            spec,
+            build_planning_prompt(goal),
+            tempfile.mkdtemp(prefix="plan-", dir=context.worktrees_dir),
+            log_path,
+            timeout_s=PLAN_TIMEOUT_S,
+            run_label="plan",
+            answer_file=PLAN_FILE,
+            on_warning=lambda message: context.emit("warning", message),
+        )
+    )
+    context.space.append(Draft(body=answer.build_cost_entry("plan")), context.agent)
+    return read_proposal(answer, log_path)
+
+
+# --- selecting -----------------------------------------------------------------------------------
+
+
+def _ask_user_which_tasks_to_add(context: Context, lines: Sequence[QueueLine]) -> Collection[int]:
+    """Ask the user at the terminal which tasks to add, and return their numbers."""
+    rows = [_format_task_row(line.seq, line.title, line.depends) for line in lines]
+    prompt = "Press 1 to add all tasks, 2 to confirm each one, or any other key to add none."
+    key = context.prompt_choice("\n".join([*rows, prompt]), 2)
+    if key == 1:
+        return range(1, len(lines) + 1)
+    selected = []
+    for number, row in enumerate(rows, 1):
+        if key == 2 and context.prompt_choice(
+            f"{row}\nPress 1 to add this task, or any other key to skip it.", 1
+        ):
+            selected.append(number)
+    return selected
+
+
+def _add_selected_tasks(
+    context: Context,
+    path: str,
+    lines: Sequence[QueueLine],
+    selected: Collection[int],
+    tests: tuple[str, ...],
+) -> tuple[dict[str, str], list[UnimportedPart]]:
+    """Add the selected tasks, and return their ids by number and the rejected lines."""
+    if not selected:
+        return {}, []
+    selected_lines = select_lines(lines, selected)
+    save_plan(path, selected_lines)
+    imported = import_queue_file(context, path, tests, ImportOptions(is_new_list=True))
+    ids = group_by(imported.added, lambda task: context.resolve_task(task).body.title)
+    ids_by_number = {
+        line.seq: ids[line.title].pop(0) for line in selected_lines if ids.get(line.title)
+    }
+    return ids_by_number, imported.not_read
+
+
+def _build_proposed_task_model(line: QueueLine, task: str | None) -> ProposedShape:
+    return ProposedShape(
+        number=int(line.seq),
+        title=line.title,
+        depends=[int(dependency) for dependency in line.depends],
+        priority=line.priority,
+        task=task,
+    )

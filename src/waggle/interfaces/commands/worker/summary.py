@@ -1,0 +1,470 @@
+"""The summary of a queue run: what failed, what is waiting and what would land.
+
+It is built from the cached status of the last refresh, so `status` does not need to run git.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
+
+import msgspec
+
+from waggle.agents.records import runs
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_count,
+    format_local_time,
+    format_test_names,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+    shorten_prose,
+)
+from waggle.core.log.format.entry import DEVICE_CHARS, format_writer
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import claims
+from waggle.core.state.tasks import list_tasks_by_id
+from waggle.core.votes.briefing_text import sort_riskiest_first
+from waggle.core.votes.briefings import Briefing
+from waggle.core.votes.finding_text import list_choices
+from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.verdicts import Verdict, read_verdicts
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands import verdict_text
+from waggle.interfaces.commands.answer_status import update_cached_tasks
+from waggle.interfaces.commands.briefing_lines import get_output_columns
+from waggle.interfaces.commands.change_rows import (
+    ChangeRow,
+    build_review_row,
+    format_change_rows,
+    format_readiness,
+)
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.forge_links import read_forge_links
+from waggle.interfaces.commands.worker.unreviewed import (
+    UnreviewedChange,
+    format_unreviewed_changes,
+    list_unreviewed_changes,
+)
+from waggle.workqueue.integration.task_targets import load_targets
+from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
+
+DAY_MS = 24 * 3600 * 1000
+ROWS_MAX = 3
+REVIEWS_MAX = 5
+CHANGES_MAX = 10
+TESTS_MAX = 10
+TEST_CHARS_MAX = 50
+TITLE_CHARS_MAX = 60
+
+
+class WaitingTask(Model, frozen=True, kw_only=True):
+    """A task that is waiting for a person, for other tasks, or to land."""
+
+    task: str
+    title: str
+    why: str
+    result: str | None = None
+    holds_up: int = 0
+    """The number of tasks that it blocks."""
+    verdict: Verdict | None = None
+    """The verdict on `result`."""
+    waits_for: tuple[str, ...] = ()
+    """The tasks that have to be done or approved first."""
+    finding: RankingFinding = RankingFinding()
+    """What the task's candidates show about each other."""
+    briefing: Briefing = Briefing()
+    """What the author and the reviewer wrote about `result`."""
+
+
+class ClientBackoff(Model, frozen=True, kw_only=True):
+    """An agent client that is backing off and starts no runs."""
+
+    name: str
+    why: str
+    until: str | None
+
+
+Resting = ClientBackoff  # the released name
+
+
+class QueueSummary(Model, frozen=True, kw_only=True):
+    """A summary of the task queue."""
+
+    seen: str
+    """When the integration branch was last refreshed."""
+    onto: str
+    to_land: int
+    """The number of commits to land: one per candidate, plus one if any are reverted."""
+    tested: bool
+    """Whether what would land passed its tests together."""
+    stuck: str
+    counts: dict[str, int]
+    """The number of tasks in each state."""
+    failed: list[WaitingTask]
+    for_you: list[WaitingTask]
+    """Tasks whose candidates need `approve` or `reject`, the riskiest first."""
+    resting: list[ClientBackoff]
+    cost_microusd: int | None
+    """The cost of the last 24 hours, as far as clients report it."""
+    results: list[WaitingTask] = msgspec.field(default_factory=list)
+    """What would land, in order."""
+    verdicts: dict[str, int] = msgspec.field(default_factory=dict)
+    """What would land, counted by verdict."""
+    already_failing: tuple[str, ...] = ()
+    """Tests that fail on the branch and are excused because the target fails them too."""
+    held: list[WaitingTask] = msgspec.field(default_factory=list)
+    """Finished tasks that are held until those in `waits_for` are approved."""
+    questions: list[WaitingTask] = msgspec.field(default_factory=list)
+    """Tasks whose agents asked something; `why` is the question."""
+    via_pull_requests: int = 0
+    """How many of the commits in `to_land` reach the target only through pull requests."""
+    race_counts: dict[str, int] = msgspec.field(default_factory=dict)
+    """How many of the tasks in `counts` belong to races and not to the queue."""
+    tested_here: bool = False
+    """Whether what would land passed its tests on this device."""
+    tested_by: tuple[str, ...] = ()
+    """The other devices on which it passed."""
+    needs_local_test: bool = False
+    """Whether only invited workers have tested it, so that `land` tests it first."""
+    flaky_tests: tuple[str, ...] = ()
+    """The tests that verdicts or tests of the branch reported as flaky in the last week."""
+    stopped: list[WaitingTask] = msgspec.field(default_factory=list)
+    """Tasks that a person has stopped; `why` says how to continue them."""
+    attempting: list[WaitingTask] = msgspec.field(default_factory=list)
+    """Tasks with several attempts that are not decided yet; `why` says how many were made."""
+    unjudged: tuple[str, ...] = ()
+    """The ready tasks whose agent had finished when its worker stopped."""
+    tests_fail: bool = False
+    """Whether what would land was tested, and tests fail that do not fail on the target."""
+    unreviewed: tuple[UnreviewedChange, ...] = ()
+    """The changes without an agent's review that would land, or landed in the last 24 hours."""
+
+
+Morning = QueueSummary  # the released name
+
+
+def build_queue_summary(context: Context) -> QueueSummary | None:
+    """Return the queue's summary, or None if no worker has ever run on this device."""
+    cached = _load_primary_status(context.space)
+    if cached is None or not cached.tasks:
+        return None
+    db, now_ms = context.space.refresh_view(), context.runtime.now_ms()
+    claimed = claims.group_active_claims_by_task(db, now_ms)
+    # A worker that was stopped has released its tasks since it cached their states.
+    states = {
+        task_id: "ready" if item.state == "running" and task_id not in claimed else item.state
+        for task_id, item in cached.tasks.items()
+    }
+    # Tasks that have landed are only counted, and in time they are nearly all of them.
+    to_land = frozenset(cached.results)
+    shown = {
+        task_id: item
+        for task_id, item in cached.tasks.items()
+        if item.state != "done" or item.result in to_land
+    }
+    titles = {item.id: item.body.title for item in list_tasks_by_id(db, shown)}
+    candidates = [task.result for task in shown.values() if task.result]
+    verdicts = read_verdicts(db, candidates, get_trusted_replicas(db, context.space.replica))
+    tasks = _build_waiting_task_models(context.space, cached, shown, titles, verdicts)
+    by_candidate = {task.result: task for task in tasks}
+    results = [by_candidate[candidate] for candidate in cached.results if candidate in by_candidate]
+    races = status_cache.select_races_outside_queue(
+        runs.list_race_tasks(db), states, {task.task for task in results}
+    )
+
+    ready = [task for task, state in states.items() if state == "ready"]
+    tested_on = cached.tested_on if cached.tested and cached.tips else ()
+
+    def select_by_state(state: str) -> list[WaitingTask]:
+        return [task for task in tasks if cached.tasks[task.task].state == state]
+
+    return QueueSummary(
+        seen=format_local_time(cached.at_ms),
+        onto=cached.onto,
+        to_land=len(cached.tips),
+        tested=cached.tested,
+        tests_fail=cached.tests_fail,
+        stuck=cached.stuck,
+        stopped=select_by_state("stopped"),
+        attempting=[
+            WaitingTask(task=task, title=titles.get(task, ""), why=item.progress)
+            for task, item in shown.items()
+            if item.progress
+        ],
+        unjudged=tuple(sorted(runs.filter_unjudged_tasks(db, ready))),
+        counts=dict(Counter(states.values())),
+        race_counts=dict(Counter(states[task] for task in races)),
+        failed=select_by_state("failed"),
+        for_you=select_by_state("review"),
+        resting=_list_paused_agents(context, db, now_ms),
+        unreviewed=list_unreviewed_changes(context.space, cached.results, now_ms - DAY_MS),
+        cost_microusd=_sum_recent_costs(db, now_ms),
+        results=results,
+        verdicts=verdict_text.count_labels(task.verdict for task in results),
+        already_failing=cached.already_failing,
+        tested_here=context.space.replica in tested_on,
+        tested_by=tuple(device for device in tested_on if device != context.space.replica),
+        needs_local_test=bool(tested_on) and cached.needs_local_test,
+        flaky_tests=cached.flaky_tests,
+        held=[task for task in select_by_state("waiting") if task.result],
+        questions=select_by_state("needs_input"),
+        via_pull_requests=len(
+            read_forge_links(context.space).keys() & {task.task for task in results}
+        ),
+    )
+
+
+def _sum_recent_costs(db: sqlite3.Connection, now_ms: int) -> int | None:
+    # Import lazily: most clones have no workers, and `status` should start quickly there.
+    from waggle.agents.records import query_costs
+
+    queries = query_costs.list_query_usage(db, now_ms - DAY_MS)
+    prices = runs.list_run_prices(db, now_ms - DAY_MS)
+    prices += [query.cost_microusd for query in queries if query.cost_microusd is not None]
+    return sum(prices) if prices else None
+
+
+def _load_primary_status(space: LocalSpace) -> CachedStatus | None:
+    """Return the primary target's cached status, without the tasks that others have taken since."""
+    cached = status_cache.load_status(space.store_dir)
+    if cached is None:
+        return None
+    unfinished = [task for task, item in cached.tasks.items() if item.state != "done"]
+    targets = load_targets(space, unfinished).by_task
+    current = update_cached_tasks(space, cached.tasks)
+    tasks = {
+        task: current[task] for task in cached.tasks if targets.get(task, "") in {cached.onto, ""}
+    }
+    return msgspec.structs.replace(cached, tasks=tasks)
+
+
+def _build_waiting_task_models(
+    space: LocalSpace,
+    cached: CachedStatus,
+    shown: Mapping[str, CachedTask],
+    titles: Mapping[str, str],
+    verdicts: Mapping[str, Verdict],
+) -> list[WaitingTask]:
+    """Describe the `shown` tasks, the riskiest first, then those that block the most others."""
+    blocked_counts = Counter(
+        needed for cached_task in cached.tasks.values() for needed in cached_task.waits_for
+    )
+    tasks = [
+        WaitingTask(
+            task=task,
+            title=titles.get(task, ""),
+            why=cached_task.why,
+            result=cached_task.result,
+            holds_up=blocked_counts[task],
+            verdict=verdicts.get(cached_task.result or ""),
+            waits_for=cached_task.waits_for,
+            briefing=leaderboard.load_briefing(space, cached_task.result),
+            finding=leaderboard.load_finding(space, task, cached_task.result)
+            if cached_task.result or cached_task.state == "failed"
+            else RankingFinding(),
+        )
+        for task, cached_task in shown.items()
+    ]
+    return sort_riskiest_first(sorted(tasks, key=lambda task: -task.holds_up))
+
+
+def _list_paused_agents(
+    context: Context, db: sqlite3.Connection, now_ms: int
+) -> list[ClientBackoff]:
+    """Return the agents that are paused on any trusted device, for example by a rate limit.
+
+    An agent with no known end time is listed for a day, or until it has run again.
+    """
+    trusted = get_trusted_replicas(db, context.space.replica)
+    paused = _list_paused_reviewers(context.space, trusted, now_ms)
+    if runs.has_paused_run(db):
+        paused |= _list_paused_authors(context, db, trusted, now_ms)
+    return list(paused.values())
+
+
+def _list_paused_reviewers(
+    space: LocalSpace, trusted: Collection[str], now_ms: int
+) -> dict[str, ClientBackoff]:
+    """Return the agents that have answered a query with the time at which their limit ends."""
+    from waggle.agents.records import query_costs
+
+    db, paused = space.refresh_view(), {}
+    for outage in query_costs.list_outages(db, now_ms):
+        is_current = outage.until_ms > now_ms and not query_costs.has_answered_since(db, outage)
+        if outage.replica in trusted and is_current:
+            # These are slow to import, and an outage is rare.
+            from waggle.agents.command_lines import resolve_logged_spec
+            from waggle.isolation.clients.output.client_errors import describe_outage
+
+            agent = resolve_logged_spec(outage.command).name
+            name = format_writer(f"{outage.replica}/{agent}", space.replica)
+            until = format_local_time(outage.until_ms)
+            paused[name] = ClientBackoff(name=name, why=describe_outage(outage.kind), until=until)
+    return paused
+
+
+def _list_paused_authors(
+    context: Context, db: sqlite3.Connection, trusted: Collection[str], now_ms: int
+) -> dict[str, ClientBackoff]:
+    paused: dict[str, ClientBackoff] = {}
+    for run in sorted(runs.list_worker_runs(db), key=lambda run: run.ended_at):
+        if run.replica not in trusted or run.status in {None, "stopped"}:
+            continue
+        name = format_writer(f"{run.replica}/{run.name.partition('.')[0]}", context.space.replica)
+        if run.status != "paused":
+            paused.pop(name, None)
+        elif now_ms < (run.until or (run.ended_at >> 16) + DAY_MS):
+            until = format_local_time(run.until) if run.until else None
+            paused[name] = ClientBackoff(name=name, why=run.note, until=until)
+    return paused
+
+
+def format_pending_decisions(summary: QueueSummary) -> Iterator[str]:
+    """Yield what needs a person. Reasons are never truncated."""
+    for task in summary.failed[:ROWS_MAX]:
+        yield from verdict_text.format_heading_with_reason(
+            _format_heading("failed", task), task.why
+        )
+        yield from _format_finding(task)
+    if len(summary.failed) > ROWS_MAX:
+        yield f"… {len(summary.failed) - ROWS_MAX} more failed: `waggle next`"
+    elif summary.failed:
+        yield f"  {verdict_text.format_failure_hint(summary.failed[0].task)}"
+    for task in summary.stopped[:ROWS_MAX]:
+        yield from verdict_text.format_heading_with_reason(
+            _format_heading("stopped", task), task.why
+        )
+    yield from format_questions(summary.questions)
+    yield from _format_reviews(summary.for_you, len(summary.held))
+
+
+def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
+    """Yield the number of tasks in each state, and the paused agents."""
+    for task in summary.attempting[:ROWS_MAX]:
+        yield _format_heading("attempts", task)
+        yield f"  {sanitize_line(task.why, 1000)}"
+    if len(summary.attempting) > ROWS_MAX:
+        yield f"… {len(summary.attempting) - ROWS_MAX} more with several attempts: `waggle next`"
+    states = {**(Counter(summary.counts) - Counter(summary.race_counts)), "held": len(summary.held)}
+    states["waiting"] = states.get("waiting", 0) - len(summary.held)
+    states["ready"] = states.get("ready", 0) - len(summary.unjudged)
+    states["unjudged"] = len(summary.unjudged)
+    names = ("ready", "running", "unjudged", "waiting", "held", "stopped", "done")
+    counts = [f"{states[name]} {name}" for name in names if states.get(name)]
+    price = (
+        f", ${summary.cost_microusd / 1_000_000:,.2f} in the last 24 hours"
+        if summary.cost_microusd
+        else ""
+    )
+    yield (
+        f"queue    {', '.join(counts) or 'nothing is left for agents'}{price}, as of {summary.seen}"
+    )
+    if summary.unjudged:
+        finished = format_count(len(summary.unjudged), "finished change")
+        yield f"  waiting for tests or review: {finished}; `waggle work` continues there"
+    for agent in summary.resting[:ROWS_MAX]:
+        until = f" until {agent.until}" if agent.until else ""
+        yield f"paused   {agent.name}{until}: {sanitize_line(agent.why, len(agent.why))}"
+
+
+def format_questions(tasks: Sequence[WaitingTask]) -> Iterator[str]:
+    """Yield the whole question of each of `tasks`, with the command that answers it."""
+    for task in tasks:
+        yield _format_heading("question", task)
+        yield from verdict_text.format_question(task.task, task.why)
+
+
+def _format_heading(label: str, task: WaitingTask) -> str:
+    waiting = f" (blocks {task.holds_up})" if task.holds_up else ""
+    return f"{label:<8} {_format_id_and_title(task)}{waiting}"
+
+
+def _format_id_and_title(task: WaitingTask) -> str:
+    kind, title = "candidate" if task.result else "task", shorten_prose(task.title, TITLE_CHARS_MAX)
+    return f"{kind} {shorten_id(task.result or task.task)} {title}"
+
+
+def _format_finding(task: WaitingTask) -> Iterator[str]:
+    yield from (f"  {line}" for line in verdict_text.format_finding(task.finding, above=task.why))
+
+
+def _format_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
+    if reviews:
+        yield f"review   {format_count(len(reviews), 'change')} for you to approve or reject"
+    rows = [
+        build_review_row(
+            task, [f"blocks {format_count(task.holds_up, 'task')}"] if task.holds_up else []
+        )
+        for task in reviews[:REVIEWS_MAX]
+    ]
+    yield from format_change_rows(rows)
+    # One command for all would take a side in each disagreement.
+    candidates = [task.result or "" for task in reviews if not list_choices(task.finding)]
+    if len(reviews) > REVIEWS_MAX:
+        yield f"… {len(reviews) - REVIEWS_MAX} more in review: `waggle next`"
+    elif candidates:
+        releases = f", which releases {format_count(held, 'held task')}" if held else ""
+        command = verdict_text.format_approve_command(candidates)
+        yield f"  `waggle show {shorten_id(candidates[0])}`, then `{command}`{releases}"
+
+
+def format_landing(summary: QueueSummary, lines_max: int) -> Iterator[str]:
+    """Yield what would land, shortening the agents' words to stay within `lines_max` lines."""
+    headlines = list(_format_headlines(summary))
+    footer = list(_format_landing_footer(summary))
+    rows = [ChangeRow(task) for task in sort_riskiest_first(summary.results)[:CHANGES_MAX]]
+    yield from headlines
+    yield from format_change_rows(rows, lines_max - len(headlines) - len(footer))
+    yield from footer
+
+
+def _format_headlines(summary: QueueSummary) -> Iterator[str]:
+    if summary.stuck:
+        yield f"nothing can land: {summary.stuck}"
+        return
+    describe = partial(format_readiness, tested=summary.tested, tests_fail=summary.tests_fail)
+    if local_count := summary.to_land - summary.via_pull_requests:
+        next_step = "" if summary.tests_fail else ": `waggle show ID`, `waggle land`"
+        yield describe(local_count, "land") + next_step
+    if summary.via_pull_requests:
+        yield describe(summary.via_pull_requests, "merge through pull requests")
+
+
+def _format_landing_footer(summary: QueueSummary) -> Iterator[str]:
+    if len(summary.results) > CHANGES_MAX:
+        yield f"  … {len(summary.results) - CHANGES_MAX} more: `waggle next`"
+    if summary.to_land > len(summary.results):
+        yield "  one change reverts work that has landed: `waggle next`"
+    if summary.results:
+        yield f"  {verdict_text.format_label_counts(task.verdict for task in summary.results)}"
+    devices = ["this device"] if summary.tested_here else []
+    devices += [f"device {device[:DEVICE_CHARS]}" for device in summary.tested_by]
+    if devices:
+        caveat = " (invited, so `waggle land` tests it again)" if summary.needs_local_test else ""
+        yield f"  tested on {format_truncated_list(devices, ROWS_MAX)}{caveat}"
+    verdicts = [task.verdict for task in summary.results if task.verdict]
+    if packages := sorted({name for verdict in verdicts for name in verdict.added_packages}):
+        yield f"  added packages: {format_truncated_list(packages, 10)}"
+    if strays := sorted({path for verdict in verdicts for path in verdict.stray_files}):
+        yield f"  stray files: {format_truncated_list(strays, 10)}"
+    yield from format_unreviewed_changes(summary.unreviewed)
+    if summary.already_failing:
+        label = f"tests    already failing on {sanitize_line(summary.onto)}: "
+        yield _fill_line_with_tests(label, summary.already_failing)
+    if summary.flaky_tests:
+        yield _fill_line_with_tests("flaky    ", summary.flaky_tests)
+
+
+def _fill_line_with_tests(label: str, tests: Sequence[str]) -> str:
+    """Return `label` and as many of `tests` as fit on the line; `--json` has all of them."""
+    for count in range(TESTS_MAX, 0, -1):
+        line = label + format_test_names(tests, count, TEST_CHARS_MAX)
+        if len(line) <= get_output_columns():
+            break
+    return line

@@ -1,0 +1,68 @@
+"""The changes that land, or have just landed, although no reviewer has seen them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from waggle.base.utils.clock import make_timestamp
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_truncated_list, shorten_prose
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.tasks import find_task
+from waggle.core.votes.briefings import read_briefings
+from waggle.core.votes.candidates import list_tasks_of
+from waggle.core.votes.verdicts import OPENED_BY_TASK, read_verdicts
+from waggle.workqueue.records.branch import list_candidates_landed_since
+
+TITLES_SHOWN_MAX = 2
+TITLE_CHARS_MAX = 24
+
+
+class UnreviewedChange(Model, frozen=True, kw_only=True):
+    """A candidate that no agent has reviewed."""
+
+    result: str
+    task: str
+    title: str
+    landed: bool
+
+
+def list_unreviewed_changes(
+    space: LocalSpace, to_land: Sequence[str], since_ms: int
+) -> tuple[UnreviewedChange, ...]:
+    """Return the candidates without a review that are `to_land`, or landed after `since_ms`."""
+    db = space.refresh_view()
+    trusted = get_trusted_replicas(db, space.replica)
+    landed = list_candidates_landed_since(db, trusted, make_timestamp(max(0, since_ms)))
+    candidates = list(dict.fromkeys([*to_land, *landed]))
+    briefings = read_briefings(db, candidates, trusted)
+    verdicts = read_verdicts(db, candidates, trusted)
+    changes = []
+    for candidate in candidates:
+        # Early versions recorded a reviewer's approval only in the verdict.
+        approver = verdicts[candidate].approved_by if candidate in verdicts else ""
+        if briefings[candidate].review or approver not in {"", OPENED_BY_TASK}:
+            continue
+        for task in list_tasks_of(db, [candidate]):
+            change = UnreviewedChange(
+                result=candidate,
+                task=task,
+                title=find_task(db, task).body.title,
+                landed=candidate not in to_land,
+            )
+            changes.append(change)
+    return tuple(changes)
+
+
+def format_unreviewed_changes(changes: Sequence[UnreviewedChange]) -> Iterator[str]:
+    """Yield a line for those of `changes` that would land, and one for those that have."""
+    if waiting := [change for change in changes if not change.landed]:
+        yield f"  not reviewed by an agent: {_format_titles(waiting)}"
+    if landed := [change for change in changes if change.landed]:
+        yield f"landed   not reviewed by an agent: {_format_titles(landed)}"
+
+
+def _format_titles(changes: Sequence[UnreviewedChange]) -> str:
+    titles = [shorten_prose(change.title, TITLE_CHARS_MAX) for change in changes]
+    return format_truncated_list(titles, TITLES_SHOWN_MAX)

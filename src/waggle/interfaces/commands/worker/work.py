@@ -1,0 +1,345 @@
+"""The `work` command, which runs agents on the task queue and builds one tested branch."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from datetime import datetime
+from functools import partial
+
+import msgspec
+
+from waggle.agents.races.event_log import wrap_with_event_log
+from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
+from waggle.base.utils.local_time import find_next_time, list_instants
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.events import Event
+from waggle.core.state.tasks import find_task
+from waggle.forge.config import load_forge_config
+from waggle.interfaces.commands.answer_status import list_answers_since, read_decisions
+from waggle.interfaces.commands.answer_text import BRIEF, SUMMARY, TaskAnswers, format_answered_task
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.effect_status import (
+    EffectTask,
+    format_effect_tasks,
+    list_effect_tasks,
+)
+from waggle.interfaces.commands.effects.service import build_effect_context
+from waggle.interfaces.commands.forge.poller import ForgePoller
+from waggle.interfaces.commands.forge.rounds import ForgeProblem, format_problem
+from waggle.interfaces.commands.forge_links import (
+    LinkedTask,
+    format_linked_tasks,
+    list_active_linked_tasks,
+)
+from waggle.interfaces.commands.landing.background_sync import build_background_sync
+from waggle.interfaces.commands.landing.output import (
+    BranchShape,
+    build_branch_model,
+    format_branch_status,
+)
+from waggle.interfaces.commands.landing.risky_changes import (
+    RiskyChange,
+    format_risky_changes,
+    list_risky_changes,
+)
+from waggle.interfaces.commands.members.enroll import (
+    enroll_or_ensure_store,
+    sync_and_check_invitation,
+)
+from waggle.interfaces.commands.operation import operation
+from waggle.interfaces.commands.worker.config import (
+    WorkRequest,
+    build_work_settings,
+    create_worker_factory,
+    resolve_policy,
+)
+from waggle.interfaces.commands.worker.departure import Departure
+from waggle.isolation.sandbox.backend import describe_isolation
+from waggle.workqueue.integration import target
+from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
+from waggle.workqueue.monitoring.metrics import WorkerMetrics
+from waggle.workqueue.monitoring.monitor import WorkerMonitor, monitor_worker
+from waggle.workqueue.monitoring.notifier import Notifier
+from waggle.workqueue.project import allow_list
+from waggle.workqueue.project.detection import announce_unrun_checks
+from waggle.workqueue.project.precedence import build_environment, resolve_test_config
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.workers.reservations import build_reservation_callbacks
+from waggle.workqueue.workers.shutdown import Shutdown
+from waggle.workqueue.workers.worker import Worker
+from waggle.workqueue.workers.worker_factory import WorkerFactory
+from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerSummary, acquire_worker_name
+
+NO_END_MS = 2**53
+"""The end time of a worker that runs until it is stopped."""
+
+
+class QueueRunResult(Model, frozen=True, kw_only=True):
+    """The outcome of a queue run on this device."""
+
+    started: int
+    """The number of agents that it started."""
+    landed: list[str]
+    """The candidates that it landed on the target."""
+    branch: BranchShape
+    not_landed: str | None = None
+    """Why the branch did not land, if landing was requested and failed or is held."""
+    forge: tuple[LinkedTask, ...] = ()
+    """The unfinished tasks that have an issue or a pull request."""
+    forge_problems: tuple[ForgeProblem, ...] = ()
+    """What failed in the last round with the forge."""
+    not_started: str | None = None
+    """Why no agent was started although tasks are ready, and what to do about it."""
+    pushed: bool = True
+    """False if agents ran and their candidates have not reached every remote."""
+    effects: tuple[EffectTask, ...] = ()
+    """The open tasks that are effects, with what they wait for."""
+    answers: tuple[TaskAnswers, ...] = ()
+    """The tasks that were answered, voted on or decided during the run."""
+    not_reviewed: str | None = None
+    """Which reviews stay owed because the reviewers failed, and what to do about it."""
+    high_risk: tuple[RiskyChange, ...] = ()
+    """Those of `landed` whose risk a reviewer graded as high."""
+    host_notices: tuple[HostNotice, ...] = ()
+    """What the host said when it accepted the latest landings, with each text only once."""
+
+
+Worked = QueueRunResult  # the released name
+
+
+def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
+    yield f"started {format_count(result.started, 'agent run')}"
+    for answers in result.answers:
+        yield from format_answered_task(answers, SUMMARY if len(result.answers) == 1 else BRIEF)
+    yield from format_risky_changes(result.high_risk)
+    yield from format_branch_status(result.branch)
+    yield from format_effect_tasks(result.effects)
+    yield from format_linked_tasks(result.forge)
+    yield from (f"not synced: {format_problem(problem)}" for problem in result.forge_problems)
+    if result.forge_problems:
+        yield "next: `waggle forge sync` tries again; nothing was lost"
+    elif any(task.pull_request and task.pull_request.state == "open" for task in result.forge):
+        yield "next: review and merge the pull requests; `waggle work` acts on their CI and reviews"
+    for notice in result.host_notices:
+        yield from format_host_notice(notice)
+    if result.not_started:
+        yield f"not started: {sanitize_line(result.not_started, 2000)}"
+    if result.not_reviewed and result.not_reviewed != result.not_landed:
+        yield f"not reviewed: {result.not_reviewed}"
+    if not result.pushed:
+        yield "not pushed: a remote lacks the results; keep this clone and run `waggle sync`"
+    if result.not_landed:
+        yield f"not landed: {sanitize_line(result.not_landed, 2000)}"
+    elif any(not task.forge for task in result.branch.results) and not result.branch.stuck:
+        onto = format_onto_option(result.branch.selector)
+        yield (
+            f"next: `waggle next{onto}` shows what would land, `waggle land{onto}` updates "
+            f"{result.branch.onto}"
+        )
+
+
+def _get_exit_status(result: QueueRunResult) -> int:
+    if not result.pushed:
+        return EXIT_PARTIAL  # first, because it tells a job script to keep the clone
+    if result.branch.counts.get("failed") or result.not_landed or result.not_started:
+        return EXIT_FAILED
+    if result.not_reviewed or any(notice.cycle for notice in result.branch.notices):
+        return EXIT_FAILED
+    if any(effect.state in {"failed", "in doubt"} for effect in result.effects):
+        return EXIT_FAILED
+    return EXIT_PARTIAL if result.forge_problems else 0
+
+
+@operation(
+    "work",
+    example="waggle work --agent claude --agent codex --until 07:00",
+    show=_format_queue_run_result,
+    progress_style="events",
+    status=_get_exit_status,
+    race_refusal="a running agent cannot start other agents",
+)
+def work(context: Context, request: WorkRequest) -> QueueRunResult:
+    """Run agents on the task queue and merge passing changes.
+
+    Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land`
+    updates your branch to it. An agent with no task left joins another agent's task, and the first
+    passing candidate is accepted; --no-join turns that off. If the repository has a remote, the
+    worker builds on the remote's branch and syncs waggle's log with it. With [forge] in
+    .waggle.toml, labelled issues become tasks and their candidates become pull requests. A task
+    that is assigned to an effect in this clone's effects.toml runs it, which needs no agent.
+    """
+    metrics = WorkerMetrics(context.runtime.now_ms, request.health_timeout)
+    notifier = None
+    if request.notify:
+        warn = partial(context.emit, "warning")
+        notifier = Notifier(request.notify, context.cwd, context.environ, warn)
+    on_listening = partial(context.emit, "listening")
+    with monitor_worker(metrics, notifier, request.listen, on_listening) as monitor:
+        context.on_event = monitor.wrap_listener(context.on_event)
+        until_ms = _parse_until(request.until, context.runtime.now_ms())
+        enroll_or_ensure_store(context)
+        departure = Departure(context)
+        decisions = read_decisions(context.space)
+        with departure.handle_errors():
+            result = _process_queue(context, request, until_ms, monitor, departure)
+        monitor.report_end(_get_exit_status(result))
+    return msgspec.structs.replace(result, answers=list_answers_since(context.space, decisions))
+
+
+def _process_queue(
+    context: Context,
+    request: WorkRequest,
+    until_ms: int | None,
+    monitor: WorkerMonitor,
+    departure: Departure,
+) -> QueueRunResult:
+    context.on_event = wrap_with_event_log(context.space, _wrap_listener_with_titles(context))
+    repository = context.repository
+    onto = target.fetch_target_branch(repository, request.onto or "", context.environ)
+    _warn_about_target(context, onto, is_requested=bool(request.onto))
+    loaded_policy = policy.read_policy(repository, onto.commit)
+    effective_policy = resolve_policy(context, request, loaded_policy)
+    for command in loaded_policy.policy.tests:
+        context.emit("tests", f"from {policy.POLICY_FILE}", command=command)
+    settings = build_work_settings(context, request, onto.name)
+    config = resolve_test_config(context.checkout, context.space, settings, onto.commit)
+    test_env = build_environment(context.checkout, context.space, config)
+    allow_list.announce_allow_list(context.checkout, test_env.sandbox)
+    if not test_env.sandbox.capabilities.hides_files:
+        context.emit("warning", describe_isolation(test_env.sandbox))
+    context.emit_web_link()
+    with acquire_worker_name(repository.store_dir) as name:
+        try:
+            worker_factory = create_worker_factory(
+                context, request, test_env, settings, until_ms, name
+            )
+            poller = ForgePoller(context, worker_factory, name)
+            # The target of a worker that stays may get a forge later.
+            companion = poller if effective_policy.forge or until_ms else None
+            worker_run = _run_worker(
+                context,
+                worker_factory,
+                loaded_policy,
+                effective_policy,
+                onto.commit,
+                companion,
+                monitor,
+                departure,
+            )
+            summary, branch, host_notices = context.run_async(worker_run)
+        except (KeyboardInterrupt, asyncio.CancelledError) as error:
+            raise WaggleError(
+                "interrupted",
+                "this worker was stopped before it could push its agents' progress",
+                "Run the same command in this clone to resume.",
+            ) from error
+        finally:
+            context.space.commit_journal()
+    states = summary.snapshot.list_states()
+    return QueueRunResult(
+        started=summary.started,
+        landed=list(summary.landed),
+        branch=branch,
+        not_landed=(summary.not_landed or summary.not_reviewed) if request.land else None,
+        not_reviewed=summary.not_reviewed,
+        high_risk=list_risky_changes(context.space, summary.landed),
+        forge=list_active_linked_tasks(context.space),
+        forge_problems=poller.problems,
+        not_started=summary.not_started,
+        pushed=summary.is_pushed,
+        effects=tuple(row for row in list_effect_tasks(context.space) if row.task in states),
+        host_notices=host_notices,
+    )
+
+
+def _warn_about_target(context: Context, onto: target.Target, *, is_requested: bool) -> None:
+    """Warn about local commits and settings that the worker will not see."""
+    for warning in target.list_target_warnings(
+        context.repository, onto, context.environ, is_requested=is_requested
+    ):
+        context.emit("warning", warning)
+    config = load_forge_config(context.repository, context.environ, onto)
+    if unused := config.describe_unused_settings():
+        context.emit("warning", f"{unused}. {config.advise_on_unused_settings()}")
+
+
+def _wrap_listener_with_titles(context: Context) -> Callable[[Event], None]:
+    """Return the context's listener, wrapped so that each event carries its task's title."""
+    listen, titles = context.on_event, dict[str, str]()
+
+    def on_event(event: Event) -> None:
+        if event.task and event.task not in titles:
+            titles[event.task] = find_task(context.space.refresh_view(), event.task).body.title
+        listen(msgspec.structs.replace(event, title=titles.get(event.task)))
+
+    return on_event
+
+
+def _parse_until(text: str, now_ms: int) -> int | None:
+    """Parse `--until` into milliseconds since the epoch (None for `empty`), or raise `usage`."""
+    if text in {"empty", "stopped"}:
+        return NO_END_MS if text == "stopped" else None
+    with suppress(ValueError):
+        clock = datetime.strptime(text, "%H:%M").time()  # noqa: DTZ007 - the user's local time
+        return find_next_time(clock, now_ms)
+    try:
+        instants = list_instants(datetime.fromisoformat(text))
+    except (ValueError, OverflowError) as error:
+        raise WaggleError(
+            "usage",
+            f"{text!r} is not a valid end time",
+            "Use `--until empty`, `--until stopped` or a time such as 07:00. Nothing was started.",
+        ) from error
+    return next((instant for instant in instants if instant > now_ms), instants[-1])
+
+
+async def _run_worker(
+    context: Context,
+    worker_factory: WorkerFactory,
+    loaded_policy: LoadedPolicy,
+    effective_policy: WorkPolicy,
+    onto: str,
+    companion: ForgePoller | None,
+    monitor: WorkerMonitor,
+    departure: Departure,
+) -> tuple[WorkerSummary, BranchShape, tuple[HostNotice, ...]]:
+    remote_errors = departure.remote_errors
+    background_sync = build_background_sync(context, remote_errors)
+    config = worker_factory.build_config(loaded_policy, effective_policy, onto)
+    worker_context = WorkerContext(
+        repository=context.repository,
+        environ=context.environ,
+        open_space=context.open_space,
+        sync=monitor.wrap_sync(partial(sync_and_check_invitation, context, remote_errors)),
+        send=background_sync.send_own_log,
+        get_failed_fetch=background_sync.get_failed_fetch,
+        sign_off=departure.sign_off,
+        reload_config=worker_factory.reload_config,
+        now_ms=context.runtime.now_ms,
+        random_below=lambda limit: int.from_bytes(context.runtime.entropy(4)) % limit,
+        notify=context.emit,
+        companion=companion,
+        effects=build_effect_context(
+            context, onto=config.options.onto, labels=config.options.labels
+        ),
+        observe=monitor.observe,
+        **build_reservation_callbacks(context.space, context.open_space, worker_factory.by.name),
+    )
+    worker_factory.claim_primary_target(context.environ)
+    announce_unrun_checks(
+        context.checkout, config.tests.branch_commands, effective_policy.setup, effective_policy
+    )
+    worker = Worker(worker_context, config, onto)
+    has_remote = bool(context.space.list_log_remotes())
+    shutdown = Shutdown(
+        worker_context.sign_off, partial(context.emit, "warning"), has_remote=has_remote
+    )
+    async with worker_factory.logins.keep_synced():
+        summary = await departure.run_supervised(worker, shutdown)
+    branch = build_branch_model(context.space, summary.snapshot)
+    return summary, branch, tuple(worker.branch_tester.host_notices)

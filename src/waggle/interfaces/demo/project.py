@@ -1,0 +1,102 @@
+"""The demo's sample project: a repository with real bugs, and its visible and hidden tests."""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Mapping
+from importlib.resources import files
+from pathlib import Path
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.subprocess_git import build_git_environment
+
+CLONES_DIR = "ferry-clones"
+"""The directory for the clones, next to the project."""
+PYTEST_ENV = {"PYTHONDONTWRITEBYTECODE": "1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+"""Speeds up the roughly one thousand short pytest runs. The project needs no plugins."""
+
+
+def find_examples_dir() -> str:
+    """Return the examples directory, from the installed package or the source checkout."""
+    packaged = os.path.join(str(files("waggle")), "_examples")
+    in_checkout = os.path.join(str(files("waggle")), "..", "..", "examples")
+    examples = next((path for path in (packaged, in_checkout) if os.path.isdir(path)), None)
+    if examples is None or importlib.util.find_spec("pytest") is None:
+        raise WaggleError(
+            "environment",
+            "the demo needs waggle's examples and pytest",
+            "Nothing was started. Install waggle as described in its README, and pytest in the "
+            "same environment.",
+        )
+    return os.path.abspath(examples)
+
+
+def create_project(examples: str, directory: str | None) -> str:
+    """Create the buggy repository in `directory`, or in a temporary one, and return its path."""
+    directory = os.path.abspath(directory or tempfile.mkdtemp(prefix="waggle-demo-"))
+    os.makedirs(directory, exist_ok=True)
+    project = os.path.join(directory, "ferry")
+    for path in (project, os.path.join(directory, CLONES_DIR)):
+        if os.path.lexists(path):
+            raise WaggleError(
+                "would_lose", f"{path} already exists", "Nothing was started. Omit --folder."
+            )
+    shutil.copytree(
+        os.path.join(examples, "bugs"), project, ignore=shutil.ignore_patterns("__pycache__", ".*")
+    )
+    with open(os.path.join(project, ".gitignore"), "w", encoding="utf-8") as file:
+        file.write("__pycache__/\n.pytest_cache/\n")
+    identity = ("-c", "user.name=demo", "-c", "user.email=demo@waggle.invalid")
+    for arguments in (
+        ("init", "-q", "--object-format=sha1"),
+        ("add", "-A"),
+        ("commit", "-q", "--no-gpg-sign", "-m", "Add the ferry booking code"),
+    ):
+        run_git(project, os.environ, *identity, "-c", "init.defaultBranch=main", *arguments)
+    return project
+
+
+def run_git(directory: str | Path, environ: Mapping[str, str], *arguments: str) -> None:
+    """Run git in `directory` without the user's hooks."""
+    argv = ["git", "-c", f"core.hooksPath={os.devnull}", *arguments]
+    subprocess.run(argv, cwd=directory, env=build_git_environment(environ), check=True)
+
+
+def build_demo_environ(project: str, environ: Mapping[str, str]) -> dict[str, str]:
+    """Return `environ` with settings that keep waggle's own files next to `project`."""
+    directory = os.path.dirname(project)
+    return {
+        **environ,
+        "WAGGLE_OPERATOR_KEY": os.path.join(directory, "operator.key"),
+        "WAGGLE_WORKTREES": os.path.join(directory, "worktrees"),
+        **PYTEST_ENV,
+    }
+
+
+def build_test_commands(examples: str) -> tuple[str, str]:
+    """Return the commands that run the visible and the hidden tests."""
+    python, hidden = shlex.quote(sys.executable), shlex.quote(os.path.join(examples, "bugs_hidden"))
+    visible = f"{python} -m pytest -q -p no:cacheprovider"
+    return visible, f"{visible} -c {os.devnull} --rootdir {hidden} {hidden}"
+
+
+def is_repaired(project: str) -> bool:
+    """Return whether the working tree of `project` passes the visible and the hidden tests."""
+    return all(_passes_test(test, project) for test in build_test_commands(find_examples_dir()))
+
+
+def _passes_test(test: str, project: str) -> bool:
+    process = subprocess.run(
+        shlex.split(test),
+        cwd=project,
+        capture_output=True,
+        check=False,
+        env={**os.environ, **PYTEST_ENV},
+    )
+    return process.returncode == 0

@@ -1,0 +1,121 @@
+"""The findings that checks yield, and the state of the device that they inspect."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
+from typing import Literal
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.libgit2 import Objects
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.model import Model
+from waggle.base.utils.sqlite import is_unwritable_error
+from waggle.base.utils.text import format_count
+from waggle.core.log.journal.journal import Journal
+from waggle.core.log.space import Runtime
+
+Severity = Literal["ok", "note", "warning", "error"]
+
+
+class Diagnosis(Model, frozen=True, kw_only=True):
+    """One finding: a stable code, a severity, a description and a safe next step.
+
+    Invariant: `next_step` is empty if and only if the severity is `ok`.
+    """
+
+    code: str
+    severity: Severity
+    what: str
+    next_step: str = ""
+
+
+Diagnoses = Iterator[Diagnosis]
+
+
+class DeviceState:
+    """The repository and store that the checks inspect, opened lazily."""
+
+    def __init__(
+        self, repository: Repository, environ: Mapping[str, str], runtime: Runtime
+    ) -> None:
+        self.repository = repository
+        self.common_dir = repository.common_dir
+        self.store_dir = repository.store_dir
+        self.environ = environ
+        self.now_ms = runtime.now_ms()
+        self.git = Git(repository.common_dir, environ=environ)
+        self._journal: Journal | None = None
+
+    @property
+    def journal(self) -> Journal:
+        if self._journal is None:
+            try:
+                self._journal = Journal(self.store_dir)
+            except WaggleError as caught:
+                if not is_unwritable_error(caught):
+                    raise
+                self._journal = Journal(self.store_dir, copy=True)
+        return self._journal
+
+    @cached_property
+    def objects(self) -> Objects:
+        return Objects(self.common_dir)
+
+    @cached_property
+    def spaces(self) -> list[str]:
+        """The names of the spaces that have entries."""
+        return self.journal.list_spaces()
+
+    def list_verified_log_tips(self, space: str) -> list[tuple[str, str, int]]:
+        """Return (replica, newest segment, last seq) for every verified log."""
+        logs = self.journal.get_all_tips(space)
+        return [(replica, oid, seq) for replica in logs for oid, seq, _ in logs[replica]]
+
+    def get_file_age_ms(self, path: str) -> int:
+        """Return the time since the file at `path` was last modified."""
+        return self.now_ms - int(os.stat(path).st_mtime * 1000)
+
+    def close(self) -> None:
+        if self._journal is not None:
+            self._journal.close()
+
+
+def make_ok(code: str, message: str) -> Diagnosis:
+    """Return a finding that reports no problem."""
+    return Diagnosis(code=code, severity="ok", what=message)
+
+
+def make_note(code: str, message: str, next_step: str) -> Diagnosis:
+    """Return an informational finding."""
+    return Diagnosis(code=code, severity="note", what=message, next_step=next_step)
+
+
+def make_warning(code: str, message: str, next_step: str) -> Diagnosis:
+    """Return a finding for a problem that will cause harm if it is ignored."""
+    return Diagnosis(code=code, severity="warning", what=message, next_step=next_step)
+
+
+def make_error(code: str, message: str, next_step: str) -> Diagnosis:
+    """Return a finding for something that is broken."""
+    return Diagnosis(code=code, severity="error", what=message, next_step=next_step)
+
+
+def format_diagnoses(findings: Iterable[Diagnosis]) -> Iterator[str]:
+    """Yield the lines that show `findings`."""
+    for finding in findings:
+        first, _, details = finding.what.partition("\n")
+        yield f"{finding.severity:<8} {first}"
+        for line in (*details.splitlines(), *finding.next_step.splitlines()):
+            yield f"         {line}"
+
+
+def format_age(ms: int) -> str:
+    """Format a duration in milliseconds as days, hours, minutes or seconds."""
+    seconds = ms // 1000
+    for unit_seconds, unit in ((86_400, "days"), (3600, "hours"), (60, "minutes")):
+        if seconds >= 2 * unit_seconds:
+            return f"{seconds // unit_seconds} {unit}"
+    return format_count(seconds, "second")

@@ -1,0 +1,144 @@
+"""The report on what protects the user from agents and tests on this machine."""
+
+from __future__ import annotations
+
+from typing import cast
+
+from msgspec import structs
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.core.log.space import Runtime
+from waggle.interfaces.diagnostics import client_logins
+from waggle.interfaces.diagnostics.findings import (
+    Diagnoses,
+    Diagnosis,
+    make_error,
+    make_note,
+    make_ok,
+    make_warning,
+)
+from waggle.isolation.sandbox.backend import SandboxChoice
+from waggle.isolation.sandbox.base import BackendName, RejectedBackend, Sandbox
+from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.project.policy_sources import read_committed_policy
+from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
+from waggle.workqueue.settings.suite_config import TestOptions
+
+_CAPABILITY_TEXTS = {
+    "withholds_secrets": (
+        "secret variables are withheld from agents and tests",
+        "agents and tests get your secret variables",
+    ),
+    "has_own_home": ("each run has its own home directory", "runs use your home directory"),
+    "confines_writes": (
+        "runs can write only to their own directories",
+        "runs can change everything that you can",
+    ),
+    "hides_waggle_files": (
+        "runs cannot read your working tree, waggle's keys and store, or other runs",
+        "runs can read your working tree, waggle's keys and store, and other runs",
+    ),
+    "hides_files": ("runs cannot read your other files", "runs can read your other files"),
+    "keeps_repository_path": (
+        "runs see the project at its own path",
+        "runs see the project at another path",
+    ),
+    "has_private_network": (
+        "each test run has a private network",
+        "test runs share this machine's ports",
+    ),
+    "restricts_network": (
+        "a network allow-list can be enforced",
+        "a network allow-list cannot be enforced",
+    ),
+    "ends_processes": (
+        "every process ends with its run",
+        "a process that detaches itself may outlive its run",
+    ),
+    "runs_unattended": (
+        "clients run any command without asking",
+        "clients keep their own permission checks",
+    ),
+}
+"""For each capability, what holds with it and what holds without it."""
+_COMPARISON_HINT = "docs/reference/sandbox.md compares the sandbox backends."
+
+
+class Protection(Model, frozen=True, kw_only=True):
+    """The sandbox backend that is used here, and what it does."""
+
+    backend: BackendName
+    capabilities: dict[str, bool]
+    canary: list[str]
+    """What the canary could and could not do. Empty if the backend has nothing to prove."""
+    rejected: list[RejectedBackend]
+
+
+def _build_report(sandbox: Sandbox) -> Protection:
+    """Return what `sandbox` does, and why it was selected."""
+    return Protection(
+        backend=sandbox.name,
+        capabilities=structs.asdict(sandbox.capabilities),
+        canary=list(sandbox.canary_observations),
+        rejected=list(sandbox.rejections),
+    )
+
+
+def _check_protection(sandbox: Sandbox) -> Diagnoses:
+    """Yield the backend, the reasons against better ones, the canary's outcome and capabilities."""
+    if sandbox.fallback_reason:
+        message = f"agents and tests run without a sandbox because {sandbox.fallback_reason}"
+        yield make_note("sandbox", message, sandbox.next_step or _COMPARISON_HINT)
+    else:
+        yield make_ok("sandbox", f"agents and tests run in the {sandbox.name} sandbox")
+    for item in sandbox.rejections:
+        if item.reason != sandbox.fallback_reason:
+            message = f"the {item.backend} backend is not used in full because {item.reason}"
+            yield make_note("sandbox", message, item.next_step or _COMPARISON_HINT)
+    if sandbox.canary_observations:
+        observations = "; ".join(sandbox.canary_observations)
+        yield make_ok("sandbox-canary", f"the sandbox's canary passed: it {observations}")
+    missing = []
+    for name, is_present in structs.asdict(sandbox.capabilities).items():
+        with_it, without_it = _CAPABILITY_TEXTS[name]
+        if is_present:
+            yield make_ok("sandbox-capability", with_it)
+        else:
+            missing.append(without_it)
+    if missing:
+        yield make_note("sandbox-capability", "; ".join(missing), _COMPARISON_HINT)
+
+
+def run_sandbox_checks(
+    checkout: Checkout, runtime: Runtime, options: TestOptions, *, starts_clients: bool
+) -> tuple[Protection | None, list[Diagnosis]]:
+    """Report on the sandbox and, with `starts_clients`, start the clients in it.
+
+    An invalid network allow-list is an error, because no agent can start. The other findings are at
+    most warnings, because the exit status describes the store, the machine and their settings.
+    """
+    report, findings = None, list[Diagnosis]()
+    access = SandboxOptions(
+        writable=options.writable,
+        readable=options.readable,
+        variables=options.env,
+        ports=(*read_committed_policy(checkout).ports, *options.port),
+        choice=cast("SandboxChoice | None", options.sandbox),
+    )
+    try:
+        test_env = build_test_environment(checkout, runtime, access)
+        report = _build_report(test_env.sandbox)
+        findings += _check_protection(test_env.sandbox)
+        if starts_clients:
+            findings += client_logins.check_client_logins(checkout.cwd_repository, test_env)
+    except WaggleError as caught:
+        if caught.code in {"usage", "interrupted"}:
+            raise
+        make_finding = make_error if caught.code == "invalid" and report is None else make_warning
+        findings.append(make_finding("sandbox", caught.message, caught.next_step))
+    except OSError as caught:
+        message = f"cannot run the sandbox checks: {caught.filename}: {caught.strerror}"
+        hint = "Fix that, then run `waggle doctor` again."
+        findings.append(make_warning("sandbox", message, hint))
+    return report, findings

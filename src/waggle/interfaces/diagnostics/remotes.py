@@ -1,0 +1,148 @@
+"""Checks of the remotes: which refs they accept, and how much of this device's log they have."""
+
+from __future__ import annotations
+
+import msgspec
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.refusals import COMMIT_CAUSES
+from waggle.base.git.remote import UNKNOWN_REFS_MAX, Remote, load_mirror, select_refs_under
+from waggle.base.git.remote_errors import (
+    FailureKind,
+    RemoteProblem,
+    find_prompt_step,
+    make_remote_failure,
+)
+from waggle.base.git.transport import PrefixSupport, Transport, probe_ref_prefixes
+from waggle.core.log.journal.unpushed import (
+    format_withheld_candidates,
+    list_withheld_commits,
+    summarize_withheld,
+)
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.storage.archive import ArchiveReader
+from waggle.core.log.storage.tips import get_verified_seq
+from waggle.core.sync.replication_status import RemoteStatus, load_remote_statuses
+from waggle.interfaces.diagnostics.findings import (
+    Diagnoses,
+    Diagnosis,
+    make_error,
+    make_ok,
+    make_warning,
+)
+
+
+def diagnose_remote_sync(
+    space: LocalSpace, transport: Transport, remote_names: tuple[str, ...], cwd: str
+) -> Diagnoses:
+    """Check the sync state: live for the named remotes, otherwise as of the last sync."""
+    try:
+        remotes = space.resolve_remotes(remote_names, cwd)
+    except WaggleError as caught:
+        if remote_names:
+            raise
+        if caught.code != "environment":  # Having no remotes is not a problem.
+            yield make_error("remote", caught.message, caught.next_step)
+        return
+    last_syncs = load_remote_statuses(space)
+    for remote in filter(lambda candidate: candidate.can_push, remotes):
+        if remote_names:
+            layouts = probe_ref_prefixes(transport, space.objects, remote, space.runtime.entropy)
+            yield from diagnose_ref_layouts(remote, layouts)
+            remote_refs = transport.list_refs(remote, [remote.get_ref_dir(space.name)])
+            if isinstance(remote_refs, RemoteProblem):
+                continue  # The probe has already reported this.
+            remote_tips = select_refs_under(remote.get_ref_dir(space.name), remote_refs)
+        elif remote.name not in last_syncs:
+            continue
+        else:
+            mirror = load_mirror(space.store_dir, remote, space.name)
+            remote_tips = mirror.get_refs_under(remote.get_ref_dir(space.name))
+            yield from _diagnose_last_sync(remote, last_syncs[remote.name], mirror.waiting)
+        archives = load_mirror(space.store_dir, remote, space.name).get_refs_under(
+            remote.get_archive_dir(space.name)
+        )
+        archived = ArchiveReader(space.objects).read_logs(archives)
+        own_tip = {**archived, **remote_tips}.get(space.journal.replica)
+        yield _diagnose_own_log_on_remote(space, remote, own_tip)
+    withheld = summarize_withheld(space.objects, list_withheld_commits(space.objects, space.name))
+    if withheld is not None:
+        hint = "To publish those commits, push them or run `waggle sync --unpushed`."
+        yield make_warning("remote", f"not sent: {format_withheld_candidates(withheld)}", hint)
+
+
+def _diagnose_last_sync(remote: Remote, status: RemoteStatus, skipped_refs: int) -> Diagnoses:
+    """Report a failed last sync, and more refs from untrusted devices than one sync reads."""
+    kind = status.trouble
+    if kind == "refused":
+        message = f"{remote.name} has copies of known logs that fail verification"
+        hint = "`waggle sync` lists them. To repair one, sync on the device that writes it."
+        yield make_warning("remote", message, hint)
+    elif kind is not None:
+        failure = make_remote_failure(msgspec.convert(kind, FailureKind), "")
+        make_finding = make_warning if failure.again else make_error
+        yield make_finding(
+            "remote",
+            f"the last sync with {remote.name} failed: {kind}",
+            status.next_step or failure.next_step,
+        )
+    if skipped_refs:
+        total = skipped_refs + UNKNOWN_REFS_MAX
+        message = f"{remote.name} has {total} refs from untrusted devices under {remote.prefix}"
+        hint = (
+            f"Each sync reads only {UNKNOWN_REFS_MAX}. If they are junk, delete them on the remote."
+        )
+        yield make_warning("remote", message, hint)
+
+
+def _diagnose_own_log_on_remote(space: LocalSpace, remote: Remote, oid: str | None) -> Diagnosis:
+    """Report how much of this replica's log `remote` has."""
+    log = (space.name, space.journal.replica)
+    committed = space.journal.get_committed_seq(space.name)
+    on_remote = get_verified_seq(space.journal, space.objects, log, oid) if oid else 0
+    if on_remote == committed:
+        return make_ok(
+            "remote", f"{remote.name} has all {on_remote} of this device's committed entries"
+        )
+    if oid and not on_remote:
+        message = f"{remote.name} has something other than this device's log at its ref"
+        return make_warning("remote", message, "`waggle sync` restores the log.")
+    message = f"{remote.name} has {on_remote} of this device's {committed} committed entries"
+    return make_warning("remote", message, "`waggle sync` pushes the rest.")
+
+
+def _advise_on_failed_probe(failure: RemoteProblem) -> str:
+    """Return the next step if a host accepted no probe. The usual one is to run the probe."""
+    is_about_refs = failure.kind in {"layout", "denied"} and failure.refusal not in COMMIT_CAUSES
+    if not is_about_refs or find_prompt_step(failure.text):
+        return failure.next_step
+    return (
+        "If `git push` fails too, fix your credentials. Otherwise the host accepts only certain "
+        "refs: in .git/waggle/config.toml on every device, set `prefix` to a place where you may "
+        'push, such as "refs/heads/TEAM/waggle", or keep the logs in another repository with '
+        '`remotes = ["URL"]`. Then run `waggle sync`.'
+    )
+
+
+def diagnose_ref_layouts(remote: Remote, layouts: list[PrefixSupport]) -> Diagnoses:
+    """Compare the ref prefixes that `remote` accepts with the configured one."""
+    accepted = [layout.prefix for layout in layouts if layout.failure is None]
+    first_error = layouts[0].failure
+    if not accepted and first_error is not None:
+        yield make_error(
+            "remote",
+            f"{remote.name}: {first_error.kind}: {first_error.text}",
+            _advise_on_failed_probe(first_error),
+        )
+    elif remote.prefix in accepted:
+        yield make_ok("remote", f"{remote.name} accepts logs under {remote.prefix}")
+    else:
+        message = (
+            f"{remote.name} rejects logs under {remote.prefix}, but accepts them under "
+            f"{accepted[0]}"
+        )
+        hint = f'Set `prefix = "{accepted[0]}"` in .git/waggle/config.toml, on every device.'
+        yield make_error("remote", message, hint)
+    for ref in (layout.leftover_ref for layout in layouts if layout.leftover_ref is not None):
+        message = f"{remote.name} does not allow deleting refs, so the probe ref {ref} remains"
+        yield make_warning("remote", message, "Delete that ref in the host's web interface.")

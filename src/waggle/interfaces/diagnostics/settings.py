@@ -1,0 +1,180 @@
+"""Verify a project's settings by running them with the queue's own code.
+
+The runs use a copy of the last commit, so they do not touch the user's working tree.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.user_dirs import create_worktrees_dir
+from waggle.core.log.space import LocalSpace
+from waggle.interfaces.diagnostics import baseline
+from waggle.interfaces.diagnostics.baseline import CODE
+from waggle.interfaces.diagnostics.ci_steps import check_ci_steps
+from waggle.interfaces.diagnostics.findings import Diagnoses, Diagnosis, make_error, make_warning
+from waggle.interfaces.diagnostics.presets import check_presets
+from waggle.isolation.sandbox.services.checks import require_usable_services
+from waggle.isolation.worktree import commits, run_dirs
+from waggle.testrunner.changes.checkout import write_tree
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.workqueue.integration import target
+from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
+from waggle.workqueue.project import allow_list
+from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.project.detection import find_packages
+from waggle.workqueue.project.policy_sources import find_head_commit
+from waggle.workqueue.project.precedence import build_environment, resolve_test_config
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
+from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
+
+LOGS = "doctor"
+"""The name of the notes that hold the logs."""
+
+
+class BaselineTrial(Struct, frozen=True):
+    """What it takes to run the tests."""
+
+    get_space: Callable[[], LocalSpace]
+    """Called only if there are tests, because a project without them may have no store."""
+    run_async: Callable[[Coroutine[Any, Any, object]], object]
+    """Runs a coroutine in a way that lets the user stop it."""
+
+
+def verify_settings(
+    checkout: Checkout, content: bytes, options: TestOptions, trial: BaselineTrial | None = None
+) -> list[Diagnosis]:
+    """Verify `content` as `.waggle.toml` on the last commit. Problems are findings.
+
+    Without a `trial`, nothing is run.
+    """
+    findings = []
+    try:
+        loaded = policy.parse_policy(content)
+        findings += [
+            make_warning("settings", item, "Check its spelling.") for item in loaded.warnings
+        ]
+        settings = _apply_options(checkout, loaded.policy, options)
+        findings += check_ci_steps(checkout, settings)
+        if not (settings.tests or settings.slow_tests):
+            message = "no tests were found, so changes are not tested"
+            next_step = f"Set `tests` in {POLICY_FILE}, or run `waggle init --draft AGENT`."
+            findings.append(make_warning(CODE, message, next_step))
+        elif trial is not None:
+            findings += check_presets(checkout, settings)
+            head = commits.resolve_head_commit(checkout.cwd_repository)
+            commit = _commit_settings(checkout, head, content)
+            config = resolve_test_config(
+                checkout, trial.get_space(), replace(options, tests=settings.tests), commit
+            )
+            findings += _check_tests(checkout, trial, config, commit)
+    except WaggleError as error:
+        if error.code == "interrupted":
+            raise
+        findings.append(make_error("settings", error.message, error.next_step))
+    except OSError as error:
+        message = f"the settings were not verified: {error.filename}: {error.strerror}"
+        findings.append(
+            make_error("settings", message, "Fix that, then run `waggle doctor` again.")
+        )
+    return findings
+
+
+def _apply_options(checkout: Checkout, settings: WorkPolicy, options: TestOptions) -> WorkPolicy:
+    """Return `settings` with the commands in `options`, and the detected tests if it has none."""
+    setup = options.setup or settings.setup
+    tests = options.tests or settings.tests
+    if not tests:
+        packages = find_packages(checkout, checkout.subdirectory, setup)
+        tests = tuple(package.command for package in packages if package.is_run)
+    return replace(settings, tests=tests, setup=setup)
+
+
+def _read_committed_file(checkout: Checkout, commit: str) -> bytes:
+    git = commits.open_common_git(checkout.repository)
+    content = git.run("cat-file", "blob", f"{commit}:{POLICY_FILE}", ok_statuses=(0, 128))
+    return content.replace(b"\r\n", b"\n")
+
+
+def _has_settings(checkout: Checkout, commit: str, content: bytes) -> bool:
+    return _read_committed_file(checkout, commit) == content.replace(b"\r\n", b"\n")
+
+
+def _commit_settings(checkout: Checkout, head: str, content: bytes) -> str:
+    """Return `head`, or a commit on no branch that gives it the settings in `content`."""
+    if _has_settings(checkout, head, content):
+        return head
+    tree = write_tree(checkout.repository, head, {POLICY_FILE: content or None})
+    return commits.commit_tree(checkout.repository, tree, head, "Set up waggle")
+
+
+def check_settings_apply(checkout: Checkout, content: bytes) -> Diagnoses:
+    """Warn if the last commit, or the target as it was last fetched, lacks these settings."""
+    repository = checkout.repository
+    git = commits.open_common_git(repository)
+    remote = target.choose_remote(git)
+    saved = load_settings(repository.store_dir) or WorkSettings()
+    branch = saved.onto or target.find_default_branch(repository, remote)
+    next_step = f"Commit it to {branch}."
+    if remote and git.find_commit(f"refs/remotes/{remote}/{branch}"):
+        next_step = f"Commit it to {branch} and push it, or pull if yours is out of date."
+        branch = f"{remote}/{branch}"
+    if not _has_settings(checkout, find_head_commit(checkout) or "HEAD", content):
+        message = f"your {POLICY_FILE} is not committed, so races and workers do not use it yet"
+        yield make_warning("settings", message, next_step)
+    elif not _has_settings(checkout, branch, content):
+        message = f"your {POLICY_FILE} is not pushed to {branch}, where workers read theirs"
+        yield make_warning("settings", message, next_step)
+
+
+def _check_tests(
+    checkout: Checkout, trial: BaselineTrial, config: TestConfig, commit: str
+) -> Diagnoses:
+    """Run the baseline of `commit`, and report each command and what a worker would do."""
+    space = trial.get_space()
+    test_env = build_environment(checkout, space, config)
+    committed_hosts = allow_list.resolve_allowed_hosts(checkout, config.options.network, None)
+    if committed_hosts is not None:  # an uncommitted file cannot widen the allow-list
+        test_env = test_env.with_allowed_hosts(committed_hosts)
+    require_usable_services(test_env.sandbox)
+    checkout.report("testing", "Running the tests on your last commit...")
+    with _open_tests(checkout, space, test_env, config) as tests:
+        problem = None
+        try:
+            trial.run_async(tests.establish_baseline(commit))
+        except WaggleError as error:
+            if error.code == "interrupted":
+                raise
+            problem = error
+        yield from baseline.report_baseline(tests, problem)
+        if problem is None:
+            yield from baseline.check_any_test_ran(tests, commit)
+
+
+@contextmanager
+def _open_tests(
+    checkout: Checkout, space: LocalSpace, test_env: TestEnvironment, config: TestConfig
+) -> Iterator[QueueTests]:
+    """Yield the queue's tests in a temporary directory, without any result of an earlier run."""
+    parent = tempfile.mkdtemp(prefix="doctor-", dir=create_worktrees_dir(checkout.environ))
+    directory = os.path.join(parent, LOGS)
+    on_setup = partial(checkout.report, "testing")
+    try:
+        tests = build_queue_tests(space, test_env, config.settings, directory, on_setup)
+        for runner in tests.runners:
+            runner.race_task = LOGS
+            runner.runs_once = True
+        yield tests
+    finally:
+        run_dirs.remove_run_dir(parent)

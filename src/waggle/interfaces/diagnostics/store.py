@@ -1,0 +1,169 @@
+"""Checks of the store: its settings, journal, key and view."""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from glob import escape, glob
+from urllib.parse import quote
+
+from waggle.base.git.private_refs import list_private_refs
+from waggle.base.git.subprocess_git import MissingObjectError
+from waggle.base.utils.ids import compute_next_hash
+from waggle.base.utils.sqlite import open_connection
+from waggle.base.utils.text import format_count
+from waggle.core.log.journal import config, identity, quarantine
+from waggle.core.log.journal.journal import JOURNAL_FILE
+from waggle.core.log.storage.segments import InvalidSegmentError, SegmentReader
+from waggle.core.log.view.view import VIEW_DIR, get_folded_seq_and_faulty_count
+from waggle.interfaces.diagnostics.findings import (
+    DeviceState,
+    Diagnoses,
+    make_error,
+    make_note,
+    make_warning,
+)
+from waggle.workqueue.integration.work_settings import load_settings
+
+
+def check_format(device: DeviceState) -> Diagnoses:
+    """Git and libgit2 can both open the repository."""
+    kind = device.git.run_text("rev-parse", "--show-object-format")
+    if kind != "sha1":
+        message = f"the repository uses {kind} objects, but libgit2 supports only SHA-1"
+        yield make_error("format", message, "Use a repository with SHA-1 objects, git's default.")
+    else:
+        _ = device.objects
+
+
+def check_store(device: DeviceState) -> Diagnoses:
+    """Waggle is initialized in this repository."""
+    if not os.path.exists(os.path.join(device.store_dir, JOURNAL_FILE)):
+        message = f"{device.common_dir} has no waggle store"
+        yield make_warning("store", message, "Run `waggle init`, or start a race, which does that.")
+    elif not os.access(device.store_dir, os.W_OK):
+        message = f"{device.store_dir} is not writable, so only read-only commands work"
+        yield make_warning("store", message, "Make it writable for this user, or work in a clone.")
+
+
+def check_config(device: DeviceState) -> Diagnoses:
+    """The settings are valid."""
+    load_settings(device.store_dir)  # raises an error if the queue's are damaged
+    unknown = config.load_config(device.store_dir).unknown
+    if unknown:
+        hint = "Check the spelling. The settings may also belong to a newer version of waggle."
+        yield make_warning(
+            "config", f"{config.CONFIG_FILE}: {config.format_unknown_settings(unknown)}", hint
+        )
+
+
+def check_journal(device: DeviceState) -> Diagnoses:
+    """The local log database is intact."""
+    damage = device.journal.find_integrity_problem()
+    if damage is not None:
+        yield make_error(
+            "journal",
+            f"{device.journal.path} is damaged: {damage}",
+            "Back up .git/waggle, then report the problem. The journal may hold entries that are "
+            "not in git yet.",
+        )
+    for space in device.spaces:
+        for seq in _find_corrupt_entries(device, space):
+            message = f"{space}: journal entry {seq} has changed since it was written"
+            hint = "`waggle sync` restores it from git, or skips it and reports that."
+            yield make_error("journal", message, hint)
+    for path in identity.list_damaged_files(device.store_dir):
+        message = f"a local entry was corrupted on disk; what remains of it is in {path}"
+        hint = "Check the disk, repeat the command that wrote the entry, then move that file away."
+        yield make_warning("journal", message, hint)
+
+
+def _find_corrupt_entries(device: DeviceState, space: str) -> Iterator[int]:
+    """Yield the seq of each local entry that does not match its stored running hash."""
+    journal = device.journal
+    rows = journal.read_entries(space, 0)
+    previous_hash = journal.get_previous_id(space, rows[0][0]) if rows else None
+    parent = next((segment[2] for segment in journal.list_segments(space)), None)
+    if previous_hash is None and parent is not None:
+        with suppress(InvalidSegmentError, MissingObjectError):  # `check_objects` reports these.
+            previous_hash = next(SegmentReader(device.objects).walk_backward(parent))[1].hash
+    for seq, entry_hash, line in rows:
+        if previous_hash is not None and compute_next_hash(previous_hash, line) != entry_hash:
+            yield seq
+        previous_hash = entry_hash
+
+
+def check_key(device: DeviceState) -> Diagnoses:
+    """This device's signing key is readable only by you."""
+    path = os.path.join(device.store_dir, identity.KEY_FILE)
+    owner = identity.load_identity(device.store_dir)
+    new_device_hint = "No action is needed: the next write continues as a new device."
+    if owner is None:
+        yield make_warning("key", f"the key file {path} is missing", new_device_hint)
+        return
+    mode = os.stat(path).st_mode & 0o777
+    if mode & 0o077:
+        message = f"other users can read the key file {path} (mode {mode:03o})"
+        yield make_warning(
+            "key",
+            message,
+            f"Run `chmod 600 {path}`. If anyone may have read it, notify the operator.",
+        )
+    if owner.replica != device.journal.replica:
+        message = "the key and the journal belong to different devices"
+        yield make_warning("key", message, new_device_hint)
+    elif not owner.matches_journal(device.journal.path):
+        message = "this store is a copy: its key was created for another journal file"
+        yield make_note("copied", message, new_device_hint)
+    elif device.journal.is_rolled_back():
+        message = (
+            "this store was rolled back: git has entries from this device that the journal lacks"
+        )
+        yield make_note("copied", message, new_device_hint)
+
+
+def check_held(device: DeviceState) -> Diagnoses:
+    """Nothing is quarantined as a possible secret."""
+    for name in sorted(list_private_refs(device.objects.refs, "held")):
+        _, space, oid = name.split(",")
+        draft = next(
+            item.draft
+            for item in quarantine.list_quarantined(device.objects, space)
+            if item.id == oid
+        )
+        locations = ", ".join(
+            f"{finding.place}:{finding.line} ({finding.rule})" for finding in draft.findings[:3]
+        )
+        yield make_warning(
+            "held",
+            f"{space}: entry {oid[:12]} is quarantined because it may contain a secret: "
+            f"{locations}",
+            "Publish again without the secret. If it is not a secret, the operator can run "
+            f"`waggle release {oid[:12]}`.",
+        )
+
+
+def check_view(device: DeviceState) -> Diagnoses:
+    """The cached index of tasks and candidates is readable."""
+    for path in sorted(glob(os.path.join(escape(device.store_dir), VIEW_DIR, "*.db"))):
+        space = os.path.basename(path).removesuffix(".db")
+        head = device.journal.get_head(space)[0]
+        try:
+            # Only a URI can open the database read-only, without creating or repairing it.
+            with closing(open_connection(f"file:{quote(path)}?mode=ro", uri=True)) as db:
+                seq, skipped = get_folded_seq_and_faulty_count(db, device.journal.replica)
+        except sqlite3.Error as caught:
+            message = f"the view of {space} cannot be read: {caught}"
+            yield make_note("view", message, "No action is needed: the next read rebuilds it.")
+            continue
+        if seq < head:
+            message = f"the view of {space} includes {seq} of this device's {head} entries"
+            yield make_note("view", message, "No action is needed: the next read adds the rest.")
+        if skipped:
+            message = (
+                f"{space}: ignoring {format_count(skipped, 'entry')} that this version cannot read"
+            )
+            hint = "No action is needed. `waggle verify` lists them with the reason."
+            yield make_note("aside", message, hint)

@@ -1,0 +1,65 @@
+"""A store that stays open between calls.
+
+A CLI process opens the store, runs one command and exits. A server or the Python API keeps it open,
+which removes most of the overhead of a call. Before each call it must check that the open files are
+still the ones on disk: the store may have been created, replaced or rebuilt, and writes to a
+deleted file are silently lost.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+
+from waggle.core.log.journal.journal import JOURNAL_FILE
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.view import VIEW_DIR
+
+
+class SpaceHandle:
+    """Keeps a space open, and reopens it when its files on disk are replaced."""
+
+    def __init__(
+        self, open_space: Callable[[], LocalSpace], get_store_dir: Callable[[], str]
+    ) -> None:
+        self._open_space = open_space
+        self._get_store_dir = get_store_dir
+        self._space: LocalSpace | None = None
+        self._fingerprint: object = None
+
+    def close(self) -> None:
+        """Close the store. Acknowledged writes are already durable."""
+        if self._space is not None:
+            self._space.close()
+            self._space = None
+
+    def get_space(self) -> LocalSpace:
+        """Return the open space, reopening it first if its files have changed."""
+        fingerprint = self._compute_fingerprint()
+        if self._space is None or fingerprint != self._fingerprint:
+            self.close()
+            self._space = self._open_space()
+            self._space.refresh_view()  # creates a missing view, which the fingerprint covers
+            self._fingerprint = self._compute_fingerprint()
+        return self._space
+
+    def _compute_fingerprint(self) -> object:
+        """Return a value that changes when the journal, view or settings file is replaced."""
+        store_dir = self._get_store_dir()
+        view_path = (
+            os.path.join(store_dir, VIEW_DIR, f"{self._space.name}.db") if self._space else ""
+        )
+        return (
+            _get_file_identity(os.path.join(store_dir, JOURNAL_FILE)),
+            _get_file_identity(view_path),
+            _get_file_identity(os.path.join(store_dir, "config.toml"), track_changes=True),
+        )
+
+
+def _get_file_identity(path: str, *, track_changes: bool = False) -> tuple[int, ...] | None:
+    try:
+        stat_result = os.stat(path)
+    except FileNotFoundError:
+        return None
+    identity = (stat_result.st_dev, stat_result.st_ino)
+    return (*identity, stat_result.st_mtime_ns, stat_result.st_size) if track_changes else identity

@@ -1,0 +1,343 @@
+"""Reads two candidates' changes from git and arranges them side by side, file by file."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
+from itertools import groupby
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.git.locate import Repository
+from waggle.interfaces.web.diff_align import AlignedRow, Cell, align_edits, parse_edits
+from waggle.interfaces.web.highlight import detect_language, highlight_lines, split_runs_at_marks
+from waggle.isolation.worktree.commits import (
+    ABSENT,
+    LINK,
+    get_object_sizes,
+    read_blobs,
+    run_diff_tree,
+    to_display_path,
+)
+from waggle.isolation.worktree.diff import (
+    EXECUTABLE,
+    build_patch,
+    find_sensitive_files_in_commit,
+    split_patch_by_file,
+)
+
+FILES_MAX = 50
+LINES_MAX = 400
+"""The maximum number of changed lines shown for one file."""
+PAGE_LINES_MAX = 1000
+"""The maximum number of changed lines shown for all files together."""
+PART_LINES = 2000
+"""The number of changed lines in each part when a single file is shown."""
+CHARS_MAX = 1000
+"""The maximum number of characters shown of a line. The single-file view shows more."""
+SINGLE_FILE_CHARS_MAX = 100_000
+BASE_BYTES_MAX = 32 << 20
+"""The lines of larger files are not shown."""
+_GENERATED_PATH = re.compile(
+    r"(^|/)([^/]*[.-]lock(\.\w+)?|go\.sum|.*\.(min\.\w+|map|snap)|(dist|vendor)/.*)$"
+)
+"""Generated files, which nobody reads line by line."""
+_DATA_LANGUAGES = frozenset({"", "json", "markdown", "xml", "yaml"})
+
+
+class CandidateFileChange(Struct, frozen=True, kw_only=True):
+    """One candidate's change to one file."""
+
+    path: str
+    old_blob: str
+    """Empty if the file is not in the base."""
+    blob: str
+    description: str
+    """A description of the change to the file itself, such as "deleted"."""
+    patch: str
+    added: int
+    removed: int
+    skip_reason: str
+    """The reason why no lines are shown, if any."""
+
+
+@lru_cache(8)
+def read_changed_files(
+    git_dir: str, base: str | None, commit: str
+) -> Mapping[str, CandidateFileChange]:
+    """Return the files that `commit` changes, keyed by their path in the base."""
+    repository = Repository(git_dir, None)
+    raw = run_diff_tree(repository, base, commit, "--raw", "--no-abbrev", "-M", "-z")
+    fields = iter(raw.decode(errors="surrogateescape").split("\0"))
+    parts = split_patch_by_file(build_patch(repository, base, commit))
+    changes = {}
+    for meta in fields:
+        if not meta:
+            break
+        old_mode, mode, old_blob, blob, status = meta.removeprefix(":").split(" ")
+        old_path = path = next(fields)
+        if status[0] in "RC":
+            path = next(fields)
+        # Git prints a type change, such as a file that became a symlink, as two patches.
+        sections = [next(parts, b"").partition(b"\n@@") for _ in range(1 + (status == "T"))]
+        bodies = [body for _, _, body in sections if body]
+        is_binary = any(b"\nbinary, " in header for header, _, _ in sections)
+        changes[old_path] = CandidateFileChange(
+            path=path,
+            old_blob="" if old_mode == ABSENT else old_blob,
+            blob=blob,
+            description=_describe_file_status(status, old_mode, mode, old_path),
+            patch=_join_hunks(bodies),
+            added=sum(body.count(b"\n+") for body in bodies),
+            removed=sum(body.count(b"\n-") for body in bodies),
+            skip_reason="binary file" if is_binary else "",
+        )
+    return changes
+
+
+def _join_hunks(bodies: Sequence[bytes]) -> str:
+    """Join a file's hunks, combining the two patches of a type change into one."""
+    first, *others = bodies or (b"",)
+    remainder = b"".join(body.partition(b"\n")[2] for body in others)
+    return f"@@{(first + remainder).decode(errors='surrogateescape')}"
+
+
+def _describe_file_status(status: str, old_mode: str, mode: str, old_path: str) -> str:
+    if status[0] == "R":
+        return f"renamed from {to_display_path(old_path)}"
+    if status == "D":
+        return "deleted"
+    if mode == LINK != old_mode:
+        return "now a symlink" if status == "T" else "new symlink"
+    if mode == EXECUTABLE != old_mode:
+        return "new executable" if status == "A" else "now executable"
+    return "new" if status == "A" else ""
+
+
+class RenderedCell(Struct, frozen=True):
+    """One side of a row, with its text split into highlighted pieces."""
+
+    kind: str
+    number: int
+    pieces: Sequence[tuple[str, bool, str]]
+    more: int
+    """The number of characters omitted from the line."""
+
+
+class RenderedRow(Struct, frozen=True):
+    """A row that is ready for the template."""
+
+    number: int | None
+    left: RenderedCell
+    right: RenderedCell
+
+
+class ComparedFile(Struct, frozen=True, kw_only=True):
+    """A file that either candidate changes."""
+
+    n: int
+    """The file's index in the list, which URLs use to select it."""
+    path: str
+    left: CandidateFileChange | None
+    right: CandidateFileChange | None
+    warning: str
+    """If one of the user's tools runs or obeys this file, which tool and how."""
+    hunks: Sequence[Sequence[RenderedRow]] = ()
+    omitted: int = 0
+    """The number of changed lines that are not shown."""
+    skip_reason: str = ""
+    """The reason why no lines are shown, if any."""
+
+    @property
+    def is_same(self) -> bool:
+        """Whether both candidates make the same change to the file."""
+        left, right = self.left, self.right
+        return bool(left and right and (left.path, left.blob) == (right.path, right.blob))
+
+    @property
+    def lines(self) -> int:
+        """The total number of changed lines on both sides."""
+        return sum(side.added + side.removed for side in (self.left, self.right) if side)
+
+
+class SideBySide(Struct, frozen=True, kw_only=True):
+    """Two candidates' changes, starting with the files that need the most review."""
+
+    files: Sequence[ComparedFile]
+    part: int | None = None
+    """The part that is shown, in the single-file view."""
+
+
+@lru_cache(8)
+def build_side_by_side(
+    git_dir: str,
+    base: str | None,
+    commits: tuple[str, str | None],
+    *,
+    file: int | None = None,
+    part: int = 0,
+) -> SideBySide:
+    """Compare one or two candidates with their base, or show one part of a single file."""
+    sides = [read_changed_files(git_dir, base, item) if item else {} for item in commits]
+    paths = dict.fromkeys([*sides[0], *sides[1]])
+    pairs = [(sides[0].get(path), sides[1].get(path)) for path in paths]
+    sensitive = _find_sensitive_files(git_dir, base, commits)
+    files = [_build_compared_file(pair, sensitive) for pair in pairs]
+    files.sort(key=_compute_review_priority_key, reverse=True)
+    files = [replace(item, n=n) for n, item in enumerate(files)]
+    if file is not None:
+        skip, max_lines = part * PART_LINES, PART_LINES
+        item = _attach_hunks(
+            git_dir, files[file : file + 1], skip, max_lines, max_lines, SINGLE_FILE_CHARS_MAX
+        )
+        return SideBySide(files=item, part=part)
+    first = _attach_hunks(git_dir, files[:FILES_MAX], 0, LINES_MAX, PAGE_LINES_MAX, CHARS_MAX)
+    return SideBySide(files=[*first, *files[FILES_MAX:]])
+
+
+def _build_compared_file(
+    pair: tuple[CandidateFileChange | None, CandidateFileChange | None],
+    sensitive: Mapping[str, str],
+) -> ComparedFile:
+    paths = [to_display_path(side.path) for side in pair if side]
+    skip_reason = next((side.skip_reason for side in pair if side and side.skip_reason), "")
+    warning = next((sensitive[path] for path in paths if path in sensitive), "")
+    return ComparedFile(
+        n=0, path=paths[0], left=pair[0], right=pair[1], warning=warning, skip_reason=skip_reason
+    )
+
+
+@lru_cache(8)
+def _find_sensitive_files(
+    git_dir: str, base: str | None, commits: tuple[str, str | None]
+) -> Mapping[str, str]:
+    repository = Repository(git_dir, None)
+    per_commit = (
+        find_sensitive_files_in_commit(repository, base, item) for item in commits if item
+    )
+    return {item.path: item.why for sensitive_files in per_commit for item in sensitive_files}
+
+
+def _compute_review_priority_key(file: ComparedFile) -> tuple[bool, bool, float]:
+    """Return a sort key that ranks tool configuration highest and generated files lowest."""
+    weight = (
+        0.001
+        if _GENERATED_PATH.search(file.path)
+        else 0.2
+        if detect_language(file.path) in _DATA_LANGUAGES
+        else 1.0
+    )
+    return bool(file.warning), not file.is_same, weight * (file.lines + 1)
+
+
+# --- lines ---------------------------------------------------------------------------------------
+
+
+def _attach_hunks(
+    git_dir: str,
+    files: Sequence[ComparedFile],
+    skip: int,
+    file_lines_max: int,
+    lines_left: int,
+    chars_max: int,
+) -> list[ComparedFile]:
+    """Return `files` with their rendered hunks, as far as the line limits allow."""
+    blobs = (_get_base_blob(file) for file in files if not file.skip_reason)
+    texts = _read_blob_lines(git_dir, tuple(filter(None, blobs)))
+    rendered = []
+    for file in files:
+        blob = _get_base_blob(file)
+        if file.skip_reason or blob not in texts:
+            rendered.append(
+                replace(file, skip_reason=file.skip_reason or "too large to show side by side")
+            )
+            continue
+        filled = _render_file(file, texts[blob], skip, min(file_lines_max, lines_left), chars_max)
+        lines_left -= file.lines - skip - filled.omitted
+        rendered.append(filled)
+    return rendered
+
+
+def _get_base_blob(file: ComparedFile) -> str:
+    return next((side.old_blob for side in (file.left, file.right) if side), "")
+
+
+@lru_cache(4)
+def _read_blob_lines(git_dir: str, ids: tuple[str, ...]) -> Mapping[str, Sequence[str]]:
+    repository = Repository(git_dir, None)
+    blob_sizes = zip(ids, get_object_sizes(repository, ids), strict=True)
+    contents = read_blobs(repository, [blob for blob, size in blob_sizes if size < BASE_BYTES_MAX])
+    lines_by_blob: dict[str, Sequence[str]] = {"": ()}
+    for blob, raw in contents.items():
+        text = raw.decode(errors="surrogateescape")
+        lines_by_blob[blob] = text.removesuffix("\n").split("\n") if text else ()
+    return lines_by_blob
+
+
+def _render_file(
+    file: ComparedFile, base: Sequence[str], skip: int, max_lines: int, chars_max: int
+) -> ComparedFile:
+    left, right = (
+        parse_edits(side.patch, skip + max_lines) if side else ()
+        for side in (file.left, file.right)
+    )
+    hunks, seen = list[list[AlignedRow]](), 0
+    for row in align_edits(base, left, right):
+        if seen >= skip + max_lines:
+            break
+        if seen >= skip:
+            if row.starts_hunk or not hunks:
+                hunks.append([])
+            hunks[-1].append(row)
+        seen += row.changed_line_count
+    language_name = detect_language(file.path)
+    return replace(
+        file,
+        hunks=[_highlight_rows(language_name, hunk, chars_max) for hunk in hunks],
+        omitted=file.lines - seen,
+    )
+
+
+def _highlight_rows(
+    language_name: str, rows: Sequence[AlignedRow], chars_max: int
+) -> list[RenderedRow]:
+    """Highlight `rows`, lexing the base lines as one text and each added block as another.
+
+    Each line is truncated to `chars_max` characters.
+    """
+    base_runs = iter(
+        highlight_lines(
+            language_name, tuple(row.left.text[:chars_max] for row in rows if row.number)
+        )
+    )
+    rendered = []
+    for is_old, grouped_rows in groupby(rows, lambda row: row.number is not None):
+        group = list(grouped_rows)
+        if is_old:
+            for row in group:
+                runs = next(base_runs)
+                cells = (_render_cell(cell, runs, chars_max) for cell in (row.left, row.right))
+                rendered.append(RenderedRow(row.number, *cells))
+            continue
+        sides = [
+            highlight_lines(
+                language_name,
+                tuple(side_cell.text[:chars_max] for side_cell in cells if side_cell.kind == "new"),
+            )
+            for cells in ([row.left for row in group], [row.right for row in group])
+        ]
+        for n, row in enumerate(group):
+            left, right = (side[n] if n < len(side) else () for side in sides)
+            cell_pair = (
+                _render_cell(row.left, left, chars_max),
+                _render_cell(row.right, right, chars_max),
+            )
+            rendered.append(RenderedRow(None, *cell_pair))
+    return rendered
+
+
+def _render_cell(cell: Cell, runs: Iterable[tuple[str, str]], chars_max: int) -> RenderedCell:
+    omitted = max(0, len(cell.text) - chars_max)
+    return RenderedCell(cell.kind, cell.number, split_runs_at_marks(runs, cell.marks), omitted)

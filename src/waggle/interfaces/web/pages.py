@@ -1,0 +1,414 @@
+"""The pages that show a space. Each turns command results into template values."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents.races import race_status
+from waggle.agents.races.running import list_running_agents
+from waggle.agents.records import runs
+from waggle.base.utils.clock import SAMPLES_MAX, timestamp_to_millis
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.text import format_count, format_local_time, truncate_at_word
+from waggle.core.log.format.entry import format_writer
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state import task_lists
+from waggle.core.votes.track_records import JudgedCandidate, list_recent_candidate_outcomes
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands.answer_status import list_latest_answers, update_cached_tasks
+from waggle.interfaces.commands.chain_status import ChainSummary, list_chains
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.facts.facts import fact_conflicts, fact_search
+from waggle.interfaces.commands.forge_links import LinkedTask, list_active_linked_tasks
+from waggle.interfaces.commands.landing.land import next_
+from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfinished_tasks
+from waggle.interfaces.commands.log.log import format_entry_fields, hide_counter, log
+from waggle.interfaces.commands.members.trust import members
+from waggle.interfaces.commands.status.attention import Needs
+from waggle.interfaces.commands.status.overview import RECENT_CANDIDATES
+from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
+from waggle.interfaces.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
+from waggle.interfaces.web.activity_chart import summarize_activity
+from waggle.interfaces.web.running_page import describe_running_tasks
+from waggle.interfaces.web.site import PageRequest, PageView
+from waggle.workqueue.decisions.review_diffs import read_review_diff
+from waggle.workqueue.integration.work_settings import load_settings
+from waggle.workqueue.scheduling import status_cache
+
+BOARD_STATES = (
+    "waiting", "ready", "running", "unjudged", "stopped", "needs_input", "review", "done", "failed",
+)  # fmt: skip
+CARDS_MAX = 100
+"""The maximum number of tasks shown for each state. The rest are only counted."""
+CARD_NOTE_CHARS_MAX = 100
+ROWS_MAX = 200
+DIFFS_MAX = 50
+"""The overview shows the test diffs of this many candidates in review."""
+ANSWERED_MAX = 5
+"""The overview shows the answers to this many tasks."""
+REPLACEMENTS_MAX = 100
+"""The maximum number of candidates on the integration branch whose runner-up is shown."""
+
+
+def build_overview_page(context: Context, request: PageRequest) -> PageView:
+    """Build the overview: problems, pending decisions, work in progress and finished tasks."""
+    summary = build_queue_summary(context)
+    now_ms = context.runtime.now_ms()
+    last_visit_ms = _swap_last_visit_time(context, now_ms)
+    ended = runs.list_runs_ended_since(context.space.refresh_view(), now_ms - DAY_MS)
+    begin_ms = min(
+        (timestamp_to_millis(item.ended_at) - item.duration_ms for item in ended), default=now_ms
+    )
+    recent_runs = [item for item in ended if timestamp_to_millis(item.ended_at) > last_visit_ms]
+    groups = _group_tasks_by_state(context, request)
+    to_land = {task.task for task in summary.results} if summary else set()
+    recent_tasks = {item.task for item in recent_runs} - to_land
+    in_review = summary.for_you if summary else []
+    held = summary.held if summary and in_review else []
+    listed = {task.task: task.title for task in (*in_review, *held)}
+    pull_requests = [
+        task
+        for task in list_active_linked_tasks(context.space)
+        if task.pull_request and task.pull_request.state == "open"
+    ]
+    return PageView(
+        template="overview.html",
+        title="Overview",
+        nav="overview",
+        values={
+            "headline": _format_headline(request.needs, summary, pull_requests),
+            "pull_requests": [task for task in pull_requests if task.task not in to_land],
+            "needs": request.needs,
+            "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),
+            "chains": list_chains(context.space),
+            "pending": [
+                need
+                for need in request.needs.waits
+                if need.kind != "review" or need.task not in listed
+            ],
+            "summary": summary,
+            "running": groups["running"],
+            "diffs": {
+                task.result: read_review_diff(
+                    context.space, context.repository, task.result, task.verdict
+                )
+                for task in in_review[:DIFFS_MAX]
+                if task.result
+            },
+            "titles": listed,
+            "waiting": [task for task in groups["waiting"] if task.task not in listed],
+            "ready": groups["ready"],
+            "unjudged": groups["unjudged"],
+            "done": [item for item in groups["done"] if item.task in recent_tasks],
+            "activities": summarize_activity(ended, begin_ms, now_ms),
+            "begin": format_local_time(begin_ms),
+            "end": format_local_time(now_ms),
+            "last_visit": format_local_time(last_visit_ms) if last_visit_ms else "",
+            "recent_runs": recent_runs,
+        },
+    )
+
+
+_VISITS_FILE = "looked.json"
+VISIT_GAP_MS = 15 * 60 * 1000
+"""Page loads closer together than this belong to one visit."""
+
+
+class Visits(Struct, frozen=True):
+    """When the overview was last loaded, and when the previous visit ended."""
+
+    last_ms: int = 0
+    before_ms: int = 0
+
+
+def _swap_last_visit_time(context: Context, now_ms: int) -> int:
+    """Record this visit and return the time of the previous one, or 0 if there was none."""
+    path = os.path.join(context.space.store_dir, _VISITS_FILE)
+    visits = read_cache_file(path, Visits) or Visits()
+    previous_ms = visits.last_ms if now_ms - visits.last_ms > VISIT_GAP_MS else visits.before_ms
+    write_cache_file(path, msgspec.json.encode(Visits(now_ms, previous_ms)))
+    return previous_ms
+
+
+def _format_headline(
+    attention: Needs, summary: QueueSummary | None, pull_requests: Sequence[LinkedTask]
+) -> str:
+    """Return the most important status: problems or decisions, what would land, or all clear.
+
+    The headline never contains text written by agents.
+    """
+    sentences = []
+    if attention.wrong:
+        count = len(attention.wrong)
+        sentences.append(f"{count} problem{'s need' if count != 1 else ' needs'} attention.")
+    elif summary and (summary.for_you or summary.questions):
+        sentences.append(_summarize_pending_decisions(summary))
+    if summary and summary.to_land > summary.via_pull_requests:
+        sentences.append(_summarize_landing(summary))
+    if sentences:
+        return " ".join(sentences)
+    if attention.waits:
+        count = len(attention.waits)
+        return f"{count} item{'s need' if count != 1 else ' needs'} your attention."
+    count = len({task.pull_request.number for task in pull_requests if task.pull_request})
+    open_pulls = f"{count} pull request{'s are' if count != 1 else ' is'} open."
+    return open_pulls if count else "Nothing needs your attention."
+
+
+def _summarize_landing(summary: QueueSummary) -> str:
+    """Say how many changes would land. They are ready only once they have passed together."""
+    count = summary.to_land - summary.via_pull_requests
+    changes = f"{count} change{'s are' if count != 1 else ' is'}"
+    if summary.stuck:
+        return f"{changes} queued, but landing is blocked."
+    if summary.tests_fail:
+        return f"{changes} queued, but the tests fail."
+    if not summary.tested:
+        return f"{changes} queued, and landing runs the tests first."
+    return f"{changes} ready to land{', tested together' if count > 1 else ''}."
+
+
+def _summarize_pending_decisions(summary: QueueSummary) -> str:
+    """Summarize the pending reviews and questions."""
+    counts = (
+        (len(summary.for_you), "change", "to review"),
+        (len(summary.questions), "question", "to answer"),
+    )
+    return f"{', '.join(f'{format_count(n, noun)} {label}' for n, noun, label in counts if n)}."
+
+
+class TaskCard(Struct, frozen=True):
+    """A task's title and status note, as shown in lists and on the board."""
+
+    task: str
+    title: str
+    why: str
+
+
+def _group_tasks_by_state(
+    context: Context, request: PageRequest, query: str = ""
+) -> Mapping[str, Sequence[TaskCard]]:
+    """Return the tasks whose titles contain `query`, by state."""
+    cards: dict[str, list[TaskCard]] = {state: [] for state in BOARD_STATES}
+    for state, task, title, detail in _iter_task_states(context, request):
+        if query.casefold() in title.casefold():
+            cards.setdefault(state, []).append(TaskCard(task, title, detail))
+    return cards
+
+
+def _iter_task_states(
+    context: Context, request: PageRequest
+) -> Iterator[tuple[str, str, str, str]]:
+    """Yield the state, id, title and status note of each task, preferring the workers' view."""
+    cached_tasks = update_cached_tasks(
+        context.space, status_cache.load_tasks(context.space.store_dir)
+    )
+    rows = _list_task_rows(context, request.needs)
+    titles = {row.id: row.title for row in rows}
+    awaiting_decision = {
+        row.task for row in request.needs.waits if row.kind not in {"review", "answers"}
+    }
+    questions = {need.task: need.why for need in request.needs.waits if need.kind == "input"}
+    holds = {need.task: need.why for need in request.needs.waits if need.kind == "on hold"}
+    running = describe_running_tasks(list_running_agents(context.space))
+    unjudged = runs.filter_unjudged_tasks(context.space.refresh_view(), titles)
+    for row in (row for row in rows if not row.removed):
+        if row.id in questions:
+            state, detail = "needs_input", questions[row.id]
+        elif row.id in awaiting_decision:
+            state, detail = "review", _describe_pending_decision(row, holds.get(row.id, ""))
+        elif row.id in cached_tasks:
+            state, detail = cached_tasks[row.id].state, cached_tasks[row.id].why
+            detail = format_writer(detail, context.space.replica) if state == "running" else detail
+        elif row.state != "open":
+            state, detail = row.state, ""
+        elif row.holder:
+            state, detail = _describe_claimed_task(context, row.id, row.holder)
+        elif row.candidates:
+            state, detail = "review", format_count(row.candidates, "candidate")
+        else:
+            state, detail = ("waiting" if row.blockers else "ready"), ""
+        # A worker that was stopped has released its tasks since it cached their states.
+        if row.id in unjudged and state in {"ready", "running"} and not row.holder:
+            state, detail = "unjudged", "its change waits for tests or review"
+        if state == "waiting" and not detail:
+            names = [titles.get(other.id, other.id[:8]) for other in row.waits]
+            detail = f"depends on {', '.join(names[:3])}" if names else ""
+        yield state, row.id, row.title, (state == "running" and running.get(row.id)) or detail
+
+
+def _list_task_rows(context: Context, needs: Needs) -> list[TaskRow]:
+    """Return the tasks to list. A chain has thousands of steps, so only those in `needs` are."""
+    db = context.space.refresh_view()
+    tasks = task_lists.list_tasks(db, 5 * CARDS_MAX, removed=True, steps=False)
+    waiting = {need.task for need in needs.waits if need.task}
+    tasks += [task for task in task_lists.list_tasks(db, -1, ids=waiting) if task.body.step]
+    return build_task_rows(context, tasks)
+
+
+def _describe_pending_decision(row: TaskRow, hold: str) -> str:
+    if row.answer and hold:
+        return truncate_at_word(hold, CARD_NOTE_CHARS_MAX)
+    return format_count(row.candidates, "candidate")
+
+
+def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[str, str]:
+    if race_status.was_race_interrupted(context.space, task):
+        return "waiting", "race stopped"
+    return "running", format_writer(holder, context.space.replica)
+
+
+def build_task_board_page(context: Context, request: PageRequest) -> PageView:
+    """Build the task board, with all tasks grouped by state."""
+    return PageView(
+        template="tasks.html",
+        title="Tasks",
+        nav="tasks",
+        values={
+            "columns": _group_tasks_by_state(context, request, request.get_query_param("find")),
+            "chains": _find_chains(context, request.get_query_param("find")),
+            "cards_max": CARDS_MAX,
+            "samples_max": SAMPLES_MAX,
+            "find": request.get_query_param("find"),
+        },
+    )
+
+
+def _find_chains(context: Context, query: str) -> list[ChainSummary]:
+    """Return the latest chains whose newest step has `query` in its title."""
+    chains = list_chains(context.space)
+    return [chain for chain in chains if query.casefold() in chain.title.casefold()]
+
+
+# --- integration branch --------------------------------------------------------------------------
+
+
+def build_merge_queue_page(context: Context, _request: PageRequest) -> PageView:
+    """Build the page that shows what would land, its test status and its dependencies."""
+    values: dict[str, object] = {"branch": None}
+    if load_settings(context.space.store_dir) is not None:  # otherwise the queue never ran here
+        integration_branch = next_(context)
+        results = integration_branch.results
+        values = {
+            "branch": integration_branch,
+            "titles": {entry.task: entry.title for entry in results},
+            "dependents": _find_dependents(results),
+            "replacements": {
+                entry.task: _find_runner_up_author(context, entry)
+                for entry in results[:REPLACEMENTS_MAX]
+            },
+            "unmerged": list_unfinished_tasks(integration_branch),
+        }
+    return PageView(
+        template="merge_queue.html", title="Merge queue", nav="merge_queue", values=values
+    )
+
+
+def _find_dependents(results: Sequence[QueuedTaskState]) -> Mapping[str, set[str]]:
+    """Return the direct and indirect dependents of each of `results`, which are in merge order."""
+    dependents: dict[str, set[str]] = {entry.task: set() for entry in results}
+    for entry in reversed(results):
+        for dependency in entry.stands_on:
+            dependents[dependency] |= {entry.task, *dependents[entry.task]}
+    return dependents
+
+
+def _find_runner_up_author(context: Context, entry: QueuedTaskState) -> str:
+    """Return the author of the task's next best candidate, or an empty string."""
+    places = [
+        place.candidate for place in leaderboard.rank_candidates(context.space, entry.task).places
+    ]
+    own_content = next((place.result for place in places if place.id == entry.result), None)
+    others = (place for place in places if place.rejected is None and place.result != own_content)
+    return next((place.name for place in others), "")
+
+
+# --- agents, facts and log -----------------------------------------------------------------------
+
+
+RELIABLE_SAMPLE_MIN = 20
+"""A track record with fewer judged candidates than this is unreliable."""
+
+
+class AgentRecord(Struct, frozen=True, kw_only=True):
+    """An agent's track record: its accuracy and its stated confidence."""
+
+    name: str
+    judged: int
+    correct: int
+    confidence: int | None
+    """Its average stated confidence in percent, or None if it never gave one."""
+    recent: Sequence[bool]
+    """Whether each of its latest candidates was correct, oldest first."""
+
+
+def build_agents_page(context: Context, _request: PageRequest) -> PageView:
+    """Build the page of devices and agents, comparing stated confidence with accuracy."""
+    db = context.space.refresh_view()
+    groups = group_by(
+        list_recent_candidate_outcomes(db, get_trusted_replicas(db, context.space.replica)),
+        lambda item: format_writer(item.author, context.space.replica).partition(".")[0],
+    )
+    records = [_summarize_track_record(name, judged) for name, judged in groups.items()]
+    records.sort(key=lambda item: (-item.judged, item.name))
+    return PageView(
+        template="agents.html",
+        title="Agents",
+        nav="agents",
+        values={
+            "membership": members(context),
+            "records": records,
+            "reliable_min": RELIABLE_SAMPLE_MIN,
+        },
+    )
+
+
+def _summarize_track_record(name: str, judged: Sequence[JudgedCandidate]) -> AgentRecord:
+    confidences = [candidate.confidence for candidate in judged if candidate.confidence is not None]
+    return AgentRecord(
+        name=name,
+        judged=len(judged),
+        correct=sum(candidate.right for candidate in judged),
+        confidence=round(sum(confidences) / len(confidences)) if confidences else None,
+        recent=[candidate.right for candidate in judged[-60:]],
+    )
+
+
+def build_facts_page(context: Context, request: PageRequest) -> PageView:
+    """Build the fact search page, with conflicting facts first."""
+    terms = request.get_query_param("find").split()
+    hits = fact_search(context, tuple(terms), limit=ROWS_MAX).hits if terms else None
+    return PageView(
+        template="facts.html",
+        title="Facts",
+        nav="facts",
+        values={
+            "find": request.get_query_param("find"),
+            "hits": hits,
+            "conflicts": fact_conflicts(context),
+        },
+    )
+
+
+def build_log_page(context: Context, request: PageRequest) -> PageView:
+    """Build the page of the newest log entries, filtered by the search text."""
+    query = request.get_query_param("find").casefold()
+    newest = log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
+    entries = map(hide_counter, newest)
+    shown = [
+        entry for entry in entries if query in f"{entry.by} {entry.kind} {entry.line}".casefold()
+    ]
+    return PageView(
+        template="log.html",
+        title="Log",
+        nav="log",
+        values={
+            "find": request.get_query_param("find"),
+            "entries": [(entry, format_entry_fields(entry)) for entry in shown[:ROWS_MAX]],
+        },
+    )

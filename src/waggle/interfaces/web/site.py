@@ -1,0 +1,225 @@
+"""The state that all requests share: the open space, the templates and the running actions."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from importlib.resources import files
+from typing import TYPE_CHECKING, Any
+
+import jinja2
+from markupsafe import Markup
+from msgspec import Struct
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import escape_invisible, format_test_name, shorten_id, truncate_at_word
+from waggle.core.log.format.entry import format_writer
+from waggle.core.votes import briefing_text, finding_text
+from waggle.core.votes.verdicts import iter_warning_lines
+from waggle.interfaces import system
+from waggle.interfaces.api.space import Space
+from waggle.interfaces.commands import verdict_text
+from waggle.interfaces.commands.answer_text import format_untrusted_devices
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.forge_links import list_state_labels, read_forge_links
+from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
+from waggle.interfaces.commands.status.attention import (
+    Need,
+    Needs,
+    collect_attention_items,
+    list_effects_in_doubt,
+)
+from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
+from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
+from waggle.workqueue.scheduling import status_cache
+
+if TYPE_CHECKING:
+    from waggle.core.log.format.chain import Head
+
+LEDGER_POLL_MS = 60_000
+"""How often the ledger is polled."""
+WEB_DIR = str(files("waggle.interfaces.web"))
+
+
+class PageRequest(Struct, frozen=True, kw_only=True):
+    """The path and query parameters of a request, and the items that need attention."""
+
+    path: Mapping[str, str]
+    query: Mapping[str, str]
+    needs: Needs
+
+    def get_query_param(self, name: str) -> str:
+        """Return a query parameter, or "" if it is absent."""
+        return self.query.get(name, "")
+
+    def get_query_int(self, name: str, default: int, maximum: int) -> int:
+        """Return a non-negative query parameter capped at `maximum`, or `default` if invalid."""
+        text = self.get_query_param(name)
+        return min(int(text), maximum) if text.isdecimal() and text.isascii() else default
+
+
+class PageView(Struct, frozen=True, kw_only=True):
+    """A template and the values to render it with."""
+
+    template: str
+    title: str
+    values: Mapping[str, Any]
+    nav: str = ""
+    """The navigation item to highlight."""
+    status: int = 200
+    live: str = ""
+    """The query string for the page's live updates; see live_updates.py."""
+
+
+class Site:
+    """The web UI's state for one space of a repository."""
+
+    def __init__(self, context: Context, secret: str) -> None:
+        self._context = context
+        self.secret = secret
+        self.root = f"/{secret}"
+        self.space = Space(context.repository, context.space_name, context.runtime)
+        self.actions = ActionRunner(self.open_context)
+        self.is_stopping: Callable[[], bool] = lambda: False
+        self.name = os.path.basename(context.repository.work_tree or context.repository.git_dir)
+        self._attention_cache: tuple[object, Needs] | None = None
+        self._lock = threading.Lock()
+        self._in_doubt_effects: tuple[Need, ...] = ()
+        self._ledger_polled_ms = 0
+        self._templates = jinja2.Environment(
+            loader=jinja2.FileSystemLoader(os.path.join(WEB_DIR, "templates")),
+            autoescape=True,
+            undefined=jinja2.StrictUndefined,
+            finalize=_reveal_invisible_characters,
+            trim_blocks=True,
+            lstrip_blocks=True,
+        )
+        self._templates.filters.update(
+            short=shorten_id,
+            writer_name=self._format_writer_name,
+            truncate_at_word=truncate_at_word,
+            riskiest_first=briefing_text.sort_riskiest_first,
+        )
+        self._templates.globals.update(
+            root=self.root, project=self.name, fresh_key=self._generate_idempotency_key
+        )
+        self._templates.globals.update(
+            verdict_label=verdict_text.format_label,
+            verdict_reason=verdict_text.format_reason,
+            verdict_caveat=verdict_text.format_unverified_warning,
+            test_name=format_test_name,
+            verdict_evidence=verdict_text.format_evidence,
+            verdict_counts=verdict_text.format_label_counts,
+            verdict_warnings=lambda verdict: iter_warning_lines(verdict, verdict_text.NAMES_SHOWN),
+            pull_request_labels=list_state_labels,
+            describe_denied_hosts=describe_denied_hosts,
+            browser_warning=BROWSER_WARNING,
+            needs_passphrase=lambda: needs_passphrase(context.environ),
+            format_agreement=finding_text.format_agreement,
+            format_failure=finding_text.format_failure,
+            group_failures_by_candidate=finding_text.group_failures_by_candidate,
+            format_untrusted_devices=format_untrusted_devices,
+            list_follow_ups=briefing_text.list_follow_ups,
+            get_lead=briefing_text.get_lead,
+            format_line_counts=briefing_text.format_line_counts,
+            list_choices=finding_text.list_choices,
+        )
+
+    def close(self) -> None:
+        """Stop the running actions and close the space."""
+        self.actions.close()
+        self.space.close()
+
+    def _format_writer_name(self, writer: str) -> str:
+        return format_writer(writer, self.replica)
+
+    def _generate_idempotency_key(self) -> str:
+        """Return a new idempotency key, so that a form that is submitted twice runs once."""
+        return self._context.runtime.entropy(12).hex()
+
+    @property
+    def replica(self) -> str:
+        """The id of this device."""
+        with self.space.stored() as local_space:
+            return local_space.replica
+
+    @contextmanager
+    def open_context(self, key: str | None = None) -> Iterator[Context]:
+        """Yield a command context for this thread."""
+        context = Context(
+            cwd=self._context.cwd,
+            environ=self._context.environ,
+            runtime=self._context.runtime,
+            space=self.space.name,
+            key=key,
+        )
+        with self.space._borrow_local_space() as local_space:  # noqa: SLF001 - keeps the CLI's hints
+            context.use_already_open_space(local_space)
+            yield context
+
+    def get_attention_items(self, context: Context) -> Needs:
+        """Return what needs the operator's attention, cached until a change or for 5 seconds."""
+        context.space.refresh_view()
+        status_version = status_cache.read_change_token(context.space.store_dir)
+        cache_key = (
+            dict(context.space.view.get_accepted_heads()),
+            status_version,
+            system.now_ms() // 5000,
+        )
+        with self._lock:
+            if system.now_ms() > self._ledger_polled_ms + LEDGER_POLL_MS:
+                self._ledger_polled_ms = system.now_ms()
+                threading.Thread(target=self._load_in_doubt_effects, daemon=True).start()
+            if self._attention_cache is None or self._attention_cache[0] != cache_key:
+                self._attention_cache = (
+                    cache_key,
+                    collect_attention_items(context, self._in_doubt_effects),
+                )
+            return self._attention_cache[1]
+
+    def _load_in_doubt_effects(self) -> None:
+        """Load the effects that are in doubt. Runs in a thread, as the ledger may be remote."""
+        with self.open_context() as context:
+            self._in_doubt_effects = list_effects_in_doubt(context)
+
+    def render_page(
+        self, context: Context, view: PageView, actions: Sequence[FormAction] = ()
+    ) -> str:
+        """Render `view` as HTML, with the status of `actions` above it."""
+        attention = self.get_attention_items(context)
+        values = {
+            "title": view.title,
+            "nav": view.nav,
+            "needed": len(attention.wrong) + len(attention.waits),
+            "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
+            "actions": [action for action in actions if action.name != "try"],
+            "trials": [action for action in actions if action.name == "try"],
+            "can_try": lambda: _has_try_table(context),
+            "live": view.live,
+            "forge_links": read_forge_links(context.space),
+            **view.values,
+        }
+        return self._templates.get_template(view.template).render(values)
+
+
+def _has_try_table(context: Context) -> bool:
+    try:
+        return find_try_settings(context) is not None
+    except WaggleError:  # an invalid file must not keep the user from reviewing
+        return False
+
+
+def count_accepted_entries(heads: Mapping[str, Head]) -> int:
+    """Return the number of accepted entries. A page rendered at a lower count is stale."""
+    return sum(head.seq for head in heads.values())
+
+
+def _reveal_invisible_characters(value: object) -> object:
+    """Prepare a value for output, making the invisible characters in untrusted text visible."""
+    if value is None:
+        return ""
+    if isinstance(value, str) and not isinstance(value, Markup):
+        return escape_invisible(value)
+    return value

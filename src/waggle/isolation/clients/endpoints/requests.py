@@ -1,0 +1,133 @@
+"""Where a request for a chat completion goes, with which key, and what it contains.
+
+Only the user's own command line and environment choose the address. A request holds only what the
+user has set, because servers ignore or refuse each other's parameters.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from urllib.parse import urlsplit, urlunsplit
+
+from msgspec import Struct
+
+from waggle.base.errors import WaggleError
+from waggle.isolation.clients import reply_schemas
+from waggle.isolation.clients.endpoints.spec import OLLAMA, OPENAI, ModelEndpoint, is_http_url
+
+_OLLAMA_PORT = 11434
+_SEEDS = 2**31
+_SECRET_CHARS_MIN = 8
+"""A shorter key is a placeholder such as "x", and hiding it would garble a message."""
+
+
+class ServerAddress(Struct, frozen=True, kw_only=True):
+    """The server of an endpoint, and the key that it gets."""
+
+    base_url: str
+    key: str
+
+    def __repr__(self) -> str:
+        """Leave out the key."""
+        return f"ServerAddress({self.label})"
+
+    @property
+    def label(self) -> str:
+        """The URL as messages and the log show it, without a password or a query."""
+        parts = urlsplit(self.base_url)
+        return f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"
+
+    @property
+    def completions_url(self) -> str:
+        parts = urlsplit(self.base_url)
+        return urlunsplit(parts._replace(path=f"{parts.path.rstrip('/')}/chat/completions"))
+
+    @property
+    def loaded_models_url(self) -> str:
+        """Where Ollama lists the models in its memory."""
+        parts = urlsplit(self.base_url)
+        root = parts.path.rstrip("/").removesuffix("/v1")
+        return urlunsplit(parts._replace(path=f"{root}/api/ps"))
+
+    def remove_secrets(self, text: str) -> str:
+        """Return `text` without the key and the private parts of the URL."""
+        parts = urlsplit(self.base_url)
+        for secret in (self.key, parts.password, parts.query):
+            if secret and len(secret) >= _SECRET_CHARS_MIN:
+                text = text.replace(secret, "[secret]")
+        return text
+
+
+def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAddress:
+    """Return the server of `endpoint`. Raise `environment` if a variable for it is unusable."""
+    provider = endpoint.provider
+    url = endpoint.base_url or environ.get(provider.url_variable, "").strip(" \"'")
+    if url and provider == OLLAMA:
+        url = _complete_ollama_url(url)
+    url = url or provider.default_url
+    if not is_http_url(url):
+        raise WaggleError(
+            "environment",
+            f"{provider.url_variable} is not the address of a server, so nothing was sent",
+            f"Set it to a URL such as {provider.default_url}, or unset it.",
+        )
+    variable = endpoint.key_variable
+    key = environ.get(variable, "").strip() if variable else ""
+    is_key_needed = url == OPENAI.default_url or variable not in {"", provider.key_variable}
+    if is_key_needed and not key:
+        raise WaggleError(
+            "environment",
+            f"{variable or provider.key_variable} holds no key, so nothing was sent",
+            f"Set it, or name a server that needs none with {provider.url_variable} or --base-url.",
+        )
+    if not (key.isascii() and key.isprintable()):
+        raise WaggleError(
+            "environment",
+            f"the key in {variable} has a character that no key can have, so nothing was sent",
+            "Copy the key again.",
+        )
+    return ServerAddress(base_url=url, key=key)
+
+
+def _complete_ollama_url(address: str) -> str:
+    """Return the API's URL for `address`, in which Ollama lets the scheme and port be left out."""
+    if address == "ollama.com":  # its own client makes this exception too
+        address = f"https://{address}"
+    if "://" not in address:
+        host, slash, path = address.partition("/")
+        if host.count(":") > 1 and not host.startswith("["):  # a bare IPv6 address
+            host = f"[{host}]"
+        if ":" not in host.rpartition("]")[2]:
+            host = f"{host}:{_OLLAMA_PORT}"
+        if host.startswith(":"):
+            host = f"127.0.0.1{host}"
+        address = f"http://{host}{slash}{path}"
+    # Users set this to make their server listen everywhere. No proxy must see such a request.
+    address = address.replace("://0.0.0.0", "://127.0.0.1", 1).replace("://[::]", "://[::1]", 1)
+    return address.rstrip("/").removesuffix("/v1") + "/v1"
+
+
+def build_request_body(
+    endpoint: ModelEndpoint, prompt: str, *, schema: str | None, number: int
+) -> dict[str, object]:
+    """Return the request for sample `number` of `prompt`, whose reply should fit `schema`."""
+    messages = [{"role": "user", "content": prompt}]
+    if endpoint.system is not None:
+        messages.insert(0, {"role": "system", "content": endpoint.system})
+    body: dict[str, object] = {"model": endpoint.model, "messages": messages}
+    if endpoint.max_tokens is not None:
+        body[endpoint.provider.max_tokens_field] = endpoint.max_tokens
+    if endpoint.seed is not None:  # with one seed, all samples would be the same and would agree
+        body["seed"] = (endpoint.seed + number) % _SEEDS
+    if schema:
+        body["response_format"] = _build_response_format(schema)
+    return {**body, **endpoint.fields}
+
+
+def _build_response_format(schema: str) -> dict[str, object]:
+    # OpenAI takes only an object. Ollama takes a bare integer too, but that cuts a reply such as
+    # "391 / 17 = 23" down to 391.
+    wrapped = reply_schemas.wrap_schema(schema)
+    is_strict = reply_schemas.fits_strict_mode(wrapped)
+    described = {"name": "answer", "schema": wrapped, "strict": is_strict}
+    return {"type": "json_schema", "json_schema": described}

@@ -1,0 +1,131 @@
+"""Read an agent's answer, or its votes on answers, from its final message. Pure.
+
+Only explicit markers count here. An answer may well repeat the prompt or contain a question.
+"""
+
+from __future__ import annotations
+
+import re
+
+from msgspec import Struct
+
+from waggle.isolation.clients.output import reply
+from waggle.isolation.clients.output.final_message import (
+    ANSI_ESCAPE,
+    ANSWER_LINE,
+    enumerate_outside_fences,
+    find_commit_message,
+    find_marked_question,
+)
+
+ANSWER_MARKER = "ANSWER:"
+_CONFIDENCE_LINE = re.compile(r"[-#*_` ]*CONFIDENCE[*_`]*:[*_` ]*(100|[0-9]{1,2})[%*_`.\s]*")
+_VOTE_LINE = re.compile(
+    r"(?:[0-9]{1,4}[.)] )?[-+#*_` ]*VOTE[*_`]* ([0-9]{1,4})[*_`]*:[*_` ]*(UP|DOWN)(?![^\W_])(.*)",
+    re.IGNORECASE,
+)
+
+
+class ParsedAnswer(Struct, frozen=True):
+    """An answer, and how sure its author says that it is, in percent."""
+
+    text: str
+    confidence: int | None = None
+    is_marked: bool = False
+    """Whether `ANSWER:` was removed from its start."""
+
+
+class AnswerVote(Struct, frozen=True):
+    """A judge's vote on one answer."""
+
+    approves: bool
+    reason: str
+
+
+def parse_answer(message: str) -> ParsedAnswer:
+    """Return `message` without colors, its line `CONFIDENCE: N`, and an `ANSWER:` at its start."""
+    lines = ANSI_ESCAPE.sub("", message).replace("\r\n", "\n").split("\n")
+    confidence = None
+    for index, line in reversed(list(enumerate_outside_fences(lines))):
+        if stated := _CONFIDENCE_LINE.fullmatch(line):
+            confidence = int(stated[1])
+            del lines[index]
+            break
+    text = "\n".join(lines).lstrip("\n").rstrip()
+    if marker := ANSWER_LINE.match(text):
+        text = _remove_marker(marker).lstrip()
+    return ParsedAnswer(text, confidence, is_marked=marker is not None)
+
+
+def _remove_marker(marker: re.Match[str]) -> str:
+    """Return the text after `marker`, without the end of an emphasis around its whole line."""
+    line, newline, rest = marker.string[marker.end() :].partition("\n")
+    if marker["emphasis"] and marker[0].endswith(ANSWER_MARKER):
+        line = line.removesuffix(marker["emphasis"][::-1])
+    return line + newline + rest
+
+
+def locate_answer(text: str, *, is_marked: bool) -> tuple[tuple[int, int], bool]:
+    """Return the offsets of the answer in `text`, and whether it follows `ANSWER:`.
+
+    It ends before a last line that states a confidence. A text that `is_marked` has lost a marker.
+    """
+    body, newline, last_line = text.rstrip().rpartition("\n")
+    end = len(body) if newline and _CONFIDENCE_LINE.fullmatch(last_line) else len(text)
+    start = 0 if is_marked else _find_marker_end(text[:end])
+    return (start or 0, end), start is not None
+
+
+def _find_marker_end(message: str) -> int | None:
+    """Return the offset after the first `ANSWER:` that starts a line outside a code block."""
+    lines = message.split("\n")
+    for index, line in enumerate_outside_fences(lines):
+        if marker := ANSWER_LINE.match(line):
+            return sum(len(earlier) + 1 for earlier in lines[:index]) + marker.end()
+    return None
+
+
+def find_marked_answer(message: str) -> str:
+    """Return everything after the first `ANSWER:` that starts a line outside a code block."""
+    start = _find_marker_end(message)
+    return "" if start is None else message[start:].strip()
+
+
+def find_answer_mark(message: str) -> reply.Mark | None:
+    """Return how `message` is marked as the reply to a question, if it is."""
+    if find_marked_answer(message):
+        return reply.STATEMENT
+    return reply.QUESTION if find_marked_question(message) else None
+
+
+def find_author_mark(message: str) -> reply.Mark | None:
+    """Return how `message` is marked as the end of the work on a change, if it is."""
+    if find_marked_question(message):
+        return reply.QUESTION
+    is_marked = find_marked_answer(message) or find_commit_message(message)
+    return reply.STATEMENT if is_marked else None
+
+
+def find_vote_mark(message: str) -> reply.Mark | None:
+    """Return how `message` is marked as a ballot, if it has any vote."""
+    return reply.STATEMENT if any(map(_VOTE_LINE.match, message.split("\n"))) else None
+
+
+def parse_votes(message: str, count: int) -> list[AnswerVote]:
+    """Return the votes in `message` on the answers 1 to `count`.
+
+    Raise ValueError unless each has a clear vote: a partial ballot favors those that it names.
+    """
+    votes: dict[int, AnswerVote] = {}
+    for match in filter(None, map(_VOTE_LINE.match, message.split("\n"))):
+        number = int(match[1])
+        reason = match[3].removeprefix("`").lstrip("*_ -:,.\N{EN DASH}\N{EM DASH}").rstrip()
+        vote = AnswerVote(match[2].upper() == "UP", reason)
+        if votes.get(number, vote).approves != vote.approves:
+            raise ValueError(f"it voted answer {number} both up and down")
+        votes[number] = vote
+    numbers = range(1, count + 1)
+    for number in numbers:
+        if number not in votes:
+            raise ValueError(f"it wrote neither `VOTE {number}: UP` nor `VOTE {number}: DOWN`")
+    return [votes[number] for number in numbers]

@@ -1,0 +1,182 @@
+"""Selecting a sandbox backend: the best one whose canary passes here, or the one requested."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Mapping
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.isolation.sandbox import bubblewrap_support, canary, container, seatbelt
+from waggle.isolation.sandbox.access_advice import Grant, advise_access
+from waggle.isolation.sandbox.base import (
+    BackendName,
+    Capabilities,
+    RejectedBackend,
+    Sandbox,
+    SandboxUnavailableError,
+)
+from waggle.isolation.sandbox.fallback import CopyingSandbox, UnconfinedSandbox
+from waggle.isolation.sandbox.policy import SandboxPolicy
+
+SandboxChoice = Literal["auto", "bubblewrap", "seatbelt", "container", "none"]
+"""What the user can ask for."""
+_MISSING_TOOL_HINT = advise_access(
+    "If it needs files that the sandbox hides, grant them with", Grant("read")
+)
+_BROKEN_SANDBOX_HINT = "This is a bug in waggle or in the sandbox; report it with `waggle bug`."
+
+
+def _explain_launcher_failure(error_output: str) -> tuple[str, str]:
+    last_line = error_output.splitlines()[-1] if error_output else "no output"
+    return f"the launcher that applies Landlock failed ({last_line})", _BROKEN_SANDBOX_HINT
+
+
+class Backend(Struct, frozen=True, kw_only=True):
+    """How to create the sandboxes of one backend."""
+
+    create: Callable[[Repository, str, SandboxPolicy, Mapping[str, str]], list[Sandbox]]
+    """Returns the variants to try, best first. Raises SandboxUnavailableError if there are none."""
+    explain_failure: Callable[[str], tuple[str, str]] = _explain_launcher_failure
+    """Returns the cause and the next step, given the error output of a failed start."""
+    platform: str | None = None
+    """The system on which it is the default. Without one, it is used only on request."""
+
+
+BACKENDS: dict[BackendName, Backend] = {
+    "bubblewrap": Backend(
+        create=bubblewrap_support.create_sandboxes,
+        explain_failure=bubblewrap_support.explain_failure,
+        platform="linux",
+    ),
+    "seatbelt": Backend(
+        create=seatbelt.create_sandboxes,
+        explain_failure=seatbelt.explain_failure,
+        platform="darwin",
+    ),
+    "container": Backend(create=container.create_sandboxes),
+    "copies": Backend(create=lambda *arguments: [CopyingSandbox(*arguments)]),
+    "none": Backend(create=lambda *arguments: [UnconfinedSandbox(*arguments)]),
+}
+
+
+def select_sandbox(
+    repository: Repository,
+    runs_dir: str,
+    policy: SandboxPolicy,
+    environ: Mapping[str, str],
+    *,
+    choice: SandboxChoice | BackendName = "auto",
+) -> Sandbox:
+    """Return the backend `choice`, or for "auto" this system's sandbox or else the fallback.
+
+    `runs_dir` is the parent of all run directories. Raises `not_found` if a path in `policy` does
+    not exist, and `environment` if a requested backend does not work here.
+    """
+    for path in (*policy.writable, *policy.readable):
+        if not os.path.exists(path):
+            raise WaggleError(
+                "not_found",
+                f"cannot give agents access to {path}: it does not exist",
+                "Correct the path in --writable, --readable, WAGGLE_WRITABLE or WAGGLE_READABLE.",
+            )
+    if choice == "auto":
+        return _select_best_sandbox(repository, runs_dir, policy, environ)
+    backend = BACKENDS[choice]
+    try:
+        return _find_proven_variant(choice, backend.create(repository, runs_dir, policy, environ))
+    except SandboxUnavailableError as error:
+        raise WaggleError(
+            "environment",
+            f"cannot use the {choice} sandbox because {error.reason}; nothing was started",
+            f"{error.next_step} To let waggle choose, use --sandbox auto.".lstrip(),
+        ) from error
+
+
+def describe_isolation(sandbox: Sandbox) -> str:
+    """Return the message that tells the user before a race how agents are isolated."""
+    message = _describe_file_access(sandbox)
+    if sandbox.has_own_ports and not sandbox.policy.ports:
+        return message
+    shared = "the ports that you granted" if sandbox.has_own_ports else "this machine's ports"
+    return f"{message} Test runs share {shared}, so they take turns, also across races."
+
+
+def _describe_file_access(sandbox: Sandbox) -> str:
+    capabilities = sandbox.capabilities
+    if capabilities.hides_files:
+        return (
+            "Agents run in a sandbox: they see this repository and your tools, but not your "
+            "other files."
+        )
+    if capabilities.hides_waggle_files:
+        return (
+            "Running in container mode: agents act without asking and can read this container's "
+            "files, except your working tree, waggle's own files and other runs. They can write "
+            "only to their own directories."
+        )
+    if capabilities.runs_unattended:
+        return (
+            "Running in container mode without Landlock: agents act without asking and can read "
+            "and change everything in this container, including waggle's keys."
+        )
+    consequence = "agents have your full permissions"
+    if capabilities.confines_writes:
+        consequence = (
+            "agents can read everything you can, but can write only to their own directories"
+        )
+    return (
+        f"Running without a sandbox because {sandbox.fallback_reason}: {consequence}. "
+        f"{sandbox.next_step}"
+    ).rstrip()
+
+
+def _select_best_sandbox(
+    repository: Repository, runs_dir: str, policy: SandboxPolicy, environ: Mapping[str, str]
+) -> Sandbox:
+    """Return this system's sandbox if it proves itself, otherwise copies, with the reasons."""
+    names = [name for name, backend in BACKENDS.items() if backend.platform == sys.platform]
+    rejections = []
+    for name in (*names, "copies"):
+        try:
+            variants = BACKENDS[name].create(repository, runs_dir, policy, environ)
+            sandbox = _find_proven_variant(name, variants)
+            break
+        except SandboxUnavailableError as error:
+            rejections.append(
+                RejectedBackend(backend=name, reason=error.reason, next_step=error.next_step)
+            )
+    else:  # not even Landlock works, so the copies must not claim it
+        sandbox = CopyingSandbox(repository, runs_dir, policy, environ)
+        sandbox.capabilities = Capabilities(withholds_secrets=True)
+    sandbox.rejections = tuple(rejections)
+    if not names:
+        sandbox.fallback_reason = f"waggle has no sandbox for {sys.platform}"
+    elif sandbox.name not in names:
+        sandbox.fallback_reason, sandbox.next_step = rejections[0].reason, rejections[0].next_step
+    return sandbox
+
+
+def _find_proven_variant(name: BackendName, variants: list[Sandbox]) -> Sandbox:
+    """Return the first of `variants` whose canary passes, or raise SandboxUnavailableError."""
+    results = []
+    for sandbox in variants:
+        if not (sandbox.capabilities.confines_writes or sandbox.capabilities.runs_unattended):
+            return sandbox  # it starts programs as they are, so there is nothing to prove
+        result = canary.run_canary(sandbox)
+        if result.start_error is None and not result.failed:
+            sandbox.canary_observations = result.passed
+            return sandbox
+        results.append(result)
+    for result in results:
+        if result.failed:
+            raise SandboxUnavailableError(
+                f"the {name} canary {' and '.join(result.failed)}",
+                _MISSING_TOOL_HINT if result.is_tool_missing else _BROKEN_SANDBOX_HINT,
+            )
+    error_output = "\n".join(result.start_error for result in results if result.start_error)
+    raise SandboxUnavailableError(*BACKENDS[name].explain_failure(error_output))

@@ -1,0 +1,268 @@
+"""The fallback without a sandbox: a run stays in its own directory, with copies of what it needs.
+
+Some copies contain the repository's original path, such as the scripts of virtual environments and
+editable installs. That path is rewritten so that they refer to the candidate. Nothing hides the
+user's files from an agent, but if Linux has Landlock, it can write only to its own directories, and
+tests cannot read the original.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import sys
+import sysconfig
+from collections.abc import Callable, Mapping, Sequence
+from typing import ClassVar
+
+from msgspec import structs
+
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import remove_if_present, write_file
+from waggle.isolation.sandbox import (
+    host_tools,
+    landlock,
+    mounts,
+    outside_installs,
+    python_redirect,
+    search_paths,
+)
+from waggle.isolation.sandbox.base import (
+    BROKER_VARIABLE,
+    SCRIPT_PYTHON,
+    BackendName,
+    Capabilities,
+    ProgramStart,
+    Sandbox,
+    require_on_path,
+)
+from waggle.isolation.sandbox.host_settings import write_redacted_copy
+from waggle.isolation.sandbox.network import launcher
+from waggle.isolation.sandbox.policy import SandboxPolicy, deny_all_keys
+from waggle.isolation.sandbox.relocation import replace_paths
+from waggle.isolation.sandbox.run_copies import RunCopier
+from waggle.isolation.worktree import run_dirs
+from waggle.isolation.worktree.run_dirs import Worktree
+
+_PYTHONPATH_ASSIGNMENT = re.compile(r"\bPYTHONPATH=(?=[^\s;&|])")
+_KEEP_REDIRECT = "PYTHONPATH=${WAGGLE_REDIRECT:+$WAGGLE_REDIRECT:}"
+
+
+class CopyingSandbox(Sandbox):
+    """Runs one race's programs in copies. A subclass adds a boundary in `confine_program`."""
+
+    name: ClassVar[BackendName] = "copies"
+
+    def __init__(
+        self,
+        repository: Repository,
+        runs_dir: str,
+        policy: SandboxPolicy,
+        environ: Mapping[str, str],
+    ) -> None:
+        super().__init__(repository, runs_dir, policy, environ)
+        self.capabilities = self.detect_capabilities()
+        self._copier = RunCopier(repository, runs_dir, environ)
+        self._search_paths = search_paths.SearchPathRedirector()
+
+    def detect_capabilities(self) -> Capabilities:
+        """Return what this backend does on this machine."""
+        has_landlock = landlock.get_abi_version() > 0
+        return Capabilities(
+            withholds_secrets=True, has_own_home=has_landlock, confines_writes=has_landlock
+        )
+
+    @property
+    def can_deny_ports(self) -> bool:
+        has_tcp_rules = landlock.get_abi_version() >= launcher.LANDLOCK_TCP_MIN_ABI
+        return self.capabilities.confines_writes and has_tcp_rules
+
+    def hides_path(self, path: str) -> bool:  # noqa: ARG002  # every path is readable
+        return False
+
+    def provision_worktree(
+        self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
+    ) -> None:
+        """Copy into a run what git does not track: environments, submodules and setup output."""
+        if mounts.is_provisioned(tree, sandboxed=False):
+            return
+        run_dirs.write_alternates(tree, run_dirs.list_object_dirs(self.repository))
+        provisions = self._copier.provision_files(tree, prepared, withheld)
+        _symlink_if_missing(
+            os.path.join(sysconfig.get_path("scripts"), "waggle"), f"{tree.run_dir}/bin/waggle"
+        )
+        if self.capabilities.has_own_home:
+            for path in self._list_needed_home_paths():
+                _symlink_if_missing(path, os.path.join(tree.home, os.path.relpath(path, self.home)))
+            self._provide_settings(tree)
+            if prepared is not None:
+                mounts.copy_caches(prepared, tree)
+        mounts.write_provisions(tree, structs.replace(provisions, sandboxed=False))
+
+    def prepare_test_command(self, tree: Worktree, command: str) -> str:
+        """Close the remaining routes from a test run to the original, or refuse to run it."""
+        roots = self._copier.roots
+        if not roots:
+            return command
+        command = _PYTHONPATH_ASSIGNMENT.sub(_KEEP_REDIRECT, command)
+        scripts = outside_installs.read_command_scripts(command, tree.tree)
+        outside_installs.require_python_redirect(scripts, roots, self.home, self.environ)
+        outside_installs.require_no_build_overrides(tree.tree, roots, self.home, self.environ)
+        self._copier.copy_environments(tree, outside_installs.list_named_prefixes(scripts.values()))
+        self._copier.relocate_tracked_files(tree)
+        return search_paths.redirect_aliases(command, self._copier.build_path_map(tree))
+
+    def finish_test_run(self, tree: Worktree) -> None:
+        self._copier.spares.reclaim_copies(tree.run_dir)
+
+    def remove_run(self, tree: Worktree) -> None:
+        self._copier.remove_run(tree)
+
+    def get_home_dir(self, tree: Worktree) -> str:
+        return tree.home
+
+    def to_sandbox_path(self, tree: Worktree, path: str) -> str:  # noqa: ARG002  # paths are not remapped
+        return path
+
+    def wrap_command(
+        self,
+        tree: Worktree,
+        argv: Sequence[str],
+        environ: Mapping[str, str],
+        *,
+        network: bool,
+        broker_socket: str | None = None,
+        exposed_paths: Sequence[str] = (),
+        is_key_allowed: Callable[[str], bool] = deny_all_keys,
+        directory: str = "",
+    ) -> ProgramStart:
+        key_filter = is_key_allowed if self.capabilities.withholds_secrets else lambda _name: True
+        path_map = self._copier.build_path_map(tree)
+        passed = self.settings.build_env(environ, key_filter, network=network)
+        env = self._search_paths.redirect_variables(
+            {name: replace_paths(value, path_map) for name, value in passed.items()},
+            path_map,
+            os.path.join(tree.run_dir, "links"),
+        )
+        # mise trusts a project by its path, and the copy is at another one.
+        trusted = filter(None, (env.get("MISE_TRUSTED_CONFIG_PATHS"), tree.tree))
+        env["MISE_TRUSTED_CONFIG_PATHS"] = os.pathsep.join(trusted)
+        path = env.get("PATH") or os.defpath
+        cwd = os.path.join(tree.tree, directory) if directory else tree.tree
+        env.update(PWD=cwd, PATH=f"{tree.run_dir}/bin{os.pathsep}{path}")
+        if self.repository.work_tree is not None:
+            hook_dir = _install_python_redirect(tree, self.repository.work_tree)
+            env["WAGGLE_REDIRECT"] = hook_dir
+            env["PYTHONPATH"] = os.pathsep.join(filter(None, (hook_dir, env.get("PYTHONPATH"))))
+        if broker_socket is not None:
+            env[BROKER_VARIABLE] = broker_socket
+        command = [replace_paths(arg, path_map) for arg in argv]
+        require_on_path(command[0], env)
+        if self.capabilities.has_own_home:
+            env.update(HOME=tree.home, TMPDIR=tree.tmp)
+            env |= host_tools.build_home_variables(tree.home, env)
+            if network:
+                env |= host_tools.build_store_variables(self.home, self.environ, tree.home)
+        start = ProgramStart(argv=(*self.build_supervisor_argv(), *command), cwd=cwd, env=env)
+        return self.confine_program(tree, start, network=network, exposed_paths=exposed_paths)
+
+    def confine_program(
+        self,
+        tree: Worktree,
+        start: ProgramStart,
+        *,
+        network: bool,  # it is never blocked, because that would also block tests' own servers
+        exposed_paths: Sequence[str],
+    ) -> ProgramStart:
+        """Return `start` with the launcher that enforces this backend's capabilities."""
+        if not self.capabilities.confines_writes:
+            return start
+        restrictor = (*self.build_port_denial_argv(), sys.executable, "-I", "-S", landlock.__file__)
+        rules = [] if network else self._build_rules_to_hide_original(tree, exposed_paths)
+        argv = (*restrictor, *rules, *self.list_writable_paths(tree), "--", *start.argv)
+        return structs.replace(start, argv=argv)
+
+    def build_port_denial_argv(self) -> tuple[str, ...]:
+        """Return the command that keeps a program from the denied ports, if Landlock can."""
+        if not (self.policy.denied_ports and self.can_deny_ports):
+            return ()
+        port_list = ",".join(map(str, self.policy.denied_ports))
+        return (*SCRIPT_PYTHON, launcher.__file__, "deny", "", port_list)
+
+    def _build_rules_to_hide_original(self, tree: Worktree, exposed: Sequence[str]) -> list[str]:
+        """Return the Landlock rules that make tests fail if they still reach the original."""
+        roots, policy = self._copier.roots, self.policy
+        granted = map(os.path.realpath, (*policy.writable, *policy.readable))
+        if (
+            not roots
+            or host_tools.is_within(roots[-1], granted)
+            or host_tools.is_within(os.path.realpath(self.home), roots)  # it holds the tools
+        ):
+            return []
+        readable = (
+            *(os.sep, tree.run_dir, self.repository.common_dir, self.repository.git_dir),
+            *(*host_tools.get_waggle_install_paths(), *policy.readable, *exposed),
+        )
+        return [f"--hide={roots[-1]}", *(f"--read={path}" for path in readable)]
+
+    def _provide_settings(self, tree: Worktree) -> None:
+        """Put the user's settings into a new run's home directory, without their credentials."""
+        for file in self.settings.read_files():
+            name = os.path.relpath(file.location.default or file.location.path, self.home)
+            if file.text is None or name.startswith(f"{os.pardir}/"):
+                continue
+            path = os.path.join(tree.home, name)
+            if not host_tools.is_within(
+                os.path.realpath(os.path.dirname(path)), [os.path.realpath(tree.home)]
+            ):
+                continue  # a linked directory of the user's already provides it
+            remove_if_present(path)
+            if file.is_redacted:
+                write_redacted_copy(file, path)
+            else:
+                _symlink_if_missing(file.location.path, path)
+
+    def list_writable_paths(self, tree: Worktree) -> list[str]:
+        """Return the paths below which the programs of a run may write."""
+        caches = host_tools.list_cache_dirs(self.home, self.environ).values()
+        return [tree.tree, tree.home, tree.tmp, tree.overlay_dir, *caches, *self.policy.writable]
+
+    def _list_needed_home_paths(self) -> list[str]:
+        """Return the tools and caches in the user's home that a run may need."""
+        caches = [os.path.join(self.home, name) for name in host_tools.CACHE_DIRS]
+        paths = [
+            *host_tools.find_tool_paths(self.home, self.environ, ()),
+            *(() if self.policy.withholds_caches else caches),
+        ]
+        return [path for path in paths if path.startswith(f"{self.home}/") and os.path.exists(path)]
+
+
+class UnconfinedSandbox(CopyingSandbox):
+    """Runs programs in copies with all of the user's permissions, at the user's request."""
+
+    name = "none"
+    fallback_reason = "you disabled it"
+
+    def detect_capabilities(self) -> Capabilities:
+        return Capabilities()
+
+
+def _install_python_redirect(tree: Worktree, original: str) -> str:
+    """Return a directory for PYTHONPATH that redirects imports from `original` to `tree`."""
+    directory = os.path.join(tree.run_dir, "redirect")
+    hook = os.path.join(directory, "sitecustomize.py")
+    if not os.path.exists(hook):
+        os.makedirs(directory, exist_ok=True)
+        paths = "\0".join(map(os.path.realpath, (original, tree.tree)))
+        write_file(os.path.join(directory, python_redirect.PATHS_FILE), os.fsencode(paths))
+        shutil.copyfile(python_redirect.__file__, f"{hook}.new")
+        os.replace(f"{hook}.new", hook)
+    return directory
+
+
+def _symlink_if_missing(path: str, link_path: str) -> None:
+    """Create a symlink to `path`, unless a linked parent directory already provides it."""
+    os.makedirs(os.path.dirname(link_path), exist_ok=True)
+    if not os.path.lexists(link_path):
+        os.symlink(path, link_path)

@@ -1,0 +1,263 @@
+"""What a sandbox exposes of the host: automatically detected tools and their caches.
+
+A home directory holds tools and secrets side by side. Only what programs on PATH and well-known
+variables lead to is exposed, read-only, and never all of ~/.local, ~/.config or ~/Library.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import re
+import shlex
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from msgspec import Struct
+
+from waggle.base.utils.files import read_first_bytes
+from waggle.isolation.catalog.tools import TOOLS
+
+SYSTEM_DIRS = frozenset(
+    {"usr", "etc", "opt", "var", "sys", "bin", "sbin", "lib", "lib32", "lib64", "libx32", "nix",
+     "gnu", "snap"}
+)  # fmt: skip
+"""The top-level directories that a sandbox exposes entirely."""
+CACHE_DIRS = tuple(name for tool in TOOLS.values() for name in (*tool.caches, *tool.package_dirs))
+STORE_DIRS = tuple(name for tool in TOOLS.values() for name in tool.stores)
+_CERTIFICATE_VARIABLE = re.compile(
+    r"(?:^|_)(?:CA_?(?:BUNDLE|CERTS?|FILE|INFO|PATH)|SSL_(?:CERT_(?:FILE|DIR)|ROOTS|VERIFY)"
+    r"|PIP_CERT|DENO_CERT)(?:$|_)",
+    re.IGNORECASE,
+)
+"""Matches the variables that name certificate authorities. Nearly every tool has its own."""
+_MOVING_VARIABLES = dict(item for tool in TOOLS.values() for item in tool.moving_variables.items())
+LINKS_MAX = 40
+"""The maximum length of a symlink chain, as in Linux."""
+CERTIFICATE_BYTES_MAX = 4 * 1024 * 1024
+"""How much of a certificate file is searched for a private key."""
+
+
+class Location(Struct, frozen=True):
+    """A place where a tool keeps something that by default is in the home directory."""
+
+    path: str
+    variable: str = ""
+    """The variable that moved it here from `default`, if any."""
+    default: str = ""
+
+    def get_sibling(self, name: str) -> Location:
+        """Return the location of the file `name` in the same directory."""
+        path, default = (
+            item and os.path.join(os.path.dirname(item), name) for item in (self.path, self.default)
+        )
+        return Location(path, self.variable, default)
+
+    def get_path_for(self, env: Mapping[str, str]) -> str:
+        """Return where a program with the variables `env` looks for it."""
+        return self.default if self.variable and self.variable not in env else self.path
+
+
+def list_locations(name: str, home: str, environ: Mapping[str, str]) -> list[Location]:
+    """Return the path `name` in `home`, and then the places to which variables have moved it."""
+    default = os.path.join(home, name)
+    locations = [Location(default)]
+    for variable, moved in _MOVING_VARIABLES.items():
+        if name != moved and not name.startswith(f"{moved}/"):
+            continue
+        directory = environ.get(variable, "").partition(os.pathsep)[0]
+        if os.path.isabs(directory):
+            path = os.path.normpath(directory + name.removeprefix(moved))
+            if path != default:
+                locations.append(Location(path, variable, default))
+    return locations
+
+
+def list_moved_dirs(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the directories that tools write to instead of the home directory, by variable."""
+    paths = {name: environ.get(name, "").partition(os.pathsep)[0] for name in _MOVING_VARIABLES}
+    return {name: path for name, path in paths.items() if os.path.isabs(path)}
+
+
+def list_cache_dirs(
+    home: str, environ: Mapping[str, str], names: Iterable[str] = CACHE_DIRS
+) -> dict[str, str]:
+    """Return the paths of the package caches in `names`, by the name of each one's overlay."""
+    return {
+        get_overlay_name(name, location): location.path
+        for name in names
+        for location in list_locations(name, home, environ)
+        if not is_too_broad_to_expose(location.path, home)
+    }
+
+
+def build_store_variables(home: str, environ: Mapping[str, str], run_home: str) -> dict[str, str]:
+    """Return the variables that make pnpm use a store in `run_home` instead of the user's."""
+    paths = list_cache_dirs(home, environ, TOOLS["pnpm"].installations).values()
+    names = ("npm_config_store_dir", "pnpm_config_store_dir")  # before and since version 11
+    is_needed = "PNPM_HOME" in environ or any(map(os.path.isdir, paths))
+    return dict.fromkeys(names if is_needed else (), os.path.join(run_home, ".pnpm-store"))
+
+
+def build_home_variables(run_home: str, env: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables that lead Maven to `run_home`. Java ignores HOME."""
+    if re.search(r"\s", run_home):  # Maven splits its options at spaces
+        return {}
+    return {"MAVEN_OPTS": f"-Duser.home={run_home} {env.get('MAVEN_OPTS', '')}".rstrip()}
+
+
+def get_overlay_name(name: str, location: Location) -> str:
+    """Return the name of the overlay for the cache `name` at `location`."""
+    return name.replace("/", "-") + location.variable
+
+
+def is_within(path: str, directories: Iterable[str]) -> bool:
+    """Return whether `path` is one of `directories` or lies below one."""
+    return any(f"{path}/".startswith(f"{directory.rstrip('/')}/") for directory in directories)
+
+
+def has_private_key(path: str) -> bool:
+    """Return whether `path` is a file with a private key, as a client certificate may be."""
+    if not os.path.isfile(path) or not os.access(path, os.R_OK):
+        return False
+    return b"PRIVATE KEY-----" in read_first_bytes(path, CERTIFICATE_BYTES_MAX)
+
+
+def get_waggle_install_paths() -> list[str]:
+    """Return the paths of the running waggle installation, so that agents can call it."""
+    package = os.path.abspath(os.path.join(__file__, "..", "..", ".."))
+    return [sys.prefix, sys.base_prefix, package]
+
+
+def find_tool_paths(
+    home: str, environ: Mapping[str, str], environments: Iterable[str]
+) -> list[str]:
+    """Return the paths outside the system directories that the user's tools need.
+
+    `environments` are directories that may be virtual environments, whose Python is elsewhere.
+    """
+    paths = {
+        item.path
+        for tool in TOOLS.values()
+        for name in tool.installations
+        for item in list_locations(name, home, environ)
+    }
+    paths.update(
+        part
+        for name, value in environ.items()
+        if _CERTIFICATE_VARIABLE.search(name)
+        for part in value.split(os.pathsep)
+        if not has_private_key(part)
+    )
+    paths.update(
+        part
+        for tool in TOOLS.values()
+        for name in tool.path_variables
+        for part in environ.get(name, "").split(os.pathsep)
+    )
+    paths.update(get_waggle_install_paths())
+    for entry in environ.get("PATH", "").split(os.pathsep):
+        if os.path.isabs(entry) and os.path.isdir(entry) and _is_outside_system_dirs(entry):
+            paths.update(_iter_path_entry_installations(os.path.normpath(entry), home))
+    for directory in (*environments, *paths):
+        if os.path.exists(os.path.join(directory, "pyvenv.cfg")):
+            python = os.path.realpath(os.path.join(directory, "bin", "python"))
+            paths = paths | {_find_installation_root(python)}
+    existing = (path for path in paths if os.path.isabs(path) and os.path.exists(path))
+    return sorted(
+        path
+        for path in existing
+        if _is_outside_system_dirs(path) and not is_too_broad_to_expose(path, home)
+    )
+
+
+def find_command_installations(argv: Sequence[str], directory: str, home: str) -> list[str]:
+    """Return the installations of the programs that `argv` names by path.
+
+    Relative paths are resolved from `directory`. The command line of `sh -c` is searched too.
+    """
+    lines = [line for option, line in itertools.pairwise(argv) if option == "-c"]
+    tokens = [*argv, *(token for line in lines for token in _tokenize_shell_line(line))]
+    values = [token.partition("=")[2] for token in tokens]  # PYTHON=/venv/bin/python make test
+    paths = [os.path.join(directory, token) for token in (*tokens, *values) if os.sep in token]
+    programs = [
+        program
+        for path in filter(_is_program, paths)
+        for program in (path, *_follow_symlink_chain(path))
+    ]
+    return [_find_exposable_installation(program, program, home) for program in programs]
+
+
+def _tokenize_shell_line(line: str) -> list[str]:
+    lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
+    lexer.whitespace_split, lexer.commenters = True, ""
+    try:
+        return list(lexer)
+    except ValueError:  # an unclosed quote, which the shell will report
+        return []
+
+
+def _is_program(path: str) -> bool:
+    """Return whether `path` is executable or, like bin/activate, is in a bin directory."""
+    is_in_bin = os.path.basename(os.path.dirname(path)) == "bin"
+    return os.path.isfile(path) and (is_in_bin or os.access(path, os.X_OK))
+
+
+def _is_outside_system_dirs(path: str) -> bool:
+    """Return whether `path` is missing from a sandbox unless it is exposed explicitly."""
+    return path.split(os.sep)[1] not in SYSTEM_DIRS
+
+
+def is_too_broad_to_expose(path: str, home: str) -> bool:
+    """Return whether `path` holds much besides tools, like the home directory and its parents."""
+    mixed_dirs = {os.path.join(home, name) for tool in TOOLS.values() for name in tool.mixed_dirs}
+    real = os.path.realpath(path)
+    return real in mixed_dirs or f"{home}{os.sep}".startswith(f"{real.rstrip(os.sep)}{os.sep}")
+
+
+def _iter_path_entry_installations(entry: str, home: str) -> Iterator[str]:
+    """Yield the installations that the programs in the PATH directory `entry` need."""
+    links = [
+        target
+        for link in os.scandir(entry)
+        if link.is_symlink()
+        for target in _follow_symlink_chain(link.path)
+    ]
+    for program, fallback in (
+        (os.path.join(entry, "program"), entry),
+        *zip(links, links, strict=True),
+    ):
+        yield _find_exposable_installation(program, fallback, home)
+
+
+def _find_exposable_installation(program: str, fallback: str, home: str) -> str:
+    """Return the installation of `program`, or `fallback` if that is too broad to expose."""
+    installation = _find_installation_root(program)
+    return fallback if is_too_broad_to_expose(installation, home) else installation
+
+
+def _follow_symlink_chain(link: str) -> Iterator[str]:
+    """Yield each path in the symlink chain that starts at `link`. All of them must be exposed."""
+    path, final_target = link, os.path.realpath(link)
+    for _ in range(LINKS_MAX):
+        if not os.path.islink(path):
+            break
+        path = os.path.normpath(os.path.join(os.path.dirname(path), os.readlink(path)))
+        yield path
+    yield final_target
+
+
+def _find_installation_root(program: str) -> str:
+    """Return the directory that `program` needs: its whole installation, or its own directory."""
+    project_dir, modules, _ = program.partition("/node_modules/")
+    if modules:
+        return f"{project_dir}/node_modules"
+    directory = os.path.dirname(program)
+    parent, name = os.path.split(directory)
+    if name == "shims":
+        return parent
+    parts = ("lib", "lib64", "libexec", "pyvenv.cfg")
+    is_installation = name in {"bin", "libexec"} and any(
+        os.path.exists(os.path.join(parent, part)) for part in parts
+    )
+    return parent if is_installation else directory

@@ -1,0 +1,83 @@
+"""What can be known about a project's services before anything starts."""
+
+from __future__ import annotations
+
+import os
+
+from waggle.base.errors import WaggleError
+from waggle.isolation.sandbox import landlock
+from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.service_spec import Service
+from waggle.isolation.sandbox.services import host, presets
+
+_SOCKET_DIRS = ("/run/postgresql", "/tmp")  # noqa: S108
+
+
+def require_usable_services(sandbox: Sandbox) -> None:
+    """Raise `environment`, `not_allowed`, `usage` or `invalid` if the services cannot work."""
+    services = sandbox.policy.services
+    if services is None:
+        return
+    for name, service in services.declared.items():
+        if service.usual_port in sandbox.policy.ports:
+            raise WaggleError(
+                "usage",
+                f"nothing was started: port {service.usual_port} belongs to service {name}, so it "
+                "cannot also lead to your own server",
+                f"Remove --port {service.usual_port}, or that entry of `ports` in .waggle.toml. "
+                "Every run has its own instance on that port.",
+            )
+        if service.kind:
+            presets.find_program(name, service, sandbox.environ)
+        if not sandbox.has_service_network:
+            _require_movable_port(name, service)
+    host.require_allowed_services(sandbox.repository, services)
+
+
+def _require_movable_port(name: str, service: Service) -> None:
+    variable = f"{name.upper().replace('-', '_')}_PORT"
+    if service.run and "{port}" not in service.run:
+        remedy = "write {port} in `run` in place of the number"
+    elif not service.has_variable_with("{port}") and not service.run:
+        remedy = (
+            f'set a variable that the project reads, such as env = {{ {variable} = "{{port}}" }}'
+        )
+    else:
+        return
+    raise WaggleError(
+        "environment",
+        f"nothing was started: runs share this machine's network, so service {name} gets a free "
+        f"port instead of {service.usual_port}, and nothing passes that port on",
+        f"In [services.{name}] of .waggle.toml, {remedy}, and commit the file.",
+    )
+
+
+def list_service_warnings(sandbox: Sandbox) -> list[str]:
+    """Return a sentence for each way in which runs can still reach the developer's servers."""
+    declared = sandbox.policy.services.declared if sandbox.policy.services else {}
+    warnings = []
+    if declared and not sandbox.has_service_network:
+        ports = ", ".join(str(service.usual_port) for service in declared.values())
+        warnings.append(
+            f"Runs share this machine's network. They cannot connect to port {ports}, but can "
+            "reach your servers on other ports."
+            if sandbox.can_deny_ports
+            else f"Nothing keeps runs from your own servers: a program that ignores `env` in "
+            f"[services] connects to port {ports} and can change your data there."
+        )
+    is_socket_hidden = sandbox.capabilities.hides_files or (
+        sandbox.capabilities.hides_waggle_files
+        and landlock.get_abi_version() >= landlock.SOCKETS_MIN_ABI
+    )
+    for name, service in declared.items():
+        if service.kind != "postgres":
+            continue
+        if not sandbox.has_service_network and not service.has_variable_with("{password}"):
+            warnings.append(
+                f"On a shared network, service {name} has a random password, in PGPASSWORD. If "
+                "the project sends another, pass {password} to it in `env`."
+            )
+        sockets = (f"{directory}/.s.PGSQL.{service.usual_port}" for directory in _SOCKET_DIRS)
+        if not is_socket_hidden and (path := next(filter(os.path.exists, sockets), None)):
+            warnings.append(f"Runs can reach your own PostgreSQL through its socket {path}.")
+    return warnings

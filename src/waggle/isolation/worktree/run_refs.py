@@ -1,0 +1,76 @@
+"""The refs of a run's repository, which look like those of CI's checkout of a pull request."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from msgspec import Struct
+
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.files import write_file
+from waggle.isolation.worktree.commits import find_merge_base
+
+CANDIDATE_REF = "refs/heads/waggle-candidate"
+
+
+class RunTarget(Struct, frozen=True, kw_only=True):
+    """The branch that the commit of a run is meant for."""
+
+    branch: str = ""
+    """Its name, or "" for the user's current branch."""
+    commit: str | None = None
+    """Its commit, or None if that is the run's own."""
+
+    def find_start(self, repository: Repository, commit: str) -> str:
+        """Return the last commit of the target that `commit` contains.
+
+        A diff against a later one would show `commit` as undoing what has landed since.
+        """
+        if self.commit is None or self.commit == commit:
+            return commit
+        return find_merge_base(repository, self.commit, commit) or self.commit
+
+
+def write_refs(repository: Repository, git_dir: str, commit: str, target: RunTarget | None) -> None:
+    """Give the new repository `git_dir` the user's branches and tags, with HEAD at `commit`.
+
+    Without a `target`, HEAD is on the user's current branch. The target's refs are the only ones
+    whose commit is in a file of its own, so that reading them can be observed.
+    """
+    listing = ("for-each-ref", "--format=%(HEAD):%(refname):%(objectname):%(symref)")
+    rows = Git(repository.git_dir).run_text(*listing, "refs/heads", "refs/remotes", "refs/tags")
+    packed, files, head = {}, {}, ""
+    for row in rows.splitlines():
+        marker, ref, oid, destination = row.split(":")
+        if destination:
+            files[ref] = f"ref: {destination}"
+        else:
+            packed[ref] = oid
+        if marker == "*":
+            head = ref
+    if target is not None:
+        if branch := target.branch or head.removeprefix("refs/heads/"):
+            remotes = {ref.split("/")[2] for ref in packed if ref.startswith("refs/remotes/")}
+            refs = [f"refs/remotes/{remote}/{branch}" for remote in remotes | {"origin"}]
+            start = target.find_start(repository, commit)
+            files |= dict.fromkeys([f"refs/heads/{branch}", *refs], start)
+        head = CANDIDATE_REF
+    files["HEAD"] = commit
+    if head and head not in files:
+        packed[head] = commit
+        files["HEAD"] = f"ref: {head}"
+    if packed:
+        files["packed-refs"] = "\n".join(f"{oid} {ref}" for ref, oid in packed.items())
+    for name, text in files.items():
+        path = os.path.join(git_dir, name)
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        write_file(path, os.fsencode(f"{text}\n"))
+
+
+def read_target_refs(root: str) -> dict[str, str]:
+    """Return the target's commit by the path of each of its refs, in the new checkout `root`."""
+    files = (path for path in Path(root, ".git", "refs").rglob("*") if path.is_file())
+    values = {str(path.relative_to(root)): path.read_bytes().strip() for path in files}
+    return {path: value.decode() for path, value in values.items() if value.isalnum()}

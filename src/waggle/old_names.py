@@ -1,0 +1,172 @@
+"""Keep the module names of earlier versions importable.
+
+Pickles name the modules of their classes, programs import modules such as `waggle.errors`, and a
+worker of an earlier version starts some modules with `python -m`. An old name gives the same module
+object as the new one, and nothing is imported before it is asked for. When you move a module, add
+it to the table. No line may be removed.
+"""
+
+from __future__ import annotations
+
+import sys
+
+TYPE_CHECKING = False  # every command imports this module, and `typing` is slow to import
+if TYPE_CHECKING:
+    from importlib.machinery import ModuleSpec
+    from types import CodeType, ModuleType
+
+NEW_NAMES = {
+    "agents.events": "core.events",
+    "agents.runs.answer_states": "core.winners.answer_states",
+    "agents.runs.chosen_answers": "core.winners.chosen_answers",
+    "agents.runs.chosen_digests": "core.winners.chosen_digests",
+    "agents.runs.prompts": "core.state.prompts",
+    "agents.runs.text_versions": "core.winners.text_versions",
+    "api": "interfaces.api",
+    "audit": "core.log.audit",
+    "broker": "interfaces.broker",
+    "cancellable": "interfaces.cancellable",
+    "catalog": "isolation.catalog",
+    "cli": "interfaces.cli",
+    "clients": "isolation.clients",
+    "commands": "interfaces.commands",
+    "commands.device.checks": "interfaces.diagnostics",
+    "commands.proposed_tests": "workqueue.project.proposals",
+    "commands.results.answer_decisions": "workqueue.decisions.answers",
+    "compat": "interfaces.compat",
+    "decisions": "workqueue.decisions",
+    "demo": "interfaces.demo",
+    "diagnostics": "interfaces.diagnostics",
+    "errors": "base.errors",
+    "git": "base.git",
+    "ledger": "core.ledger",
+    "log": "core.log.format",
+    "logstore": "core.log.storage",
+    "mcp": "interfaces.mcp",
+    "membership": "core.membership",
+    "merge": "isolation.merge",
+    "onboarding": "isolation.onboarding",
+    "project": "workqueue.project",
+    "ranking": "core.votes",
+    "sandbox": "isolation.sandbox",
+    "secretscan": "base.secretscan",
+    "shared_files": "core.files",
+    "shared_files.agent_edits": "agents.runs.agent_edits",
+    "shared_files.claude_memory": "interfaces.commands.shared_files.claude_memory",
+    "space": "core.log.space",
+    "space_handle": "interfaces.space_handle",
+    "state": "core.state",
+    "state.agent_questions": "agents.records.agent_questions",
+    "state.branch": "workqueue.records.branch",
+    "state.costs": "agents.records.costs",
+    "state.forge": "workqueue.records.forge",
+    "state.forge_entries": "workqueue.records.forge_entries",
+    "state.overview": "interfaces.commands.status.overview",
+    "state.query_costs": "agents.records.query_costs",
+    "state.registry": "interfaces.registry",
+    "state.remarks": "agents.records.remarks",
+    "state.runs": "agents.records.runs",
+    "state.steering": "agents.records.steering",
+    "state.targets": "workqueue.records.targets",
+    "store": "core.log.journal",
+    "store_creation": "core.log.store_creation",
+    "sync": "core.sync",
+    "sync.lfs_upload": "isolation.worktree.lfs_upload",
+    "system": "interfaces.system",
+    "taskfile": "workqueue.taskfile",
+    "textmerge": "core.files.textmerge",
+    "utils": "base.utils",
+    "view": "core.log.view",
+    "web": "interfaces.web",
+    "workqueue.scheduling.leaderboard": "core.winners.leaderboard",
+    "worktree": "isolation.worktree",
+}
+"""Relative to `waggle`. A package's line covers those of its modules that have no line."""
+
+_PREFIX = "waggle."
+
+
+def _look_up(table: dict[str, str], name: str) -> str | None:
+    """Return `name` with its longest prefix that is in `table` replaced, or None."""
+    prefix = name
+    while prefix:
+        if prefix in table:
+            return table[prefix] + name.removeprefix(prefix)
+        prefix = prefix.rpartition(".")[0]
+    return None
+
+
+def _add_names_under_new_packages(table: dict[str, str]) -> dict[str, str]:
+    """Return `table` with the names that `from OLD_PACKAGE import MODULE` asks for.
+
+    Python appends the module to the package's own name, which is the new one.
+    """
+    extended = dict(table)
+    for old_name, new_name in table.items():
+        old_package, _, module = old_name.rpartition(".")
+        new_package = _look_up(table, old_package)
+        if new_package is not None:
+            extended[f"{new_package}.{module}"] = new_name
+    return extended
+
+
+_ALIASES = _add_names_under_new_packages(NEW_NAMES)
+
+
+def find_new_name(name: str) -> str | None:
+    """Return the current name of the module `name`, or None if `name` is not an old name."""
+    if not name.startswith(_PREFIX):
+        return None
+    new_name = _look_up(_ALIASES, name.removeprefix(_PREFIX))
+    if new_name is None:
+        return None
+    return _PREFIX + new_name
+
+
+class _AliasLoader:
+    """Loads an old name as the module that `target` describes."""
+
+    def __init__(self, target: ModuleSpec) -> None:
+        self._target = target
+
+    def create_module(self, _spec: ModuleSpec) -> ModuleType:
+        from importlib import import_module
+
+        module = import_module(self._target.name)
+        self._own_spec = module.__spec__
+        return module
+
+    def exec_module(self, module: ModuleType) -> None:
+        module.__spec__ = self._own_spec  # the import system has replaced it with that of the alias
+
+    def get_code(self, _name: str) -> CodeType:
+        """Return the code that `python -m` runs."""
+        code: CodeType = self._target.loader.get_code(self._target.name)  # type: ignore[union-attr]
+        return code
+
+
+class _AliasFinder:
+    """Finds the modules that have an old name."""
+
+    def find_spec(
+        self, name: str, _path: object = None, _target: object = None
+    ) -> ModuleSpec | None:
+        new_name = find_new_name(name)
+        if new_name is None:
+            return None
+        from importlib.machinery import ModuleSpec
+        from importlib.util import find_spec
+
+        target = find_spec(new_name)
+        if target is None:
+            return None
+        spec = ModuleSpec(name, _AliasLoader(target), origin=target.origin)  # type: ignore[arg-type]
+        spec.has_location = target.has_location
+        spec.submodule_search_locations = target.submodule_search_locations
+        return spec
+
+
+def install_finder() -> None:
+    """Make the old names importable in this process."""
+    # It must come first, or Python would load a second copy of a module from its package's path.
+    sys.meta_path.insert(0, _AliasFinder())

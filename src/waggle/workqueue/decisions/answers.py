@@ -1,0 +1,106 @@
+"""What approving or rejecting an answer means for its task, and for that task's dependents."""
+
+from __future__ import annotations
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.state.answers import list_relying_tasks
+from waggle.core.state.task_lists import list_dependents
+from waggle.core.state.tasks import Task, list_tasks_by_id
+from waggle.core.votes import candidates
+from waggle.core.votes.answer_choice import is_answer
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.winners import leaderboard
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.workqueue.scheduling import status_cache
+
+
+class AnswerConsequences(Model, frozen=True, kw_only=True):
+    """The state of a task and its dependents after a decision on one of its answers."""
+
+    chosen: str | None
+    """The answer that now completes the task."""
+    outdated: dict[str, str]
+    """The title of each dependent whose candidates are all out of date."""
+    landed: dict[str, str]
+    """The title of each dependent whose change has landed with another answer."""
+    started: dict[str, str]
+    """The title of each dependent whose effect has started with another answer."""
+
+
+def find_answer_to_approve(space: LocalSpace, task: Task) -> str:
+    """Return the answer that the id of `task` stands for; raise `not_found` or `ambiguous`."""
+    decision = AnswerReader(space).read_decision(task)
+    if answer := decision.chosen or decision.in_review:
+        return answer.id
+    distinct = {answer.result for answer in decision.answers}
+    if len(distinct) == 1:
+        return decision.answers[0].id
+    name = shorten_id(task.id)
+    raise WaggleError(
+        "ambiguous" if distinct else "not_found",
+        f"task {name} has {format_count(len(distinct), 'answer')} that can be chosen",
+        f"Nothing was approved. Name an answer's id: `waggle show {name}` lists them.",
+    )
+
+
+def require_answer(candidate: BallotCandidate, task: Task) -> None:
+    """Raise `invalid` unless `candidate` is a text. An older version can publish a change."""
+    if not is_answer(candidate):
+        raise WaggleError(
+            "invalid",
+            f"{shorten_id(candidate.id)} is not a text, but its task asks for an answer",
+            f"Nothing was approved. `waggle show {shorten_id(task.id)}` lists the answers.",
+        )
+
+
+def require_well_formed(space: LocalSpace, candidate: str, refusal: str) -> None:
+    """Raise `invalid` if `candidate` is a malformed sample. `refusal` says what did not happen."""
+    db = space.refresh_view()
+    if reason := candidates.read_malformed_reason(db, candidate):
+        task = shorten_id(candidates.get_task_id(db, candidate))
+        raise WaggleError(
+            "invalid",
+            f"answer {shorten_id(candidate)} is malformed: {sanitize_line(reason, 300)}",
+            f"{refusal} Correct it with `waggle publish {task} --text TEXT`, and choose that one.",
+        )
+
+
+def find_consequences(space: LocalSpace, task: Task) -> AnswerConsequences:
+    """Return the chosen answer of `task`, and the dependents that were made with another."""
+    db = space.refresh_view()
+    reader = AnswerReader(space)
+    chosen = reader.read_decision(task).chosen
+    trusted = get_trusted_replicas(db, space.replica)
+    relying: set[str] = set()
+    for answer in leaderboard.load_ballot(space, task.id).candidates:
+        if chosen is None or answer.result != chosen.result:
+            relying.update(list_relying_tasks(db, answer.id, trusted))
+    outdated, landed, started = {}, {}, {}
+    for dependent in _list_all_dependents(space, task):
+        count = candidates.count_for_task(db, dependent.id)
+        stale = reader.read_text_version(dependent).find_outdated_candidates()
+        on_target = status_cache.find_accepted_candidate(space.store_dir, dependent.id, landed=True)
+        if dependent.id in relying and not count:
+            started[dependent.id] = dependent.body.title
+        elif dependent.id in relying or (on_target in stale and not dependent.body.wants_answer):
+            landed[dependent.id] = dependent.body.title
+        elif 0 < count == len(stale) and dependent.visible and dependent.state != "dropped":
+            outdated[dependent.id] = dependent.body.title
+    return AnswerConsequences(
+        chosen=chosen.id if chosen else None, outdated=outdated, landed=landed, started=started
+    )
+
+
+def _list_all_dependents(space: LocalSpace, task: Task) -> list[Task]:
+    db = space.refresh_view()
+    found = {task.id}
+    pending = [task.id]
+    while pending:
+        new = set(list_dependents(db, pending.pop())) - found
+        found |= new
+        pending += new
+    return sorted(list_tasks_by_id(db, found - {task.id}), key=lambda dependent: dependent.at)

@@ -1,0 +1,118 @@
+"""Copies a candidate into the user's working tree and closes its race, or undoes both."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec import Struct
+
+from waggle.agents.records.runs import list_runs
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.git.subprocess_git import EMPTY_TREE
+from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import tasks
+from waggle.core.votes import candidates
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.winners import leaderboard
+from waggle.isolation.worktree import undo_log
+from waggle.isolation.worktree.apply import ApplyResult, apply_change
+from waggle.isolation.worktree.diff import SensitiveFile, find_sensitive_files_in_commit
+from waggle.isolation.worktree.undo_log import AppliedRecord
+from waggle.workqueue.decisions.selection import refuse_text
+
+
+class AppliedCandidate(Struct, frozen=True):
+    """A candidate that is now in the working tree."""
+
+    task: str
+    candidate: BallotCandidate
+    outcome: ApplyResult
+    sensitive_files: list[SensitiveFile]
+    """The changed files that the user's own tools would load or run."""
+
+
+def apply_candidate(
+    space: LocalSpace,
+    repository: Repository,
+    candidate: BallotCandidate,
+    confirm: Callable[[list[SensitiveFile]], None] | None,
+    *,
+    mark_conflicts: bool,
+) -> AppliedCandidate:
+    """Apply `candidate` to the working tree of `repository`, as `apply_change` does.
+
+    `confirm` receives the files that need the user's consent, if any, and raises to refuse them.
+    """
+    refuse_text(candidate, "nothing was applied")
+    if candidate.commit is None:
+        raise WaggleError(
+            "invalid",
+            "cannot apply this candidate: its files are attachments, not a commit",
+            f"Read it with `waggle diff {shorten_id(candidate.id)}`.",
+        )
+    leaderboard.require_candidate_files(space, candidate)
+    task = candidates.get_task_id(space.refresh_view(), candidate.id)
+    base = candidate.base or EMPTY_TREE  # The task was added before the first commit.
+    sensitive_files = find_sensitive_files_in_commit(repository, base, candidate.commit)
+
+    def confirm_paths(paths: list[str]) -> None:
+        to_confirm = [file for file in sensitive_files if file.asks and file.path in paths]
+        if to_confirm and confirm:
+            confirm(to_confirm)
+
+    record = AppliedRecord(task=task, candidate=candidate.id, author=candidate.name)
+    outcome = apply_change(
+        repository, base, candidate.commit, record, confirm_paths, mark_conflicts=mark_conflicts
+    )
+    changed = [file for file in sensitive_files if file.path in outcome.paths]
+    return AppliedCandidate(task, candidate, outcome, changed)
+
+
+def close_race_task(
+    space: LocalSpace, applied: AppliedCandidate, mark_done: Callable[[str], object]
+) -> bool:
+    """Call `mark_done` with the task if `applied` finishes a local race; return whether it did."""
+    record_dir = applied.outcome.record
+    if record_dir is None or applied.candidate.is_outdated:
+        return False
+    db = space.refresh_view()
+    task = tasks.find_task(db, applied.task)
+    is_local_race = get_writer_replica(task.by) == space.replica and list_runs(
+        db, task.id, space.replica
+    )
+    if not is_local_race or task.state != "open":
+        return False
+    mark_done(task.id)
+    undo_log.record_task_done_entry(record_dir, _read_state_entry(space, task.id))
+    return True
+
+
+def undo_latest_apply(
+    repository: Repository, task: str | None, candidate: str | None
+) -> tuple[AppliedRecord, list[str]]:
+    """Undo the latest apply, of `task` or `candidate` if given. Return its record and its paths."""
+    with undo_log.lock_undo_log(repository) as directory:
+        record_path = undo_log.find_latest_record_dir(directory, task, candidate)
+        if record_path is None:
+            raise WaggleError(
+                "not_found",
+                "there is no apply to undo",
+                "Run `git diff` to see your uncommitted changes.",
+            )
+        record = undo_log.read_record(record_path)
+        return record, undo_log.undo_apply(repository, record_path)
+
+
+def is_still_closed_by(space: LocalSpace, record: AppliedRecord) -> bool:
+    """Return whether the apply in `record` closed its task, whose state has not changed since."""
+    db = space.refresh_view()
+    if record.closed is None or not tasks.list_tasks_by_id(db, [record.task]):  # in another space
+        return False
+    return _read_state_entry(space, record.task) == record.closed
+
+
+def _read_state_entry(space: LocalSpace, task: str) -> str:
+    return tasks.read_task_fields(space.refresh_view(), task)["state"].latest_head.id

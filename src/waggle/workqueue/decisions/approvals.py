@@ -1,0 +1,180 @@
+"""Decides which candidate an approval means, and whether it can still be approved."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from functools import cache
+from typing import TYPE_CHECKING
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.core.votes import candidates
+from waggle.core.winners import leaderboard
+from waggle.workqueue.decisions.answers import (
+    find_answer_to_approve,
+    require_answer,
+    require_well_formed,
+)
+from waggle.workqueue.integration.task_targets import find_task_target
+from waggle.workqueue.records.branch import ResultReoffered
+from waggle.workqueue.scheduling import status_cache
+
+if TYPE_CHECKING:
+    from waggle.workqueue.scheduling.snapshot import Snapshot
+
+
+def select_candidates_to_approve(
+    space: LocalSpace,
+    requested: Iterable[tuple[Task, str | None]],
+    rebuild_snapshot: Callable[[str], Snapshot],
+) -> tuple[dict[str, str], dict[str, Snapshot]]:
+    """Return the candidate to approve for each task, and the snapshots of those in a queue.
+
+    `requested` pairs each task with a candidate, or with None for the one in review.
+    `rebuild_snapshot` is called at most once for each target.
+    """
+    chosen: dict[str, str] = {}
+    snapshots = {}
+    rebuild = cache(rebuild_snapshot)
+    for task, named in requested:
+        candidate = named
+        ballot = leaderboard.load_ballot(space, task.id)
+        cached = status_cache.find_task(space.store_dir, task.id)
+        is_held = cached is not None and cached.state == "waiting"
+        if task.body.wants_answer:
+            candidate = candidate or find_answer_to_approve(space, task)
+            require_well_formed(space, candidate, "Nothing was approved.")
+            require_answer(ballot.get_candidate(candidate), task)
+        elif is_held or any(is_from_queue_worker(space, entry.id) for entry in ballot.candidates):
+            snapshots[task.id] = rebuild(find_task_target(space, task.id))
+        snapshot = snapshots.get(task.id)
+        candidate = candidate or _find_candidate_in_review(space, task.id, snapshot)
+        leaderboard.require_current_text(space, task.id, candidate, "nothing was approved")
+        if snapshot is not None:
+            _require_up_to_date_candidate(snapshot, candidate)
+        if chosen.setdefault(task.id, candidate) != candidate:
+            raise WaggleError(
+                "invalid",
+                f"{shorten_id(chosen[task.id])} and {shorten_id(candidate)} are both candidates "
+                f"of task {shorten_id(task.id)}, which can accept only one",
+                "Nothing was approved. Repeat the command with one of them.",
+            )
+    return chosen, snapshots
+
+
+def is_from_queue_worker(space: LocalSpace, candidate: str) -> bool:
+    """Return whether a queue worker produced `candidate`."""
+    return bool(candidates.get_origin(space.refresh_view(), candidate).worked)
+
+
+def _find_candidate_in_review(space: LocalSpace, task: str, snapshot: Snapshot | None) -> str:
+    """Return the candidate of `task` that is in review; raise `not_found` or `ambiguous`."""
+    ballot = leaderboard.load_ballot(space, task)
+    if snapshot is not None and task in snapshot.tasks:
+        queued = snapshot.queue.candidates
+        finding = snapshot.queue.findings.get(task)
+        if finding and finding.kind == "disagree":
+            raise WaggleError(
+                "ambiguous",
+                f"task {shorten_id(task)} needs your choice: {sanitize_line(finding.line, 400)}",
+                "Nothing was approved. Run "
+                + " or ".join(f"`waggle approve {shorten_id(item)}`" for item in finding.candidates)
+                + ".",
+            )
+        current = queued.get(snapshot.tasks[task].candidate or "")
+        if current is not None and current.awaits_review:
+            return current.id
+        if current is None:  # It may conflict, which `_require_up_to_date_candidate` explains.
+            waiting = [
+                candidate
+                for candidate in queued.values()
+                if candidate.task == task and candidate.awaits_review
+            ]
+            if waiting:
+                return max(waiting, key=lambda candidate: candidate.at).id
+    for leader in leaderboard.rank_candidates(space, task).places[:1]:
+        refusal = "nothing was approved"
+        leaderboard.require_current_text(space, task, leader.candidate.id, refusal)
+    in_review = [
+        candidate.id
+        for candidate in ballot.current
+        if candidate.verdict and candidate.verdict.awaits_review and candidate.rejected is None
+        if not candidate.ruled and not is_from_queue_worker(space, candidate.id)
+    ]
+    if len(in_review) == 1:
+        return in_review[0]
+    if not in_review and ballot.rulings and ballot.rulings[0].candidate:
+        return ballot.rulings[0].candidate  # Repeating an approval changes nothing.
+    raise WaggleError(
+        "ambiguous" if in_review else "not_found",
+        f"task {shorten_id(task)} has several candidates in review: "
+        f"{format_truncated_list([*map(shorten_id, in_review)], 10)}"
+        if in_review
+        else f"task {shorten_id(task)} has no candidate in review",
+        f"Nothing was approved. Name a candidate's id: `waggle show {shorten_id(task)}` lists "
+        "them.",
+    )
+
+
+def _require_up_to_date_candidate(snapshot: Snapshot, candidate: str) -> None:
+    """Raise `invalid` if `candidate` conflicts with accepted work or has been rebased."""
+    queue = snapshot.queue
+    queued = queue.candidates.get(candidate)
+    if queued is None or queued.breaks or queued.task not in snapshot.tasks:
+        return  # Approval is how the operator clears the blame for failing branch tests.
+    scheduled = snapshot.tasks[queued.task]
+    conflict = snapshot.review_branch.excluded.get(candidate)
+    if candidate in queue.absent:
+        return
+    was_rebased = any(attempt.rebases == candidate for attempt in queue.attempts)
+    if conflict is None and (not was_rebased or scheduled.candidate == candidate):
+        return
+    name, task = shorten_id(candidate), shorten_id(queued.task)
+    replacement = queue.candidates.get(scheduled.candidate or "")
+    if replacement is not None and replacement.id != candidate:
+        new = shorten_id(replacement.id)
+        hint = (
+            f"Read `waggle show {new}`, then run `waggle approve {new}`."
+            if replacement.awaits_review
+            else f"{new} needs no approval: see `waggle show {new}`."
+        )
+        message = f"{name} is outdated: candidate {new} replaces it for task {task}"
+        raise WaggleError("invalid", message, f"Nothing was approved. {hint}")
+    if conflict is None:
+        return
+    hint = "Run `waggle work` to have an agent rebase it, then approve the new candidate."
+    if scheduled.state == "failed":
+        hint = (
+            f"No agent could rebase it: `waggle task edit {task} --note TEXT` allows new attempts."
+        )
+    raise WaggleError(
+        "invalid",
+        f"{name} of task {task} conflicts with other changes and needs a rebase: {conflict}",
+        f"Nothing was approved. {hint}",
+    )
+
+
+def build_reoffers(
+    chosen: Mapping[str, str], snapshots: Mapping[str, Snapshot]
+) -> list[ResultReoffered]:
+    """Return an entry for each `chosen` candidate that landed, but that its target has lost."""
+    return [
+        ResultReoffered(candidates=(chosen[task],), commit=old.target.commit, onto=old.target.name)
+        for task, old in snapshots.items()
+        if chosen[task] in old.queue.absent and not old.target.is_stale
+        if not old.queue.tasks[task].is_from_forge
+    ]
+
+
+def list_held_tasks_now_done(
+    before: Snapshot, after: Snapshot, approved: Collection[str]
+) -> list[str]:
+    """Return the tasks that were held in `before` and are done in `after`."""
+    return [
+        task
+        for task, scheduled in before.tasks.items()
+        if scheduled.state == "waiting" and task not in approved
+        if task in after.tasks and after.tasks[task].state == "done"
+    ]

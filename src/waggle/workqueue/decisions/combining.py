@@ -1,0 +1,110 @@
+"""Merges two candidates of a task into a new one."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from waggle.agents.runs.author_reports import combine_reports
+from waggle.agents.runs.publish import Claims, publish_commit
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.core.log.format.entry import Agent, format_writer
+from waggle.core.log.journal.journal import Written
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.winners import leaderboard
+from waggle.isolation.merge.tree_diff import FileEntry
+from waggle.isolation.merge.tree_merge import (
+    MergeCache,
+    MergeConflict,
+    NewCommit,
+    PathChange,
+    write_commits,
+)
+from waggle.isolation.worktree import commits
+from waggle.workqueue.decisions.selection import refuse_text
+
+
+def require_combinable(space: LocalSpace, task: Task, parts: Sequence[BallotCandidate]) -> None:
+    """Raise `invalid` or `not_found` unless all `parts` are current commits in this clone."""
+    for candidate in parts:
+        refuse_text(candidate, "nothing was merged")
+        leaderboard.require_current_text(space, task.id, candidate.id, "nothing was merged")
+        if candidate.commit is None or candidate.base is None:
+            raise WaggleError(
+                "invalid",
+                f"{shorten_id(candidate.id)} is not a commit",
+                "Only candidates that are commits can be combined. Nothing was created.",
+            )
+    leaderboard.require_candidate_files(space, *parts)
+
+
+def merge_candidates(
+    repository: Repository,
+    first: BallotCandidate,
+    second: BallotCandidate,
+    use_first: Mapping[str, bool],
+) -> str:
+    """Merge the second candidate's change into the first, and return the new commit.
+
+    `use_first` names the paths to take whole: from `first` if True, and from `second` if False.
+    """
+    ours, base, theirs = first.commit or "", second.base or "", second.commit or ""
+    remaining_commit = commits.commit_with_paths_reverted(repository, base, theirs, [*use_first])
+    # A tree that started as the first candidate's commit would take its lines for a person's.
+    tree = MergeCache(repository).create_memory_tree(first.base or ours)
+    changes = tree.merge(tree.commit, ours)
+    if not isinstance(changes, MergeConflict):
+        changes = tree.merge(base, remaining_commit)
+    if isinstance(changes, MergeConflict):
+        raise WaggleError(
+            "failed",
+            f"the candidates conflict in {format_truncated_list(changes.paths, 5)}; nothing was "
+            "created",
+            f"Choose a version with `--take {changes.paths[0]}=A` or `=B`.",
+        )
+    chosen = [
+        PathChange(
+            path=file.path, file=None if file.is_deleted else FileEntry(file.mode, file.blob)
+        )
+        for file in commits.list_file_changes(repository, ours, theirs)
+        if use_first.get(file.path) is False
+    ]
+    new_commit = NewCommit(
+        changes=(*changes, *chosen),
+        message="two results combined\n",
+        name="candidate",
+        email="candidate@waggle.invalid",
+        at_s=0,
+    )
+    return write_commits(repository, ours, [new_commit])[0].commit
+
+
+def publish_merge(
+    space: LocalSpace,
+    task: Task,
+    commit: str,
+    parts: Sequence[BallotCandidate],
+    by: Agent,
+    key: str | None,
+) -> Written:
+    """Publish `commit` with the reports of its `parts`; raise `invalid` if it is nothing new."""
+    authors = " and ".join(format_writer(candidate.author, space.replica) for candidate in parts)
+    claims = Claims(summary=f"merge of the candidates by {authors}")
+    written = publish_commit(
+        space,
+        task,
+        commit,
+        by,
+        claims=combine_reports(space, claims, [part.id for part in parts]),
+        key=key,
+    )
+    if written is None:
+        raise WaggleError(
+            "invalid",
+            "the merge is identical to your latest candidate",
+            "Nothing was added. View that candidate with `waggle show`.",
+        )
+    return written

@@ -1,0 +1,191 @@
+"""Detect a project's test commands, and tell the user what was found and what is left out."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Collection, Iterator, Sequence
+from itertools import groupby
+
+from msgspec import structs
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
+from waggle.core.events import Event
+from waggle.isolation.worktree import commits
+from waggle.testrunner.changes.relative_paths import strip_leading_cd
+from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck
+from waggle.testrunner.discovery.detect import (
+    PackageTests,
+    find_package_tests,
+    suggest_build_options,
+)
+from waggle.testrunner.discovery.proposal import Proposal, propose_tests
+from waggle.testrunner.discovery.step_matching import list_relevant_variables, summarize_step
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.project.policy_sources import read_checkout_policy, read_committed_policy
+from waggle.workqueue.project.proposals import ProposedTests
+from waggle.workqueue.settings import policy
+
+LISTED_MAX = 6
+"""Maximum number of checks that one warning names."""
+DETAILED_MAX = 25
+"""With more steps that are not run, `init` has one line for each job."""
+
+
+def detect_test_commands(
+    checkout: Checkout, near: str = "", setup: str | None = None
+) -> tuple[str, ...]:
+    """Detect the project's test commands, report them and return them.
+
+    Tests in the directory `near` are preferred. `setup` is the command that prepares them.
+    """
+    root = checkout.repository.work_tree
+    packages = [package for package in find_packages(checkout, near, setup) if package.is_run]
+    if root is None or not packages:
+        message = (
+            "no tests were found, so candidates will not be tested; specify a command with --test"
+        )
+        checkout.warn(message)
+        return ()
+    for package in packages:
+        announce_test_command(checkout, package.command, package.reason)
+        project = Project(root, checkout.environ).enter(package.directory)
+        command = strip_leading_cd(package.directory, package.command)
+        if build := suggest_build_options(project, command):
+            message = "compiled code is tested as it is built now; if agents may change it, pass"
+            checkout.warn(f"{message} {build}")
+    return tuple(checkout.make_command_portable(package.command) for package in packages)
+
+
+def announce_test_command(checkout: Checkout, command: str, reason: str) -> None:
+    """Tell the user that `command` tests the project, and the `reason` for choosing it."""
+    checkout.on_event(Event(event="tests", task="", message=reason, command=command))
+
+
+def find_packages(checkout: Checkout, near: str, setup: str | None) -> list[PackageTests]:
+    """Return the tests of the committed packages in the project around the directory `near`."""
+    root = checkout.repository.work_tree
+    if root is None:
+        return []
+    try:
+        files = commits.list_file_changes(checkout.repository, None, "HEAD")
+    except WaggleError:  # there is no commit yet
+        files = []
+    tracked = [file.path for file in files]
+    return find_package_tests(Project(root, checkout.environ), near, setup, tracked)
+
+
+def list_service_keys(settings: policy.WorkPolicy) -> set[str | int]:
+    """Return each service's port, its kind or else its name, and `$NAME` for its variables."""
+    keys: set[str | int] = set()
+    for name, service in settings.services.items():
+        keys |= {service.kind or name, service.usual_port, *(f"${key}" for key in service.env)}
+    return keys
+
+
+def build_proposal(
+    checkout: Checkout, settings: policy.WorkPolicy, services: Collection[str | int] = ()
+) -> Proposal:
+    """Return the state of each check under `settings`, or under the detected tests if it has none.
+
+    `services` are the `list_service_keys` of services that are about to be declared.
+    """
+    packages = find_packages(checkout, "", settings.setup)
+    tests = settings.tests or [package.command for package in packages if package.is_run]
+    inits = [item.init for item in settings.services.values() if item.init and item.init_for_tests]
+    current = CheckSettings(
+        tests=tuple(command for command in tests if command not in settings.slow_tests),
+        setup=settings.setup,
+        other_commands=(*settings.slow_tests, *inits),
+        env=settings.env,
+        skipped=settings.skipped,
+        services={*services, *list_service_keys(settings)},
+    )
+    project = Project(checkout.repository.work_tree or os.devnull, checkout.environ)
+    return propose_tests(project, packages, current, policy.COMMANDS_MAX)
+
+
+def propose_test_settings(
+    checkout: Checkout, services: Collection[str | int] = ()
+) -> ProposedTests | None:
+    """Return the settings that add the project's other checks, or None in a bare repository."""
+    if checkout.repository.work_tree is None:
+        return None
+    configured = read_checkout_policy(checkout)
+    proposal = build_proposal(checkout, configured, services)
+    unrun = [check for check in proposal.checks if check.state == "not run"]
+    added = tuple(describe_check(check) for check in unrun if not check.reason)
+    toml = ""
+    if added:
+        entries = (_format_test(command, configured) for command in proposal.settings.tests)
+        toml += f"tests = [{', '.join(entries)}]\n"
+    if proposal.settings.setup != configured.setup:
+        toml += f"setup = {_format_toml(proposal.settings.setup)}\n"
+    return ProposedTests(
+        tests=proposal.settings.tests,
+        setup=proposal.settings.setup,
+        toml=toml,
+        added=added,
+        untranslated=tuple(_describe_checks([check for check in unrun if check.reason])),
+    )
+
+
+def _format_test(command: str, settings: policy.WorkPolicy) -> str:
+    if paths := settings.test_paths.get(command):
+        return f"{{ run = {_format_toml(command)}, paths = {_format_toml(paths)} }}"
+    return _format_toml(command)
+
+
+def _format_toml(value: object) -> str:
+    return json.dumps(value, ensure_ascii=False)  # JSON's strings and lists are also TOML's
+
+
+def describe_check(check: ProjectCheck) -> str:
+    """Return the key of a check that is not run, what it does, and why it is not proposed."""
+    step = check.step
+    parts = [f'"{check.keys[-1]}"']
+    if (summary := summarize_step(step)) not in check.name:
+        parts.append(f"`{sanitize_line(summary, 100)}`")
+    if step.script and step.directory:
+        parts.append(f"in {sanitize_line(step.directory)}")
+    if step.script and (variables := dict(list_relevant_variables(step.variables))):
+        parts.append(f"with {format_truncated_list(variables, 3)}")
+    if check.reason:
+        parts.append(f"({sanitize_line(check.reason)})")
+    return " ".join(parts)
+
+
+def _describe_checks(checks: Sequence[ProjectCheck]) -> Iterator[str]:
+    for job, group in groupby(checks, lambda check: check.job_key):
+        steps = list(group)
+        if len(checks) > DETAILED_MAX and len(steps) > 1:
+            yield f'"{job}": {"; ".join(step.name for step in steps)}'
+        else:
+            yield from map(describe_check, steps)
+
+
+def summarize_unrun_checks(checks: Sequence[ProjectCheck]) -> str:
+    """Return one line about the `checks` that are not run."""
+    listed = format_truncated_list([check.keys[-1] for check in checks], 3)
+    count = format_count(len(checks), "step")
+    return f"waggle does not run {count} of this project's checks: {listed}"
+
+
+def announce_unrun_checks(
+    checkout: Checkout,
+    commands: Sequence[str],
+    setup: str | None,
+    settings: policy.WorkPolicy | None = None,
+) -> None:
+    """Print one line if a check is neither skipped nor run by the test `commands` or `setup`."""
+    settings = structs.replace(
+        settings or read_committed_policy(checkout),
+        tests=tuple(commands) or ("",),  # a run without tests does not run the detected ones
+        slow_tests=(),
+        setup=setup,
+    )
+    checks = build_proposal(checkout, settings).checks
+    if unrun := [check for check in checks if check.state == "not run"]:
+        checkout.warn(f"{summarize_unrun_checks(unrun)}; see `waggle doctor --quick`")

@@ -1,0 +1,53 @@
+"""Read `.waggle.toml` from the user's last commit and from the working tree."""
+
+from __future__ import annotations
+
+import os
+import re
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.files import read_file
+from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.settings import policy
+
+_FORGE_TABLE = re.compile(rb"""^[ \t\["']*forge["']?[ \t]*[].=]""", re.MULTILINE)
+
+
+def find_head_commit(checkout: Checkout) -> str:
+    """Return the user's last commit, or "" if there is none."""
+    return Git(checkout.cwd_repository.git_dir).find_commit("HEAD")
+
+
+def read_checkout_file(checkout: Checkout) -> bytes:
+    """Return the content of `.waggle.toml` in the working tree, which is empty if it is missing."""
+    path = os.path.join(checkout.cwd_repository.work_tree or os.devnull, policy.POLICY_FILE)
+    if not os.path.isfile(path):
+        return b""
+    return read_file(path)
+
+
+def is_forge_configured(checkout: Checkout, policy_commit: str | None) -> bool:
+    """Return whether the checkout or `policy_commit` has a `[forge]` table, even an invalid one."""
+    repository = checkout.cwd_repository
+    texts = [read_checkout_file(checkout)]
+    if policy_commit is not None:
+        blob = f"{policy_commit}:{policy.POLICY_FILE}"
+        texts.append(Git(repository.git_dir).run("cat-file", "blob", blob, ok_statuses=(0, 128)))
+    return any(_FORGE_TABLE.search(text) for text in texts)
+
+
+def read_committed_policy(checkout: Checkout) -> policy.WorkPolicy:
+    """Return the settings in the last commit, or the defaults if there are no valid ones."""
+    try:
+        return policy.read_policy(checkout.repository, "HEAD").policy
+    except WaggleError:  # There is no commit yet, or a run will report the invalid settings.
+        return policy.WorkPolicy()
+
+
+def read_checkout_policy(checkout: Checkout) -> policy.WorkPolicy:
+    """Return the settings in the working tree, or the committed ones if those are invalid."""
+    try:
+        return policy.parse_policy(read_checkout_file(checkout)).policy
+    except (WaggleError, OSError):  # a run will report it
+        return read_committed_policy(checkout)

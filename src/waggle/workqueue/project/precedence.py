@@ -1,0 +1,219 @@
+"""Resolve the test environment, for every command that tests a tree.
+
+The project's settings come from the target branch or from the user's last commit. They never come
+from a candidate, or from the working tree, where `waggle apply` puts changes before their review.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from typing import TypeVar, cast
+
+import msgspec
+from msgspec.structs import replace
+
+from waggle.agents.runs.run_context import AGENT_TIMEOUT_S
+from waggle.base.errors import WaggleError
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.task_lists import has_forge_tasks, is_forge_task
+from waggle.isolation.sandbox.backend import SandboxChoice
+from waggle.isolation.worktree.commits import open_common_git
+from waggle.isolation.worktree.run_refs import RunTarget
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import DEFAULT_TEST_TIMEOUT_S, Excuses, TestSettings
+from waggle.workqueue.integration import target
+from waggle.workqueue.integration.task_targets import find_task_target
+from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
+from waggle.workqueue.landing import saved_settings
+from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.project.detection import announce_test_command, detect_test_commands
+from waggle.workqueue.project.policy_sources import find_head_commit, read_checkout_file
+from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
+
+Options = TypeVar("Options", bound=TestOptions)
+
+
+def resolve_test_config(
+    checkout: Checkout,
+    space: LocalSpace,
+    options: TestOptions,
+    policy_commit: str | None = None,
+    *,
+    detect_in: str | None = None,
+) -> TestConfig:
+    """Return the test environment: `options` over `.waggle.toml` over the defaults.
+
+    The file is that of `policy_commit`, or else of the user's last commit. If neither names tests,
+    those nearest to the directory `detect_in` are detected, if it is given. Raise `invalid`.
+    """
+    project = _read_project_policy(checkout, policy_commit).policy
+    setup = options.setup or project.setup
+    commands = tuple(map(checkout.make_command_portable, options.tests or project.tests))
+    if detect_in is not None and not options.tests:
+        for command in commands:
+            announce_test_command(checkout, command, f"from {POLICY_FILE}")
+        commands = commands or detect_test_commands(checkout, detect_in, setup)
+    settings = TestSettings(
+        commands=commands,
+        command_paths={
+            checkout.make_command_portable(command): paths
+            for command, paths in project.test_paths.items()
+        },
+        slow_commands=tuple(map(checkout.make_command_portable, project.slow_tests)),
+        setup=setup,
+        timeout_s=options.timeout or project.test_timeout or DEFAULT_TEST_TIMEOUT_S,
+        report_globs=options.results,
+        excuses=Excuses(known_failures=project.known_failures, is_automatic=not space.is_enrolled),
+        allows_placeholder_tests=project.placeholder_tests,
+    )
+    return TestConfig(
+        settings=settings,
+        agent_timeout_s=options.timeout or project.agent_timeout or AGENT_TIMEOUT_S,
+        ports=tuple(dict.fromkeys((*project.ports, *options.port))),
+        env=project.env,
+        options=options,
+        policy_commit=policy_commit,
+    )
+
+
+def _read_project_policy(checkout: Checkout, commit: str | None) -> LoadedPolicy:
+    commit = commit or find_head_commit(checkout)
+    if not commit:
+        return LoadedPolicy(policy=WorkPolicy())
+    return policy.read_policy(checkout.repository, commit)
+
+
+def warn_about_unused_settings(checkout: Checkout) -> None:
+    """Name the settings in `.waggle.toml` that are unknown, uncommitted or not for races."""
+    committed = _read_project_policy(checkout, None)
+    for warning in committed.warnings:
+        checkout.warn(warning)
+    defaults = WorkPolicy()
+    for name in ("agents", "budget"):
+        if getattr(committed.policy, name) != getattr(defaults, name):
+            message = f"a race does not apply `{name}` in {POLICY_FILE}; only `waggle work` does"
+            checkout.warn(message)
+    with suppress(WaggleError):  # A mistake is reported once it is committed.
+        local = policy.parse_policy(read_checkout_file(checkout)).policy
+        if not committed.policy.services:  # a first table applies immediately
+            local = replace(local, services={})
+        if changed := policy.describe_test_settings_change(committed.policy, local):
+            checkout.warn(f"your change to {changed} applies once it is committed")
+
+
+def collect_test_options(cwd: str, request: object, kind: type[Options]) -> Options:
+    """Return the fields of `request` that `kind` also has, with absolute paths."""
+    options = msgspec.convert(request, kind, from_attributes=True)
+    return replace(
+        options,
+        writable=tuple(os.path.join(cwd, path) for path in options.writable),
+        readable=tuple(os.path.join(cwd, path) for path in options.readable),
+    )
+
+
+def load_or_create_work_settings(
+    checkout: Checkout, space: LocalSpace, onto: str = ""
+) -> WorkSettings:
+    """Return the last local worker's settings for `onto`, by default the primary target.
+
+    If there are none, derive them from that branch and the primary target's, and save them.
+    """
+    repository, store_dir = checkout.repository, checkout.repository.store_dir
+    if settings := load_settings(store_dir, onto):
+        return settings
+    branch = target.fetch_target_branch(repository, onto, checkout.environ)
+    if settings := load_settings(store_dir, branch.selector):
+        return settings
+    options = load_settings(store_dir) or WorkSettings(added_setup="")
+    required = policy.read_policy(repository, branch.commit).policy
+    options = replace(options, onto=branch.selector, tests=() if required.tests else options.tests)
+    resolved = resolve_test_config(checkout, space, options, branch.commit, detect_in="").settings
+    return saved_settings.save_resolved_settings(repository, options, resolved)
+
+
+def load_queue_settings(
+    checkout: Checkout, space: LocalSpace, task: str
+) -> tuple[WorkSettings, str]:
+    """Return the settings of the queue of `task` as its target requires now, and that commit."""
+    settings = load_or_create_work_settings(checkout, space, find_task_target(space, task))
+    commit = target.fetch_target_branch(checkout.repository, settings.onto, checkout.environ).commit
+    required = policy.read_policy(checkout.repository, commit).policy
+    settings = saved_settings.add_requirements(settings, required, checkout.make_command_portable)
+    return settings, commit
+
+
+def reuse_saved_options(
+    checkout: Checkout, space: LocalSpace, saved: TestOptions, *, requires_variables: bool = True
+) -> TestOptions:
+    """Return the options of an earlier race or worker, as a later command can use them.
+
+    Raise `not_found` if a variable is no longer set, because tests may skip themselves without it.
+    """
+    unset = [name for name in saved.env if name not in checkout.environ]
+    if unset and requires_variables:
+        raise WaggleError(
+            "not_found",
+            f"no tests were run: they had --env {unset[0]} before, but it is not set now",
+            f"Export {unset[0]} and run the command again. If the tests do not need it, an empty "
+            "value will do.",
+        )
+    is_unconfined = saved.no_box or saved.sandbox == "none"
+    if checkout.environ.get("WAGGLE_SANDBOX") or (
+        is_unconfined and has_forge_tasks(space.refresh_view())
+    ):
+        saved = replace(saved, sandbox=None, no_box=False)
+    elif is_unconfined:
+        message = "the sandbox stays disabled, as for the agents; WAGGLE_SANDBOX=auto enables it"
+        checkout.warn(message)
+    return replace(
+        saved,
+        env=tuple(name for name in saved.env if name not in unset),
+        writable=tuple(filter(os.path.exists, saved.writable)),
+        readable=tuple(filter(os.path.exists, saved.readable)),
+    )
+
+
+def build_environment(
+    checkout: Checkout,
+    space: LocalSpace,
+    config: TestConfig,
+    *,
+    task: str | None = None,
+    hidden: tuple[str, ...] = (),
+    runs_queue_branch: bool = False,
+) -> TestEnvironment:
+    """Return the sandbox that `config` describes.
+
+    Its programs work on `task`, or run the integration branch if `runs_queue_branch`. They cannot
+    see the paths in `hidden`.
+    """
+    options = config.options
+    test_env = build_test_environment(
+        checkout,
+        space.runtime,
+        SandboxOptions(
+            writable=options.writable,
+            readable=options.readable,
+            variables=options.env,
+            env=config.env,
+            ports=config.ports,
+            hidden=hidden,
+            choice=cast("SandboxChoice | None", options.sandbox),
+            is_disabled=options.no_box,
+            network=options.network,
+            policy_commit=config.policy_commit,
+            is_forge_task=task is not None and is_forge_task(space.refresh_view(), task),
+            has_forge_changes=runs_queue_branch and has_forge_tasks(space.refresh_view()),
+        ),
+    )
+    if not isinstance(options, WorkSettings):  # a race is for the current branch
+        return test_env
+    repository = checkout.repository
+    branch = options.onto or target.find_default_branch(
+        repository, target.choose_remote(open_common_git(repository))
+    )
+    return replace(test_env, target=RunTarget(branch=branch, commit=config.policy_commit))

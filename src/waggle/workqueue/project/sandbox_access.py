@@ -1,0 +1,172 @@
+"""Build a command's sandbox from its options, the project's settings and environment variables."""
+
+from __future__ import annotations
+
+import os
+import re
+from typing import cast, get_args
+
+from msgspec import Struct
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.user_dirs import create_worktrees_dir
+from waggle.core.log.journal import invitation_secret, operator_key
+from waggle.core.log.space import Runtime
+from waggle.isolation.sandbox import backend
+from waggle.isolation.sandbox.backend import SandboxChoice
+from waggle.isolation.sandbox.forge_tokens import list_token_paths
+from waggle.isolation.sandbox.policy import SandboxPolicy
+from waggle.isolation.sandbox.service_spec import Services
+from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.workqueue.project import allow_list
+from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.project.policy_sources import (
+    find_head_commit,
+    is_forge_configured,
+    read_checkout_file,
+)
+from waggle.workqueue.settings import policy as work_policy
+from waggle.workqueue.workers import untrusted_tasks
+
+
+class SandboxOptions(Struct, frozen=True, kw_only=True):
+    """The sandbox settings given on the command line."""
+
+    writable: tuple[str, ...] = ()
+    readable: tuple[str, ...] = ()
+    variables: tuple[str, ...] = ()
+    env: dict[str, str] = {}
+    """The project's `[env]` table."""
+    ports: tuple[int, ...] = ()
+    hidden: tuple[str, ...] = ()
+    choice: SandboxChoice | None = None
+    """The backend that --sandbox names. WAGGLE_SANDBOX applies if there is none."""
+    is_disabled: bool = False
+    network: tuple[str, ...] = ()
+    policy_commit: str | None = None
+    """The commit whose `.waggle.toml` has the network allow-list, if not the user's last one."""
+    is_forge_task: bool = False
+    """Whether the programs work on a task from a forge, which restricts them."""
+    has_forge_changes: bool = False
+    """Whether they run an integration branch that may contain changes for a forge's tasks."""
+
+
+def build_test_environment(
+    checkout: Checkout, runtime: Runtime, options: SandboxOptions
+) -> TestEnvironment:
+    """Return the environment for running programs, sandboxed if a sandbox is available.
+
+    Raises `not_found` if a path or variable in `options` does not exist, and `environment` if the
+    requested backend does not work here.
+    """
+    writable = (*options.writable, *_read_paths_from_env_var(checkout, "WAGGLE_WRITABLE"))
+    readable = (*options.readable, *_read_paths_from_env_var(checkout, "WAGGLE_READABLE"))
+    policy = SandboxPolicy(
+        writable=tuple(os.path.join(checkout.cwd, path) for path in writable),
+        readable=tuple(os.path.join(checkout.cwd, path) for path in readable),
+        variables=_resolve_passed_variables(checkout, options.variables),
+        env=options.env,
+        ports=options.ports,
+        hidden=(*_list_secret_files(checkout), *options.hidden),
+        allowed_hosts=allow_list.resolve_allowed_hosts(
+            checkout, options.network, options.policy_commit
+        ),
+        services=load_services(checkout, options.policy_commit),
+    )
+    choice = _resolve_choice(checkout, options)
+    sandbox = backend.select_sandbox(
+        checkout.repository,
+        create_worktrees_dir(checkout.environ),
+        policy,
+        checkout.environ,
+        choice=choice,
+    )
+    test_env = TestEnvironment(
+        repository=checkout.repository,
+        sandbox=sandbox,
+        environ=checkout.environ,
+        now_ms=runtime.now_ms,
+        entropy=runtime.entropy,
+        warn=checkout.warn,
+    )
+    return _apply_forge_restrictions(checkout, options, test_env)
+
+
+def load_services(checkout: Checkout, policy_commit: str | None) -> Services | None:
+    """Return the services of `policy_commit`, or else of the user's checkout. Raise `invalid`.
+
+    An uncommitted file can turn services on, so that the user's data is safe as soon as the table
+    is written, but cannot change committed ones.
+    """
+    repository = checkout.cwd_repository
+    commit = policy_commit or find_head_commit(checkout)
+    project = work_policy.read_service_policy(repository, commit) if commit else None
+    if policy_commit is None and project is None:
+        project = work_policy.parse_service_policy(read_checkout_file(checkout))
+    return work_policy.load_services(repository, project, commit) if project else None
+
+
+def _list_secret_files(checkout: Checkout) -> list[str]:
+    """Return the paths of the operator's key, and of the files with an invitation or a token."""
+    paths = [operator_key.get_key_path(checkout.environ), *list_token_paths(checkout.environ)]
+    if path := invitation_secret.get_variable(checkout.environ, invitation_secret.FILE_VARIABLE):
+        # Kubernetes mounts a secret as a symbolic link.
+        paths.append(os.path.realpath(os.path.join(checkout.cwd, path)))
+    return paths
+
+
+def _apply_forge_restrictions(
+    checkout: Checkout, options: SandboxOptions, test_env: TestEnvironment
+) -> TestEnvironment:
+    if options.is_forge_task:
+        return untrusted_tasks.restrict_for_forge_tasks(test_env)
+    if options.has_forge_changes and test_env.sandbox.capabilities.restricts_network:
+        return untrusted_tasks.restrict_for_forge_tasks(test_env)
+    if options.has_forge_changes or is_forge_configured(checkout, options.policy_commit):
+        return untrusted_tasks.withhold_forge_tokens(test_env)
+    return test_env
+
+
+def _resolve_choice(checkout: Checkout, options: SandboxOptions) -> SandboxChoice:
+    """Return the backend that the user asks for. No file in the repository has a say in this."""
+    if options.is_disabled and options.choice not in {None, "none"}:
+        raise WaggleError(
+            "usage",
+            f"--no-sandbox contradicts --sandbox {options.choice}; nothing was started",
+            "Use only one of them. A resumed race keeps the one that it was started with.",
+        )
+    if options.is_disabled:
+        return "none"
+    choice = options.choice or checkout.environ.get("WAGGLE_SANDBOX") or "auto"
+    if choice not in get_args(SandboxChoice):
+        raise WaggleError(
+            "usage",
+            f"WAGGLE_SANDBOX is {choice!r}, which is not a sandbox backend; nothing was started",
+            f"Unset it, or set it to one of: {', '.join(get_args(SandboxChoice))}.",
+        )
+    return cast("SandboxChoice", choice)
+
+
+def _resolve_passed_variables(checkout: Checkout, names: tuple[str, ...]) -> tuple[str, ...]:
+    """Return `names` and those in WAGGLE_ENV, which unlike `names` need not be set."""
+    standing = re.findall(r"[^\s,:;]+", checkout.environ.get("WAGGLE_ENV", ""))
+    # The argument is not repeated in the message, because it may be a secret's value.
+    if not all(re.fullmatch(r"[^\s=]+", name) for name in (*names, *standing)):
+        raise WaggleError(
+            "usage",
+            "--env and WAGGLE_ENV take a variable's name without its value; nothing was started",
+            "Export the variable in your shell, then pass --env NAME.",
+        )
+    for position, name in enumerate(names, 1):
+        if name not in checkout.environ:
+            label = name if re.fullmatch(r"[A-Z_]+|[a-z_]+", name) else f"--env number {position}"
+            raise WaggleError(
+                "not_found",
+                f"cannot pass {label} to agents and tests: no such variable is set",
+                "Export the variable in your shell, or correct its name in --env.",
+            )
+    return (*names, *standing)
+
+
+def _read_paths_from_env_var(checkout: Checkout, variable: str) -> list[str]:
+    return [path for path in checkout.environ.get(variable, "").split(os.pathsep) if path]

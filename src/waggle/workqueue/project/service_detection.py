@@ -1,0 +1,80 @@
+"""Propose the `[services]` tables that `.waggle.toml` lacks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_truncated_list, sanitize_line
+from waggle.isolation.sandbox.service_spec import USUAL_PORTS
+from waggle.testrunner.discovery.service_proposal import (
+    PORT_MIN,
+    ServiceFinder,
+    Table,
+    format_tables,
+)
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.project.detection import LISTED_MAX, list_service_keys
+from waggle.workqueue.project.policy_sources import read_checkout_policy
+from waggle.workqueue.project.proposals import ProposedServices
+from waggle.workqueue.settings import policy
+
+
+def propose_services(checkout: Checkout) -> tuple[ProposedServices | None, set[str | int]]:
+    """Return the missing tables, and the `list_service_keys` of all services including them.
+
+    Tables count as declared before they are committed, because a second copy would be invalid.
+    """
+    if checkout.repository.work_tree is None:
+        return None, set()
+    current = read_checkout_policy(checkout)
+    finder = ServiceFinder(Project(checkout.repository.work_tree, checkout.environ))
+    toml = format_tables(dict(_list_tables(finder, current)))
+    try:
+        proposed = policy.parse_policy(toml.encode()).policy
+    except WaggleError as error:
+        return ProposedServices(notes=(f"no services are proposed: {error.message}",)), set()
+    keys = list_service_keys(current) | list_service_keys(proposed)
+    notes = [
+        f"{item.image} in {item.file} adds the {item.extension} extension; install it for the "
+        f"{item.kind} server on this machine"
+        for item in finder.containers
+        if item.extension and item.kind in list_service_keys(proposed)
+    ]
+    notes += [
+        f"remove {port} from `ports`, because a service replaces it"
+        for port in current.ports
+        if port in keys
+    ]
+    if any(service.databases for service in proposed.services.values()):
+        notes.append("the database starts empty; set its `init` to the command that migrates it")
+    others = {
+        f"{item.image} ({item.file})": None
+        for item in finder.containers
+        if item.image and not (item.kind or item.is_built or item.is_replaced(keys))
+    }
+    if others:
+        listed = format_truncated_list(others, LISTED_MAX, 80)
+        notes.append(
+            f"waggle has no preset for {listed}. If the tests need one, write a separate compose "
+            "file for it, because yours may hold your data: see docs/how-to/test-an-application.md"
+        )
+    if finder.unread:
+        listed = format_truncated_list(finder.unread, LISTED_MAX, 160)
+        notes.append(f"these may define other servers or settings, but were not read: {listed}")
+    lines = tuple(dict.fromkeys(sanitize_line(note, 1000) for note in notes))
+    return ProposedServices(toml=toml, notes=lines), keys
+
+
+def _list_tables(finder: ServiceFinder, current: policy.WorkPolicy) -> Iterator[tuple[str, Table]]:
+    """Yield the table for the first container of each kind that `current` lacks."""
+    taken = list_service_keys(current) | set(current.services)
+    for container in finder.containers:
+        kind = container.kind
+        if kind and taken.isdisjoint((kind, container.port, USUAL_PORTS[kind])):
+            taken |= {kind, container.port if container.port >= PORT_MIN else USUAL_PORTS[kind]}
+            table = finder.build_table(container)
+            for name in current.env:  # a variable cannot be set in both places
+                table.pop(f"env.{name}", None)
+            yield f"services.{kind}", table

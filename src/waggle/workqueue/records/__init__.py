@@ -1,0 +1,7 @@
+"""The kinds of entry that the merge queue reads, with their folds and queries.
+
+branch         test results and landings of the integration branch
+targets        the branch that each task is meant for
+forge_entries  the entry kinds for issues, pull requests and their feedback
+forge          their fold and queries
+"""

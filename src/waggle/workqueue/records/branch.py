@@ -1,0 +1,451 @@
+"""What devices have recorded about the integration branch: its test results and landings.
+
+Any device can write these entries, so each reader uses only those of the devices that it trusts.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import starmap
+from typing import Annotated, ClassVar, Literal
+
+from msgspec import Meta, Struct
+
+from waggle.core.log.format.entry import (
+    Agent,
+    Body,
+    BranchName,
+    Count,
+    Entry,
+    ExitStatus,
+    Id,
+    LeaseSeconds,
+    Oid,
+)
+from waggle.core.log.view.view import (
+    Tables,
+    build_filter_sql,
+    build_upsert_sql,
+    decode_json_strings,
+    encode_json_array,
+)
+
+FAILING_MAX = 20
+OUTPUT_CHARS_MAX = 2048
+LANDED_MAX = 256
+"""The number of candidates that one entry can name."""
+QUEUE_RULES = 1
+"""The version of the rules for what may land. Version 1 added targets and final landings."""
+RECORDING_AGENT = Agent(name="waggle-branch")
+"""The author of the entries that record targets and landings."""
+TestsDigest = Annotated[str, Meta(pattern="^[0-9a-f]{16,64}\\Z")]
+TestName = Annotated[str, Meta(max_length=1024)]
+TestNames = Annotated[tuple[TestName, ...], Meta(max_length=FAILING_MAX)]
+
+
+class TreeClaim(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A device is testing a tree, so that others need not."""
+
+    KIND: ClassVar[str] = "tree.claim"
+    tree: Oid
+    tests: TestsDigest
+    lease_s: LeaseSeconds
+
+
+class TreeCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """The result of running the project's tests on a tree."""
+
+    KIND: ClassVar[str] = "tree.check"
+    TEXTS: ClassVar[tuple[str, ...]] = ("failing", "flaky", "output")
+    tree: Oid
+    tests: TestsDigest
+    """A digest of the shared test commands. Results of other commands do not apply."""
+    exit: ExitStatus
+    """0 for a pass, which includes failing only the tests that the target branch fails too."""
+    ran: Count | None = None
+    """The number of individual tests, if the runner reports it."""
+    fails: Count = 0
+    failing: TestNames = ()
+    duration_ms: Count = 0
+    flaky: TestNames = ()
+    """Tests that failed and then passed on this tree."""
+    output: Annotated[str, Meta(max_length=OUTPUT_CHARS_MAX)] = ""
+    """What the failing tests printed, for the agent that is asked to fix them."""
+    rules: Count = 0
+    """The `QUEUE_RULES` of the device's version."""
+
+
+class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """The integration branch's tests fail with this candidate and pass without it."""
+
+    KIND: ClassVar[str] = "result.breaks"
+    TEXTS: ClassVar[tuple[str, ...]] = ("failing",)
+    REFS: ClassVar[tuple[str, ...]] = ("candidate",)
+    candidate: Id
+    without: Oid
+    """The tree that passes."""
+    tree: Oid
+    """The tree that fails."""
+    failing: TestNames = ()
+    gate: Count = 1
+    """The version of the rules under which the tree was tested."""
+    onto: Oid | None = None
+    """The target's latest commit at that time that had not landed through the queue.
+
+    None if the target moved so often that the record would expire before a rebase could start.
+    """
+
+
+class ResultChosen(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A race ended with this candidate as winner. It is accepted and ranks before the others."""
+
+    KIND: ClassVar[str] = "result.chosen"
+    REFS: ClassVar[tuple[str, ...]] = ("candidate",)
+    candidate: Id
+
+
+LandingStep = Literal["started", "refused", "landed", "reoffered"]
+
+
+class LandingEntry(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A step in landing some candidates on a branch."""
+
+    STEP: ClassVar[LandingStep]
+    REFS: ClassVar[tuple[str, ...]] = ("candidates",)
+    candidates: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=LANDED_MAX)]
+    commit: Oid
+    onto: BranchName = ""
+    """Empty in the entries of earlier versions."""
+    local: bool = False
+    """Whether the branch is this device's own, and not a remote's."""
+
+
+class LandingStarted(LandingEntry, frozen=True, kw_only=True, omit_defaults=True):
+    """A device is about to move the branch to `commit`."""
+
+    KIND: ClassVar[str] = "result.landing"
+    STEP: ClassVar[LandingStep] = "started"
+
+
+class LandingRefused(LandingEntry, frozen=True, kw_only=True, omit_defaults=True):
+    """That device knows that it did not move the branch."""
+
+    KIND: ClassVar[str] = "result.not_landed"
+    STEP: ClassVar[LandingStep] = "refused"
+
+
+class ResultLanded(LandingEntry, frozen=True, kw_only=True, omit_defaults=True):
+    """The branch has had `commit`, whose history contains these candidates."""
+
+    KIND: ClassVar[str] = "result.landed"
+    STEP: ClassVar[LandingStep] = "landed"
+
+
+class ResultReoffered(LandingEntry, frozen=True, kw_only=True, omit_defaults=True):
+    """A person lets these candidates land again, because the branch lacks them at `commit`."""
+
+    KIND: ClassVar[str] = "result.reoffered"
+    STEP: ClassVar[LandingStep] = "reoffered"
+
+
+def split_candidates(candidates: Sequence[str]) -> list[tuple[str, ...]]:
+    """Split `candidates` into groups that each fit into one entry."""
+    starts = range(0, len(candidates), LANDED_MAX)
+    return [tuple(candidates[start : start + LANDED_MAX]) for start in starts]
+
+
+SCHEMA = """
+CREATE TABLE tree_claim(tree TEXT, tests TEXT, writer TEXT, at INTEGER NOT NULL,
+  ends_ms INTEGER NOT NULL, PRIMARY KEY(tree, tests, writer)) WITHOUT ROWID;
+CREATE TABLE tree_check(tree TEXT, tests TEXT, replica TEXT, exit INTEGER NOT NULL, ran INTEGER,
+  fails INTEGER NOT NULL, failing TEXT NOT NULL, duration_ms INTEGER NOT NULL, flaky TEXT NOT NULL,
+  output TEXT NOT NULL, at INTEGER NOT NULL, PRIMARY KEY(tree, tests, replica)) WITHOUT ROWID;
+CREATE INDEX tree_check_at ON tree_check(tests, at);
+CREATE INDEX tree_check_flaky ON tree_check(at) WHERE flaky <> '[]';
+CREATE TABLE result_breaks(candidate TEXT, replica TEXT, without TEXT NOT NULL, tree TEXT NOT NULL,
+  failing TEXT NOT NULL, gate INTEGER NOT NULL, onto TEXT, at INTEGER NOT NULL,
+  PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
+CREATE TABLE result_chosen(candidate TEXT, replica TEXT, at INTEGER NOT NULL,
+  PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
+CREATE TABLE landing(at INTEGER, replica TEXT, candidate TEXT, step TEXT, commit_id TEXT, onto TEXT,
+  is_local INTEGER, PRIMARY KEY(at, replica, candidate, step, commit_id, onto, is_local))
+  WITHOUT ROWID;
+CREATE INDEX landing_candidate ON landing(candidate);
+CREATE TABLE queue_rules(replica TEXT PRIMARY KEY, rules INTEGER NOT NULL, at INTEGER NOT NULL)
+  WITHOUT ROWID;
+"""
+_UPSERT_CLAIM = """INSERT INTO tree_claim VALUES(?,?,?,?,?) ON CONFLICT DO UPDATE
+  SET at = min(at, excluded.at), ends_ms = max(ends_ms, excluded.ends_ms)"""
+_UPSERT_CHECK = build_upsert_sql(
+    "tree_check",
+    "tree, tests, replica",
+    "exit, ran, fails, failing, duration_ms, flaky, output, at",
+)
+_UPSERT_BREAKS = build_upsert_sql(
+    "result_breaks", "candidate, replica", "without, tree, failing, gate, onto, at"
+)
+_UPSERT_RULES = build_upsert_sql("queue_rules", "replica", "rules, at")
+_UPSERT_CHOSEN = """INSERT INTO result_chosen VALUES(?,?,?)
+  ON CONFLICT DO UPDATE SET at = min(at, excluded.at)"""
+
+
+class BranchFold:
+    """Keeps each device's latest record of a tree or a candidate. See view/view.py."""
+
+    name = "branch"
+    version = 5
+    kinds: tuple[type[Body], ...] = (
+        TreeClaim, TreeCheck, ResultBreaks, ResultChosen,
+        LandingStarted, LandingRefused, ResultLanded, ResultReoffered,
+    )  # fmt: skip
+    schema = SCHEMA
+    digest_queries_by_table: Mapping[str, str] = {
+        "tree_claim": "SELECT * FROM tree_claim ORDER BY tree, tests, writer",
+        "tree_check": "SELECT * FROM tree_check ORDER BY tree, tests, replica",
+        "result_breaks": "SELECT * FROM result_breaks ORDER BY candidate, replica",
+        "result_chosen": "SELECT * FROM result_chosen ORDER BY candidate, replica",
+        "landing": "SELECT * FROM landing ORDER BY 1, 2, 3, 4, 5, 6, 7",
+        "queue_rules": "SELECT * FROM queue_rules ORDER BY replica",
+    }
+
+    def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
+        for entry in entries:
+            _apply_entry(tables.db, entry, entry.body)
+
+
+BRANCH_FOLD = BranchFold()
+
+
+def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
+    replica = entry.replica
+    if isinstance(body, TreeClaim):
+        ends_ms = (entry.at >> 16) + body.lease_s * 1000
+        db.execute(_UPSERT_CLAIM, (body.tree, body.tests, entry.writer, entry.at, ends_ms))
+    elif isinstance(body, TreeCheck):
+        check_columns = (
+            body.exit,
+            body.ran,
+            body.fails,
+            encode_json_array(body.failing),
+            body.duration_ms,
+            encode_json_array(body.flaky),
+            body.output,
+        )
+        db.execute(_UPSERT_CHECK, (body.tree, body.tests, replica, *check_columns, entry.at))
+        db.execute(_UPSERT_RULES, (replica, body.rules, entry.at))
+    elif isinstance(body, ResultBreaks):
+        blame_columns = (
+            body.without,
+            body.tree,
+            encode_json_array(body.failing),
+            body.gate,
+            body.onto,
+        )
+        db.execute(_UPSERT_BREAKS, (body.candidate, replica, *blame_columns, entry.at))
+    elif isinstance(body, ResultChosen):
+        db.execute(_UPSERT_CHOSEN, (body.candidate, replica, entry.at))
+    elif isinstance(body, LandingEntry):
+        step = (body.STEP, body.commit, body.onto, body.local)
+        rows = [(entry.at, replica, candidate, *step) for candidate in body.candidates]
+        db.executemany("INSERT OR IGNORE INTO landing VALUES(?,?,?,?,?,?,?)", rows)
+
+
+# --- Queries -------------------------------------------------------------------------------------
+
+
+class TreeTestResult(Struct, frozen=True):
+    """One device's test result for a tree."""
+
+    tree: str
+    replica: str
+    exit: int
+    ran: int | None
+    fails: int
+    failing: tuple[str, ...]
+    flaky: tuple[str, ...]
+    duration_ms: int
+    at: int
+
+
+def list_tree_test_results(
+    db: sqlite3.Connection,
+    tests_digest: str,
+    trusted: Iterable[str],
+    trees: Iterable[str] | None = None,
+) -> list[TreeTestResult]:
+    """Return the `trusted` devices' results of the given test commands for `trees`, or all."""
+    condition, ids = build_filter_sql("tree", trees)
+    rows = db.execute(
+        "SELECT tree, replica, exit, ran, fails, failing, flaky, duration_ms, at FROM tree_check"
+        f" WHERE +tests = ? AND replica IN (SELECT value FROM json_each(?)) AND {condition}"
+        " ORDER BY at, replica",
+        (tests_digest, encode_json_array(trusted), ids),
+    )
+    decode = decode_json_strings
+    return [
+        TreeTestResult(tree, replica, status, ran, fails, decode(failing), decode(flaky), ms, at)
+        for tree, replica, status, ran, fails, failing, flaky, ms, at in rows
+    ]
+
+
+def list_recent_trees(
+    db: sqlite3.Connection, tests_digest: str, count: int, flaky_since: int
+) -> list[str]:
+    """Return the trees of the last `count` results, and of flaky ones since `flaky_since`."""
+    rows = db.execute(
+        """SELECT tree FROM (SELECT tree FROM tree_check WHERE tests = ? ORDER BY at DESC LIMIT ?)
+        UNION ALL SELECT tree FROM tree_check WHERE flaky <> '[]' AND at >= ?""",
+        (tests_digest, count, flaky_since),
+    )
+    return [tree for (tree,) in rows]
+
+
+def read_breaking_candidates(
+    db: sqlite3.Connection, trusted: Iterable[str]
+) -> dict[str, tuple[str, ...]]:
+    """Return the candidates that break the tests on `trusted` devices, with the failing tests."""
+    rows = db.execute(
+        "SELECT candidate, failing FROM result_breaks"
+        " WHERE replica IN (SELECT value FROM json_each(?)) ORDER BY candidate, at, replica",
+        (encode_json_array(trusted),),
+    )
+    return {candidate: decode_json_strings(failing) for candidate, failing in rows}
+
+
+class Blame(Struct, frozen=True):
+    """The record that the branch's tests began to fail with a candidate."""
+
+    at: int
+    onto: str | None
+    failing: tuple[str, ...] = ()
+    output: str = ""
+    """What the failing tests printed."""
+
+
+def read_latest_blame_by_candidate(
+    db: sqlite3.Connection, gate: int, trusted: Iterable[str]
+) -> dict[str, Blame]:
+    """Return each candidate's latest blame by a `trusted` device whose rules are version `gate`."""
+    rows = db.execute(
+        "SELECT candidate, at, onto, failing, (SELECT output FROM tree_check AS run"
+        " WHERE run.tree = blame.tree AND run.replica = blame.replica ORDER BY run.at DESC)"
+        " FROM result_breaks AS blame WHERE gate = ?"
+        " AND replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
+        (gate, encode_json_array(trusted)),
+    )
+    return {
+        candidate: Blame(at, onto, decode_json_strings(failing), output or "")
+        for candidate, at, onto, failing, output in rows
+    }
+
+
+def read_race_winners(
+    db: sqlite3.Connection, trusted: Iterable[str], candidates: Iterable[str] | None = None
+) -> dict[str, int]:
+    """Return the candidates that won races on `trusted` devices, each with the time of that."""
+    condition, ids = build_filter_sql("candidate", candidates)
+    rows = db.execute(
+        "SELECT candidate, max(at) FROM result_chosen"
+        f" WHERE +replica IN (SELECT value FROM json_each(?)) AND {condition} GROUP BY candidate",
+        (encode_json_array(trusted), ids),
+    )
+    return dict(rows.fetchall())
+
+
+def read_first_choices(
+    db: sqlite3.Connection, candidates: Iterable[str], trusted: Iterable[str]
+) -> dict[str, int]:
+    """Return when a `trusted` device first chose each of `candidates` that any has chosen."""
+    rows = db.execute(
+        "SELECT candidate, min(at) FROM result_chosen"
+        " WHERE candidate IN (SELECT value FROM json_each(?))"
+        " AND +replica IN (SELECT value FROM json_each(?)) GROUP BY candidate",
+        (encode_json_array(candidates), encode_json_array(trusted)),
+    )
+    return dict(rows.fetchall())
+
+
+class LandingRecord(Struct, frozen=True, order=True, gc=False):
+    """What a `LandingEntry` says about one candidate."""
+
+    at: int
+    replica: str
+    candidate: str
+    step: LandingStep
+    commit: str
+    onto: str = ""
+    is_local: bool = False
+
+
+def read_landing_records(
+    db: sqlite3.Connection,
+    trusted: Iterable[str],
+    extra: Iterable[LandingRecord] = (),
+    candidates: Iterable[str] | None = None,
+) -> dict[str, list[LandingRecord]]:
+    """Return each candidate's landings, and its started ones without an outcome, oldest first.
+
+    The records are those of `trusted` devices, and `extra`. A new offer cancels all before it.
+    """
+    condition, ids = build_filter_sql("candidate", candidates)
+    rows = db.execute(
+        f"SELECT * FROM landing WHERE replica IN (SELECT value FROM json_each(?)) AND {condition}",
+        (encode_json_array(trusted), ids),
+    )
+    in_force: dict[str, list[LandingRecord]] = {}
+    for record in sorted([*starmap(LandingRecord, rows), *extra]):
+        kept = in_force.setdefault(record.candidate, [])
+        if record.step == "reoffered":
+            kept.clear()
+            continue
+        intent = ("started", record.replica, record.commit)
+        intents = [item for item in kept if (item.step, item.replica, item.commit) == intent]
+        if intents and record.step != "started":
+            kept.remove(intents[-1])
+        if record.step != "refused":
+            kept.append(record)
+    return in_force
+
+
+def list_candidates_landed_since(
+    db: sqlite3.Connection, trusted: Collection[str], since: int
+) -> list[str]:
+    """Return the candidates that `trusted` devices saw land after `since`, latest first."""
+    query = (
+        "SELECT candidate, replica FROM landing WHERE at > ? AND step = 'landed' ORDER BY at DESC"
+    )
+    rows = db.execute(query, (since,))
+    return list(dict.fromkeys(candidate for candidate, replica in rows if replica in trusted))
+
+
+def list_replicas_with_older_rules(db: sqlite3.Connection, since: int) -> list[str]:
+    """Return the devices whose last test of a tree, after `since`, was by an older version."""
+    query = "SELECT replica FROM queue_rules WHERE rules < ? AND at > ? ORDER BY replica"
+    return [replica for (replica,) in db.execute(query, (QUEUE_RULES, since))]
+
+
+class OpenTreeClaim(Struct, frozen=True):
+    """A worker's claim to test a tree, from its first entry to the end of its latest lease."""
+
+    tree: str
+    writer: str
+    at: int
+    ends_ms: int
+
+
+def list_open_tree_claims(
+    db: sqlite3.Connection, tests_digest: str, now_ms: int
+) -> list[OpenTreeClaim]:
+    """Return the claims on trees that are in force, oldest first.
+
+    A claim ends as soon as its device has reported the result.
+    """
+    rows = db.execute(
+        "SELECT tree, writer, at, ends_ms FROM tree_claim AS claim WHERE tests = ? AND ends_ms > ?"
+        " AND NOT EXISTS (SELECT 1 FROM tree_check AS done WHERE done.tree = claim.tree"
+        " AND done.tests = claim.tests AND claim.writer LIKE done.replica || '/%'"
+        " AND done.at > claim.at) ORDER BY at, writer, tree",
+        (tests_digest, now_ms),
+    )
+    return [OpenTreeClaim(*row) for row in rows]

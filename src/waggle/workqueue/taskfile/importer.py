@@ -1,0 +1,252 @@
+"""Imports a task file of any format, or previews the import."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Mapping, Sequence
+from itertools import chain
+
+from msgspec import Struct, field
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_count
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import tasks
+from waggle.core.state.task_entries import State
+from waggle.workqueue.taskfile import header
+from waggle.workqueue.taskfile.diff import diff_against_snapshot
+from waggle.workqueue.taskfile.document import parse_document
+from waggle.workqueue.taskfile.formats.model import ParsedTaskList, build_format_error
+from waggle.workqueue.taskfile.history import (
+    ImportedTask,
+    ImportHistory,
+    list_whole_titles,
+    read_body_values,
+    read_import_history,
+)
+from waggle.workqueue.taskfile.list_import import ListImporter
+from waggle.workqueue.taskfile.list_plan import ListPlan, plan_import, preview_plan
+from waggle.workqueue.taskfile.matching import (
+    digest_text,
+    find_known_issues,
+    find_moved_list,
+    has_same_fixed_tags,
+    match_items,
+)
+from waggle.workqueue.taskfile.queue_file import (
+    QueueFile,
+    parse_queue_file,
+    render_queue_and_save_snapshot,
+)
+from waggle.workqueue.taskfile.queue_import import (
+    QueueImporter,
+    preview_queue_edits,
+    resolve_new_terms,
+)
+from waggle.workqueue.taskfile.rows import get_task_number
+from waggle.workqueue.taskfile.snapshot import QueueSnapshot
+from waggle.workqueue.taskfile.source import Source, load_source
+from waggle.workqueue.taskfile.term_tags import TermResolver
+from waggle.workqueue.taskfile.titles import CONTINUATION_LINE
+from waggle.workqueue.taskfile.writer import LINE_ERRORS, EntryWriter, ImportOutcome
+
+
+class ImportOptions(Struct, frozen=True, kw_only=True):
+    """How to read a file and what to do with it."""
+
+    dry_run: bool = False
+    rewrite: bool = False
+    """Whether to write task numbers into a Markdown list, and keep it up to date from then on."""
+    with_optional: bool = False
+    tag: str | None = None
+    statuses: Mapping[str, State] = field(default_factory=dict)
+    is_new_list: bool = False
+    """Whether the file is known not to be a copy of one that was imported before."""
+
+
+class ImportDestination(Struct, frozen=True, kw_only=True):
+    """The repository to import into. Its store is created only once there is something to write."""
+
+    work_tree: str | None
+    has_store: bool
+    open_space: Callable[[], LocalSpace]
+    open_writer: Callable[[], EntryWriter]
+    resolve_terms: TermResolver
+
+
+def import_task_file(
+    path: str, destination: ImportDestination, options: ImportOptions
+) -> ImportOutcome:
+    """Import `path`. A file that waggle did not render is rewritten only on request."""
+    try:
+        source = load_source(path)
+        if source.is_rendered:
+            outcome = _import_rendered_file(source, destination, options)
+        else:
+            outcome = _import_foreign_file(source, destination, options)
+    except WaggleError as error:
+        if not error.message.startswith("the file "):
+            raise
+        message = path + error.message.removeprefix("the file")  # Readers do not know the path.
+        raise WaggleError(error.code, message, error.next_step) from error
+    for omissions in (outcome.refused, outcome.skipped):
+        omissions.sort(key=lambda omission: omission.line)
+    return outcome
+
+
+def _import_rendered_file(
+    source: Source, destination: ImportDestination, options: ImportOptions
+) -> ImportOutcome:
+    rendered = header.parse_rendered_file(source.text)
+    if rendered is not None and rendered.name != "queue":
+        raise build_format_error(
+            f"it is waggle's list of {rendered.name}", "Only QUEUE.md can be imported."
+        )
+    writer = None if options.dry_run else destination.open_writer()
+    existing = parse_queue_file(destination.open_space(), source.path, source.text)
+    assert existing is not None  # noqa: S101 - it has the header of a queue
+    changes = diff_against_snapshot(existing.snapshot, existing.layout)
+    changes = resolve_new_terms(changes, destination.resolve_terms)
+    if writer is None:
+        return preview_queue_edits(existing, changes)
+    outcome = QueueImporter(writer, existing, changes).apply_edits()
+    _rewrite_file(writer.space, existing, outcome)
+    return outcome
+
+
+def _rewrite_file(space: LocalSpace, existing: QueueFile, outcome: ImportOutcome) -> None:
+    """Bring the file up to date, unless it was edited in the meantime."""
+    outcome.rewritten = header.read_text_file(existing.path) == existing.text
+    outcome.was_edited = not outcome.rewritten
+    if outcome.rewritten:
+        text = render_queue_and_save_snapshot(
+            space, existing, outcome.task_by_line, outcome.refused
+        )
+        header.write_if_changed(existing.path, text)
+    else:
+        outcome.notes.append(
+            "the file changed during the import and was not rewritten: import it again"
+        )
+
+
+def _import_foreign_file(
+    source: Source, destination: ImportDestination, options: ImportOptions
+) -> ImportOutcome:
+    # Read the file before the logs, so that an unreadable file is refused quickly.
+    task_list = source.read_tasks(options.tag, ())
+    _check_options_apply(task_list, options)
+    space = destination.open_space() if destination.has_store else None
+    history = read_import_history(space) if space else ImportHistory()
+    location, origin = _locate_file(source.path, destination.work_tree)
+    name = digest_text(
+        f"{task_list.format}\n{task_list.scope}"
+        if task_list.is_export
+        else f"file\n{task_list.scope}\n{location}"
+    )
+    records: Sequence[ImportedTask] = history.sources.get(name, [])
+    titles: set[str] = set()
+    if space and not task_list.is_export and CONTINUATION_LINE.search(source.text):
+        titles = list_whole_titles(space, records or chain(*history.sources.values()))
+    if titles or (records and task_list.format == "markdown" and task_list.skipped):
+        own_titles = {record.values.title for record in records}
+        task_list = source.read_tasks(options.tag, own_titles, titles)
+    _resolve_item_terms(task_list, destination.resolve_terms)
+    if space and not (records or options.is_new_list):
+        records = _find_tasks_from_elsewhere(space, task_list, history)
+    if task_list.is_export:
+        records = [*records, *find_known_issues(task_list, records, history.sources.values())]
+    plan = plan_import(
+        task_list,
+        records,
+        origin=origin,
+        statuses=options.statuses,
+        with_optional=options.with_optional,
+        keeps_items=options.rewrite,
+    )
+    if options.rewrite:
+        _check_renumbering_is_safe(source, plan)
+    if options.dry_run:
+        return preview_plan(plan)
+    writer = destination.open_writer()
+    outcome = ListImporter(writer, plan, name, history).apply_plan()
+    if options.is_new_list:  # A retried command reports the tasks of its first attempt.
+        outcome.added = list(outcome.task_by_line.values())
+    if options.rewrite:
+        snapshot = QueueSnapshot(rows=(), numbers={})
+        layout = parse_document(source.text, titles=titles)
+        existing = QueueFile(
+            path=source.path, text=source.text, key="", snapshot=snapshot, layout=layout
+        )
+        _rewrite_file(writer.space, existing, outcome)
+    return outcome
+
+
+def _resolve_item_terms(task_list: ParsedTaskList, resolve_terms: TermResolver) -> None:
+    """Give each item its check and schema as a task stores them, or else its `problem`."""
+    for item in task_list.tasks:
+        try:
+            item.check, item.schema = resolve_terms(item.check, item.schema)
+        except LINE_ERRORS as error:
+            item.problem = item.problem or error.message
+
+
+def _locate_file(path: str, work_tree: str | None) -> tuple[str, str]:
+    """Return the path that identifies a file in every clone, and the name to show to agents."""
+    path = os.path.realpath(path)
+    relative = os.path.relpath(path, os.path.realpath(work_tree)) if work_tree else os.pardir
+    if relative.split(os.sep)[0] == os.pardir:
+        return path, os.path.basename(path)
+    return relative, relative
+
+
+def _find_tasks_from_elsewhere(
+    space: LocalSpace, task_list: ParsedTaskList, history: ImportHistory
+) -> list[ImportedTask]:
+    """Return the tasks of a file that was moved or copied, or that lost waggle's header."""
+    records = list(find_moved_list(task_list, history.sources.values()))
+    numbered = {(item.id.partition("@")[0], item.title) for item in task_list.tasks if item.id}
+    if not records and numbered and task_list.format == "markdown":
+        records = [
+            ImportedTask(task=task, values=read_body_values(task.body), last_entry=task.id)
+            for task in tasks.list_visible_tasks(space.refresh_view())
+            if (get_task_number(task), task.body.title) in numbered
+        ]
+    # Tasks that only the other file has must not be removed.
+    records = [
+        record
+        for index, record in match_items(task_list, records).items()
+        if has_same_fixed_tags(task_list.tasks[index], record)
+    ]
+    if records:
+        count = format_count(len(records), "task")
+        task_list.notes.append(f"recognized {count} from an import under another name")
+    return records
+
+
+def _check_options_apply(task_list: ParsedTaskList, options: ImportOptions) -> None:
+    if options.rewrite and task_list.format != "markdown":
+        raise WaggleError(
+            "usage",
+            f"--rewrite would damage a {task_list.format} file; nothing was changed",
+            "Import it without --rewrite. Later imports still follow its edits.",
+        )
+    if options.tag and task_list.format != "task-master":
+        raise WaggleError(
+            "usage",
+            "--tag applies only to Task Master files; nothing was changed",
+            "Import it without --tag.",
+        )
+
+
+def _check_renumbering_is_safe(source: Source, plan: ListPlan) -> None:
+    """Raise `invalid` if a refused line uses numbers that the import is about to replace."""
+    lines = source.text.split("\n")
+    for refusal in plan.outcome.refused:
+        if re.search(r"\[\s*(seq|depends)\s*:", lines[refusal.line - 1], re.IGNORECASE):
+            raise WaggleError(
+                "invalid",
+                f"cannot parse line {refusal.line} of {source.path}: {refusal.reason}; nothing was "
+                "changed",
+                "Fix that line and import again, because all lines are renumbered together.",
+            )

@@ -1,0 +1,101 @@
+"""The tags that give a question its terms: `[lead:2] [check:CMD] [schema:FILE]`. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Final, Protocol
+from urllib.parse import quote, unquote
+
+from waggle.core.state.task_entries import TaskAdd
+
+TERM_NAMES: Final = frozenset({"lead", "check", "schema"})
+HIDDEN_CHECK = "..."
+"""Replaces another device's check, which a copy of its line would make this device's own."""
+HIDDEN_CHECK_REASON = (
+    f"[check:{HIDDEN_CHECK}] stands for another device's command; write out the command to run"
+)
+TERM_TAG_START = re.compile(r"\[\s*(lead|check|schema)\s*:(?!//)", re.IGNORECASE)
+_BRACKET_OR_QUOTED = re.compile(r"""'[^']*'|"(?:\\.|[^"\\])*+"|\\.|[\[\]]""")
+"""Shell commands and JSON agree that a quoted or escaped bracket is ordinary text."""
+_NEEDS_ENCODING = re.compile(r"[`<]|!\[|\]\(|\[seq:|  ")
+"""What Markdown viewers, formatters or the reader of a whole file would interpret or change."""
+_CD_PREFIX = re.compile(r"cd (?:'[^']*'|[^\s'])+ && ")
+
+TermResolver = Callable[[str, str], tuple[str, str]]
+"""Returns a line's check and schema as a task stores them. Raises the errors of one line."""
+
+
+class TaggedTerms(Protocol):
+    """The terms that a line or an item states."""
+
+    @property
+    def attempts(self) -> int: ...
+    @property
+    def lead(self) -> int: ...
+    @property
+    def check(self) -> str: ...
+    @property
+    def schema(self) -> str: ...
+
+
+def split_term_tag(text: str) -> tuple[str, str, str] | None:
+    """Return the name and value of the term that `text` starts with, and the text after it."""
+    start = TERM_TAG_START.match(text)
+    if start is None:
+        return None
+    depth = 1
+    for token in _BRACKET_OR_QUOTED.finditer(text, start.end()):
+        depth += {"[": 1, "]": -1}.get(token[0], 0)
+        if depth == 0:
+            value = unquote(text[start.end() : token.start()].strip(), errors="replace")
+            return start[1].lower(), value, text[token.end() :]
+    return None
+
+
+def format_term_tag(name: str, value: str) -> str:
+    """Return the tag for a term, percent-encoded only if it would not be read back otherwise."""
+    tag = f"[{name}:{value}]"
+    is_plain = value.isprintable() and not _NEEDS_ENCODING.search(value)
+    # The quotes stand for those of later tags and the title, which must not close an open one.
+    if is_plain and split_term_tag(f"{tag}'\"") == (name, value, "'\""):
+        return tag
+    return f"[{name}:{quote(value, safe='')}]"
+
+
+def apply_tagged_terms(body: TaskAdd, terms: TaggedTerms) -> TaskAdd:
+    """Return the new task `body` with `terms`, whose check and schema have been resolved."""
+    if not (terms.lead or terms.schema or terms.attempts > 1):
+        return body
+    from waggle.core.state.question_terms import apply_terms  # slow to load
+
+    return apply_terms(
+        body,
+        lead=terms.lead,
+        attempts=terms.attempts,
+        schema=terms.schema,
+        check=terms.check or None,
+    )
+
+
+def is_same_check(tagged: str, stored: str) -> bool:
+    """Return whether a line's check is its task's, whichever directory each was imported from."""
+    if tagged == HIDDEN_CHECK:
+        return bool(stored)
+    return _strip_cd(tagged) == stored or tagged in {stored, _strip_cd(stored)}
+
+
+def _strip_cd(command: str) -> str:
+    prefix = _CD_PREFIX.match(command)
+    return command[prefix.end() :] if prefix else command
+
+
+def describe_misplaced_term(number: int, title: str) -> str:
+    """Return a note if the title of the question on line `number` has a term, or else ""."""
+    match = TERM_TAG_START.search(title)
+    if match is None:
+        return ""
+    return (
+        f"line {number}: [{match[1].lower()}:...] is part of the title and has no effect; "
+        "tags come before the title"
+    )

@@ -1,0 +1,160 @@
+"""The host probe passes correct git hosts and identifies the faults of incorrect ones."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from tests.conftest import git
+from tests.support.ledger.ledger_hosts import Device, create_hub
+
+from waggle.core.ledger import factory
+from waggle.core.ledger.linearizability import KeyAccess, find_violations
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.doctor import DoctorReport, doctor
+from waggle.interfaces.system import create_runtime
+
+SECONDS = 3
+TIMEOUT_S = 60
+FAILURE_SEVERITIES = {"error", "warning"}
+FAULTY_HOSTS = {
+    "both succeeded": """
+case "$2" in git-receive-pack*)
+    copy=$(mktemp -d "$hub-XXXXXX"); cp -r "$hub/." "$copy"; sleep 0.3
+    git receive-pack "$copy"
+    git -C "$hub" fetch -q --prune "$copy" "+refs/*:refs/*" >&2; rm -rf "$copy" ;;
+*) git upload-pack "$hub" ;;
+esac""",
+    "were stale": """
+late="$hub-late"; [ -d "$late" ] || git init -q --bare "$late"
+case "$2" in git-receive-pack*)
+    git receive-pack "$hub"
+    exec >/dev/null 2>&1 </dev/null
+    (sleep 1; git -C "$late" fetch -q --prune "$hub" "+refs/*:refs/*") & ;;
+*) git upload-pack "$late" ;;
+esac""",
+    "disappeared": """
+case "$2" in git-receive-pack*)
+    git receive-pack "$hub"
+    git -C "$hub" for-each-ref --format="delete %(refname)" | git -C "$hub" update-ref --stdin ;;
+*) git upload-pack "$hub" ;;
+esac""",
+}
+"""Faulty ssh hosts, keyed by the text that the probe reports for them.
+
+One has no lock, one serves a copy that is a second behind, and one loses refs.
+"""
+LOSES_ANSWERS = '[ "$1" != committed ] || [ $(($$ % 3)) -gt 0 ] || kill -9 $PPID'
+RATE_LIMIT_HOOK = """
+[ "$(git for-each-ref refs/waggle-trial | wc -l)" -lt 2 ] && exit
+echo "rate limit exceeded; try again in 2 seconds"
+exit 1"""
+
+
+def run_probe(device: Device, report_progress: Callable[[str], None] = print) -> DoctorReport:
+    call = Context(
+        cwd=str(device.directory),
+        environ=os.environ,
+        runtime=create_runtime(),
+        on_event=lambda event: report_progress(event.message or ""),
+    )
+    try:
+        return doctor(call, remote=("origin",), minutes=SECONDS / 60)
+    finally:
+        call.close()
+
+
+def format_diagnoses(report: DoctorReport) -> str:
+    return "\n".join(f"{item.severity}: {item.what}" for item in report.diagnoses)
+
+
+def list_scratch_refs(hub_path: Path) -> str:
+    return git(hub_path, "for-each-ref", "refs/waggle-trial")
+
+
+def test_correct_host_passes(tmpfs_path: Path) -> None:
+    hub_path = create_hub(tmpfs_path / "hub.git")
+    device, progress = Device(tmpfs_path / "one", str(hub_path)), list[str]()
+    report = run_probe(device, progress.append)
+    assert report.healthy, format_diagnoses(report)
+    assert "no ref disappeared, no read was stale" in format_diagnoses(report)
+    assert "races" in progress[-1]
+    assert not list_scratch_refs(hub_path)
+    path = Path(report.diagnoses[-1].what.split("recorded in ")[1].rpartition(", ")[0])
+    history = [KeyAccess(**json.loads(row)) for row in path.read_text().splitlines()]
+    assert {item.does for item in history} == {"read", "write"}
+    assert find_violations(history) == []
+
+
+def test_lost_responses_are_not_faults(tmpfs_path: Path) -> None:
+    hub_path = create_hub(tmpfs_path / "hub.git", reference_transaction=LOSES_ANSWERS)
+    report = run_probe(Device(tmpfs_path / "one", str(hub_path)))
+    assert "both succeeded" not in format_diagnoses(report)
+    assert "disappeared " not in format_diagnoses(report)
+
+
+def create_device_with_faulty_host(directory: Path, fault: str) -> Device:
+    """Return a device whose remote has the given fault."""
+    hub_path = create_hub(directory / "hub.git")
+    device = Device(directory / "one", f"ssh://host{hub_path}")
+    script = f"#!/bin/sh\nhub='{hub_path}'\n{FAULTY_HOSTS[fault]}\n"
+    (device.directory / ".git" / "ssh").write_text(script, encoding="utf-8")
+    return device
+
+
+def test_ledger_waits_for_a_host_that_serves_stale_refs(tmpfs_path: Path) -> None:
+    device = create_device_with_faulty_host(tmpfs_path, "were stale")
+    ledger = factory.init_ledger(device.space)
+    for number in range(3):
+        ledger.put("lock/x", b"%d" % number, b"%d" % (number - 1) if number else None)
+        assert ledger.fetch_values("") == {"lock/x": b"%d" % number}
+    device.space.close()
+
+
+@pytest.mark.parametrize("fault", FAULTY_HOSTS)
+def test_faulty_host_is_detected(fault: str, tmpfs_path: Path) -> None:
+    report = run_probe(create_device_with_faulty_host(tmpfs_path, fault))
+    assert report.healthy == (fault == "were stale"), format_diagnoses(
+        report
+    )  # a ledger waits for stale refs
+    errors = [
+        item.what
+        for item in report.diagnoses
+        if item.code == "trial" and item.severity in FAILURE_SEVERITIES
+    ]
+    assert fault in errors[-1], format_diagnoses(report)
+    assert len(errors) == 1 or fault == "disappeared", (
+        errors
+    )  # if the ref vanishes, both writers can succeed
+
+
+def test_rate_limit_is_honored_and_reported_as_inconclusive(tmpfs_path: Path) -> None:
+    hub_path = create_hub(tmpfs_path / "hub.git", pre_receive=RATE_LIMIT_HOOK)
+    report = run_probe(Device(tmpfs_path / "one", str(hub_path)))
+    assert re.search(r"\b1 requests? (was|were) rate-limited", format_diagnoses(report))
+    assert "too few samples" in format_diagnoses(report)
+    assert "could not be deleted from the remote" in format_diagnoses(report)
+
+
+def test_next_doctor_deletes_the_refs_of_a_killed_probe(tmpfs_path: Path) -> None:
+    hub_path = create_hub(tmpfs_path / "hub.git")
+    device = Device(tmpfs_path / "one", str(hub_path))
+    argv = [sys.executable, "-m", "waggle", "doctor", "--remote", "origin", "--minutes", "9"]
+    with subprocess.Popen(argv, cwd=device.directory, stdout=subprocess.PIPE) as probe:
+        deadline = time.monotonic() + TIMEOUT_S
+        while not list_scratch_refs(hub_path):
+            assert time.monotonic() < deadline
+            assert probe.poll() is None
+        probe.kill()
+    assert list_scratch_refs(hub_path)
+    call = Context(cwd=str(device.directory), environ=os.environ, runtime=create_runtime())
+    doctor(call)
+    call.close()
+    assert not list_scratch_refs(hub_path)

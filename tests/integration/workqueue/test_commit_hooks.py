@@ -1,0 +1,166 @@
+"""The user's commit hooks decide on a change as they would in `git commit`, but in the sandbox."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+from tests.support.sandbox.host import Host
+
+from waggle.base.git.locate import find_repository
+from waggle.isolation.sandbox import backend
+from waggle.isolation.sandbox.policy import SandboxPolicy
+from waggle.testrunner.runs import runner
+from waggle.workqueue.landing import commit_hooks
+from waggle.workqueue.landing.commit_hooks import (
+    HookOutcome,
+    build_commit_hook_prompt_hint,
+    run_commit_hooks,
+)
+from waggle.workqueue.landing.landing import rewrite_with_hooks_and_signing
+
+TRAILER = f"Waggle-Result: {'a' * 64}\n"
+MESSAGE = f"feat: add b\n\n{TRAILER}"
+CHECK_WHITESPACE = "git diff --cached --check"
+
+
+class Project(Host):
+    """A repository with hooks, on which changes are tried."""
+
+    sandboxed = True
+
+    def add_hook(self, path: str | Path, script: str) -> None:
+        self.write({str(path): f"#!/bin/sh\n{script}\n"})
+        (self.repo_root / path).chmod(0o755)
+
+    def try_change(self, files: dict[str, str | None], message: str = MESSAGE) -> HookOutcome:
+        self.write({path: text for path, text in files.items() if text is not None})
+        for path in (path for path, text in files.items() if text is None):
+            (self.repo_root / path).unlink()
+        self.git("add", "--", *files)
+        commit = self.git("commit-tree", self.git("write-tree"), "-p", self.base, "-m", "change")
+        self.git("reset", "-q", "--hard")
+        repository = find_repository(str(self.repo_root), {})
+        self.runs_dir.mkdir(parents=True, exist_ok=True)
+        sandbox = backend.select_sandbox(
+            repository,
+            str(self.runs_dir),
+            SandboxPolicy(),
+            self.env,
+            choice="auto" if self.sandboxed else "none",
+        )
+        test_env = runner.TestEnvironment(repository=repository, sandbox=sandbox, environ=self.env)
+        directory, log = str(self.runs_dir / "hooks"), str(self.directory / "hooks.log")
+        return asyncio.run(run_commit_hooks(test_env, self.base, commit, message, directory, log))
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Project:
+    return Project(tmp_path, as_root=True)
+
+
+def test_nothing_runs_without_hooks(project: Project) -> None:
+    assert project.try_change({"b.txt": "b \n"}) == HookOutcome(message=MESSAGE)
+    assert not (project.directory / "hooks.log").exists()
+    assert build_commit_hook_prompt_hint(find_repository(str(project.repo_root), {})) == ""
+
+
+@pytest.mark.parametrize("sandboxed", [True, False])
+@pytest.mark.parametrize("place", ["default", "tracked", "untracked", "outside", "linked"])
+def test_hooks_see_the_staged_change_and_the_change_cannot_replace_them(
+    project: Project, place: str, *, sandboxed: bool
+) -> None:
+    project.sandboxed = sandboxed
+    directory = {"default": ".git/hooks", "outside": str(project.home / "hooks")}.get(place, "ci")
+    project.add_hook(f"{directory}/pre-commit", CHECK_WHITESPACE)
+    if place in {"tracked", "linked"}:
+        project.commit({})
+    if place == "linked":
+        (project.repo_root / ".git/hooks/pre-commit").symlink_to("../../ci/pre-commit")
+    elif place != "default":
+        project.git("config", "core.hooksPath", directory)
+    assert project.try_change({"b.txt": "b\n"}) == HookOutcome(message=MESSAGE)
+    disarmed = {} if place == "untracked" else {"ci/pre-commit": "#!/bin/sh\n"}
+    rejection = project.try_change({"b.txt": "b \n", **disarmed}).rejection
+    assert "pre-commit hook refused" in rejection
+    assert "b.txt:1: trailing whitespace" in rejection
+
+
+def test_message_hooks_see_the_signoff_and_edit_the_message_once(project: Project) -> None:
+    project.git("config", "format.signOff", "true")
+    project.add_hook(".git/hooks/prepare-commit-msg", 'sed -i "1s/$/ [$2]/" "$1"')
+    project.add_hook(
+        ".git/hooks/commit-msg",
+        'grep -q "^Signed-off-by: Test <" "$1" && grep -q ^feat "$1" && echo "Id: 1" >>"$1"',
+    )
+    edited = f"feat: add b [message]\n\nId: 1\n{TRAILER}"
+    assert project.try_change({"b.txt": "b\n"}) == HookOutcome(message=edited)
+    assert project.try_change({"b.txt": "b\n"}, edited) == HookOutcome(message=edited)
+    assert "commit-msg hook refused" in project.try_change({"b.txt": "b\n"}, "add b\n").rejection
+    assert "commit-msg" in build_commit_hook_prompt_hint(
+        find_repository(str(project.repo_root), {})
+    )
+    project.add_hook(".git/hooks/commit-msg", "exit 1")
+    assert project.try_change({"b.txt": "b\n"}).rejection
+
+
+@pytest.mark.parametrize("then", ["true", "git add b.txt", "exit 1"])
+def test_a_formatter_that_rewrites_files_rejects_with_the_diff(project: Project, then: str) -> None:
+    project.add_hook(".git/hooks/pre-commit", f"echo good > b.txt; {then}")
+    rejection = project.try_change({"b.txt": "ugly\n"}).rejection
+    assert "rewrote files" in rejection
+    assert "-ugly\n  +good" in rejection
+
+
+def test_a_missing_tool_is_not_the_candidates_fault_unless_it_removed_it(project: Project) -> None:
+    project.add_hook("lint.sh", "no-such-linter")
+    project.commit({})
+    project.add_hook(".git/hooks/pre-commit", "./lint.sh")
+    outcome = project.try_change({"b.txt": "b\n"})
+    assert not outcome.rejection
+    assert "no-such-linter" in outcome.blocker
+    assert "PATH" in outcome.next_step
+    assert "lint.sh" in project.try_change({"lint.sh": None}).rejection
+
+
+def test_a_hook_that_hangs_is_stopped(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(commit_hooks, "HOOKS_TIMEOUT_S", 0.5)
+    project.add_hook(".git/hooks/pre-commit", "sleep 600")
+    assert "did not finish" in project.try_change({"b.txt": "b\n"}).rejection
+
+
+@pytest.mark.parametrize(
+    ("output", "is_blocker"),
+    [
+        ("Executable `ruff` not found", True),
+        ("An unexpected error has occurred: CalledProcessError: command: (git, fetch)", True),
+        ("✖ eslint failed without output (ENOENT).", True),
+        ("/usr/bin/python3: No module named pre_commit", True),
+        ("+sh: 1: quoted-from-the-change: not found", False),
+        ("app.py:1: error: module not found", False),
+        ("ModuleNotFoundError: No module named app", False),
+    ],
+)
+def test_hook_managers_report_missing_tools_with_status_1(
+    project: Project, output: str, *, is_blocker: bool
+) -> None:
+    project.add_hook(".git/hooks/pre-commit", f"echo '{output}'; exit 1")
+    outcome = project.try_change({"b.txt": "b\n"})
+    assert (bool(outcome.blocker), bool(outcome.rejection)) == (is_blocker, not is_blocker)
+
+
+def test_signing_off_a_merge_keeps_both_parents(project: Project) -> None:
+    tree = f"{project.base}^{{tree}}"
+    parents = [project.git("commit-tree", tree, "-p", project.base, "-m", name) for name in "ab"]
+    merge = project.git("commit-tree", tree, "-p", parents[0], "-p", parents[1], "-m", MESSAGE)
+    project.git("config", "format.signoff", "true")
+    repository, directory = find_repository(str(project.repo_root), {}), str(project.directory)
+    sandbox = backend.select_sandbox(
+        repository, directory, SandboxPolicy(), project.env, choice="none"
+    )
+    test_env = runner.TestEnvironment(repository=repository, sandbox=sandbox, environ=project.env)
+    rewrite = rewrite_with_hooks_and_signing(test_env, parents[0], merge, project.env, directory)
+    signed = asyncio.run(rewrite)
+    assert project.git("log", "-1", "--format=%P", signed).split() == parents
+    assert "Signed-off-by" in project.git("log", "-1", signed)

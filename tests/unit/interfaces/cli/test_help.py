@@ -1,0 +1,128 @@
+"""`waggle --help`, `waggle help` and the help of each command."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from click.shell_completion import ShellComplete
+
+from waggle.base.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
+from waggle.interfaces.cli import click_app
+from waggle.interfaces.cli.help_topics import (
+    GROUP_SUMMARIES,
+    TOPIC_NAMES,
+    TOPICS,
+    get_command_summary,
+)
+from waggle.interfaces.cli.main import run_command_line
+from waggle.interfaces.commands.operation import COMMAND_NAMES, load_command
+
+Capture = pytest.CaptureFixture[str]
+ALL_NAMES = sorted({*COMMAND_NAMES, *(name.split()[0] for name in COMMAND_NAMES), "help"})
+
+
+def get_output(capsys: Capture, *argv: str) -> str:
+    assert run_command_line(argv) == 0
+    return capsys.readouterr().out
+
+
+def list_rows(text: str) -> list[str]:
+    """Return the first column of the command tables in `text`."""
+    return re.findall(r"^  ([a-z]+(?: [a-z]+)?)  ", text, re.MULTILINE)
+
+
+def complete(*arguments: str) -> list[str]:
+    completer = ShellComplete(click_app.build_root_group(), {}, "waggle", "_WAGGLE_COMPLETE")
+    return [item.value for item in completer.get_completions([*arguments[:-1]], arguments[-1])]
+
+
+def test_root_help_shows_the_main_commands_and_the_topics(capsys: Capture) -> None:
+    shown = get_output(capsys, "--help")
+    assert list_rows(shown) == [
+        "race", "work", "task", "status", "choose", "diff", "vote", "web", "apply", "land", "sync",
+        "once", "demo", "init", "doctor",
+    ]  # fmt: skip
+    assert " ".join(shown.split()).endswith(
+        "More: waggle help review | queue | forges | sync | agents | effects | maintenance | all | "
+        "exit-codes"
+    )
+    assert get_output(capsys, "-h") == get_output(capsys, "help") == get_output(capsys) == shown
+
+
+def test_every_command_is_in_exactly_one_topic() -> None:
+    assert sorted(name for topic in TOPICS.values() for name in topic.commands) == ALL_NAMES
+    assert GROUP_SUMMARIES.keys() == {*ALL_NAMES} - {*COMMAND_NAMES}
+
+
+@pytest.mark.parametrize("name", TOPICS)
+def test_topic_lists_its_commands(name: str, capsys: Capture) -> None:
+    assert list_rows(get_output(capsys, "help", name)) == list(TOPICS[name].commands)
+
+
+def test_help_all_lists_every_command(capsys: Capture) -> None:
+    assert sorted(list_rows(get_output(capsys, "help", "all"))) == ALL_NAMES
+
+
+def test_exit_codes_topic_lists_every_status(capsys: Capture) -> None:
+    shown = get_output(capsys, "help", "exit-codes")
+    for status in (0, *OUTCOME_DESCRIPTIONS):
+        assert f"\n  {status} " in shown
+    for code, kind in ERROR_KINDS.items():
+        assert re.search(rf"\n  {kind.status} +{code}: ", shown)
+
+
+@pytest.mark.parametrize("name", ALL_NAMES)
+def test_all_ways_to_ask_for_help_agree(name: str, capsys: Capture) -> None:
+    shown = get_output(capsys, *name.split(), "--help")
+    assert shown.startswith(f"Usage: waggle {name} ")
+    assert f"\n\n  {get_command_summary(name)}.\n\n" in shown, "the summary fits on one line"
+    assert get_output(capsys, *name.split(), "-h") == shown
+    if name not in TOPICS:
+        assert get_output(capsys, "help", *name.split()) == shown
+
+
+def test_command_help_has_details_and_arguments(capsys: Capture) -> None:
+    shown = " ".join(get_output(capsys, "help", "vote").split())
+    assert load_command("vote").help_paragraphs[1] in shown
+    assert "Arguments: CANDIDATE " in shown
+
+
+def test_group_help_lists_its_subcommands(capsys: Capture) -> None:
+    assert {"add", "list", "take"} <= {*list_rows(get_output(capsys, "task", "--help"))}
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("vote", ["--key", "--model", "--vendor", "--as", "--space"]),
+        ("choose", ["--after", "--wait", "--token", "--as", "--space"]),
+        ("lock", ["--as", "--space"]),  # Its --wait is its own option.
+    ],
+)
+def test_scripting_options_are_listed_separately(
+    name: str, expected: list[str], capsys: Capture
+) -> None:
+    scripting = get_output(capsys, name, "-h").partition("\nScripting options:\n")[2]
+    assert re.findall(r"^  (--[a-z]+)", scripting, re.MULTILINE) == expected
+
+
+@pytest.mark.parametrize("subject", [["revew"], ["task", "dance"], ["vote", "up"], ["all", "x"]])
+def test_unknown_topic_is_a_usage_error(subject: list[str], capsys: Capture) -> None:
+    assert run_command_line(["help", *subject]) == 2
+    out, err = capsys.readouterr()
+    assert not out
+    assert f"no help topic or command named {' '.join(subject)!r}" in err
+    assert "`waggle help all`" in err
+    if subject == ["revew"]:
+        assert "Did you mean `waggle help review`?" in err
+
+
+def test_completion_offers_every_command_topic_and_alias() -> None:
+    assert {*complete("")} == {name.split()[0] for name in ALL_NAMES}
+    assert {*TOPIC_NAMES, "race", "task"} <= {*complete("help", "")}
+    assert complete("help", "task", "re") == ["ready", "release", "remove"]
+    assert {*complete("work", "--no-")} >= {"--no-sandbox", "--no-box"}
+    assert complete("race", "--hidden") == ["--hidden-test", "--hidden-test-dir"]
+    assert complete("race", "--exam") == ["--exam", "--exam-files"]
+    assert "--verbose" in complete("--ver")

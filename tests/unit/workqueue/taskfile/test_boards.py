@@ -1,0 +1,80 @@
+"""A board with sections such as Ready and Blocked yields only its ready work as ready."""
+
+from __future__ import annotations
+
+import pytest
+from tests.unit.workqueue.taskfile.test_importer import Device
+
+from waggle.core.state.task_lists import list_ready_tasks
+
+
+@pytest.fixture
+def device(world):
+    return Device(world, "one")
+
+
+def list_ready(device):
+    return sorted(task.body.title for task in list_ready_tasks(device.space.refresh_view(), 0, -1))
+
+
+@pytest.mark.parametrize("rewrite", [False, True])
+@pytest.mark.parametrize(
+    "heading",
+    ["## 🔵 Blocked", "## Blocked on legal", "## Waiting / external", "**Parked**", "## On hold"],
+)
+def test_a_blocked_item_and_its_dependents_are_not_ready(device, heading, rewrite):
+    text = f"## Ready\n- [ ] a\n- [ ] [depends:7] b\n\n{heading}\n\n- [ ] [seq:7] c\n"
+    device.import_text(text, rewrite=rewrite)
+    assert device.count_changes((device.root / "TODO.md").read_text()) == (0, 0, 0)
+    assert list_ready(device) == ["a"]
+
+
+def test_only_an_unfinished_dependency_keeps_a_blocked_item_open(device):
+    items = "".join(f"- [ ] [depends:{number}] after {number}\n" for number in (1, 2, 9))
+    device.import_text(f"- [ ] [seq:1] a\n- [x] [seq:2] b\n## Blocked\n{items}")
+    assert device.list_tasks()[1:4] == ["after 1: open", "after 2: dropped", "after 9: dropped"]
+
+
+@pytest.mark.parametrize("rewrite", [False, True])
+def test_moving_an_item_below_blocked_takes_it_out_of_the_queue(device, rewrite):
+    device.import_text("## Ready\n- [ ] a\n\n## Later\n- [ ] b\n", rewrite=rewrite)
+    device.import_text((device.root / "TODO.md").read_text().replace("Later", "Blocked"))
+    assert list_ready(device) == ["a"]
+
+
+@pytest.mark.parametrize("rewrite", [False, True])
+@pytest.mark.parametrize("item", ["[ ] *(none)*", "_Nothing yet._", "N/A", "(Add tasks here)", "—"])
+def test_a_placeholder_is_reported_and_never_becomes_a_task(device, item, rewrite):
+    result = device.import_text(f"## Ready\n- (a) or (b)\n## Doing\n- {item}\n", rewrite=rewrite)
+    assert "it is a placeholder" in [part.reason for part in result.skipped]
+    assert device.count_changes((device.root / "TODO.md").read_text()) == (0, 0, 0)
+    assert [item for item in list_ready(device) if item != "(a) or (b)"] == []
+
+
+def test_bullets_that_explain_a_board_are_not_tasks(device):
+    device.import_text("# Queue\n- take the top item\n## Ready (pick one)\n- a\n")
+    assert list_ready(device) == ["a"]
+    device.import_text("## Blocked\n- [ ] b\n## Ideas\n- only a thought\n", "b.md")
+    assert list_ready(device) == ["a"]
+
+
+def test_tables_are_read_with_their_statuses_headings_and_dependencies(device):
+    text = (
+        "| # | Task | Status | Depends on | Notes |\n|-|-|-|-|-|\n"
+        "| 1 | a | ✅ Done (May) | — | |\n| 2 | b | todo | 1 | use x \\| y |\n"
+        "| 3 | c | todo | 2 | |\n| 4 | d | blocked | | |\n| 5 | e | QA | | |\n\n"
+        "## Ready\n| Task |\n|-|\n| f |\n| (none) |\n\n## Blocked\n| Task |\n|-|\n| g |\n"
+    )
+    result = device.import_text(text)
+    assert list_ready(device) == ["b", "f"]
+    assert [part.line for part in result.not_read] == [7]
+    assert "Notes:\nuse x | y" in device.context.resolve_task(result.added[1]).prompt
+    assert device.import_text(text).added == []
+
+
+@pytest.mark.parametrize("item", ["- [ ] a", "- [ ] T001 a\n- [ ] T002 b"])
+def test_every_unread_block_is_reported(device, item):
+    text = f"| Day | Cost |\n|-|-|\n\n> - quoted\n\n```\n- code\n```\n\n---\n\nprose\n\n{item}\n"
+    result = device.import_text(text)
+    assert [part.line for part in result.skipped] == [1, 4, 6]
+    assert result.notes == ["ignored 1 line of text without bullets"]
