@@ -24,6 +24,7 @@ from tests.support.fast_tier import PROCESSES_PER_TEST_MAX, is_in_fast_tier, lim
 from tests.support.git.memory import MemoryRepo
 from tests.support.soak import IS_SOAK
 
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.locate import Repository, find_repository
 from waggle.base.git.repo import Repo
 from waggle.base.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
@@ -33,7 +34,6 @@ from waggle.core.log.format.segment import (
     ENTRIES_FILE,
     SegmentStatement,
     add_commit_signature,
-    encode_commit,
     format_commit_identity,
     format_segment_message,
 )
@@ -44,7 +44,7 @@ from waggle.core.log.space import Draft, LocalSpace, Runtime
 from waggle.core.log.storage.commit import format_log_ref
 from waggle.core.log.store_creation import initialize_store
 from waggle.core.state.tasks import TaskAdd
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 if TYPE_CHECKING:
     from waggle.base.git.libgit2 import Objects
@@ -200,7 +200,7 @@ class World:
     def open_space(self, location: Repository | str = "one", name: str = "main") -> LocalSpace:
         """Open a space, creating a new store if `location` is a name."""
         repository = self.create_store(location) if isinstance(location, str) else location
-        space = LocalSpace(repository, name, FOLDS, self.runtime)
+        space = LocalSpace(repository, name, REGISTRY, self.runtime)
         self._open_spaces.append(space)
         return space
 

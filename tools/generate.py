@@ -13,7 +13,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 GENERATORS = {
     "src/waggle/interfaces/commands/registry.py": "registries:generate_command_registry",
-    "src/waggle/interfaces/registry.py": "registries:generate_fold_registry",
+    "src/waggle/interfaces/declarations.py": "registries:generate_declarations",
+    "src/waggle/interfaces/fold_schemas.json": "registries:generate_fold_schemas",
     "src/waggle/shapes.py": "shapes_module:generate_shapes_module",
     "src/waggle/interfaces/mcp/schema_cache.json": "mcp_schema:generate_schema_cache",
     "src/waggle/interfaces/api/methods.pyi": "methods_stub:generate_methods_stub",

@@ -10,6 +10,7 @@ import pygit2
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from bench.speed.fixtures import run_git
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
 from waggle.core.log.format import segment
 from waggle.core.log.format.entry import get_body_fields
@@ -58,7 +59,7 @@ class _LogWriter:
             hash=self._last_id,
         )
         content = b"".join(line + b"\n" for _, line in pending)
-        unsigned = segment.encode_commit(
+        unsigned = encode_commit(
             tree=_write_tree(self._repository, segment.ENTRIES_FILE, content),
             parents=[*filter(None, [self.tip]), *attached],
             author=segment.format_commit_identity(self.replica, self._now_ms // 1000),
@@ -88,11 +89,11 @@ def write_retired_workers(
         certificate = certify_replica(key, SPACE, log.replica)
         log.append(certificate.KIND, _WORKER, **get_body_fields(certificate))
         tree = _write_tree(repository, "counter.txt", b"%d\n" % (number + 1))
-        data = segment.encode_commit(tree=tree, parents=[main], author=author, text="candidate\n")
+        data = encode_commit(tree=tree, parents=[main], author=author, text="candidate\n")
         commit = str(repository.write(pygit2.GIT_OBJECT_COMMIT, data))
         candidate = _write_attempt(log, task, base=main, commit=commit, tree=tree)
         text = f"task {number}\n\nWaggle-Agent: sh\nWaggle-Result: {candidate}\n"
-        data = segment.encode_commit(tree=tree, parents=[main], author=author, text=text)
+        data = encode_commit(tree=tree, parents=[main], author=author, text=text)
         main = str(repository.write(pygit2.GIT_OBJECT_COMMIT, data))
         commands.append(f"create {format_log_ref(SPACE, log.replica)} {log.tip}\n")
     pygit2.settings.enable_fsync_gitdir(True)  # noqa: FBT003

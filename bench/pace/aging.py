@@ -16,7 +16,7 @@ from waggle.base.git.locate import find_repository
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.interfaces import system
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 BATCH_TASKS = 500
 Row = dict[str, Any]
@@ -73,7 +73,7 @@ def main() -> None:
     count = int(sys.argv[1])
     rows = _read_task_entries()
     repository = find_repository(".", os.environ)
-    with LocalSpace(repository, "main", FOLDS, system.create_runtime()) as space:
+    with LocalSpace(repository, "main", REGISTRY, system.create_runtime()) as space:
         for done in range(0, count, BATCH_TASKS):
             _land(_copy_task(space, rows, min(BATCH_TASKS, count - done)))
 

@@ -16,7 +16,7 @@ from waggle.base.git.locate import find_repository
 from waggle.core.files.merged_text import read_blob_text
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.file_saves import list_file_saves
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import create_runtime
 
 FILE = "MEMORY.md"
@@ -95,7 +95,7 @@ class Devices:
         """Describe the save that added or removed each line. Empty if no save contained it."""
         histories = dict.fromkeys(marks, "")
         with LocalSpace(
-            find_repository(str(self.clones[0]), {}), "main", FOLDS, create_runtime()
+            find_repository(str(self.clones[0]), {}), "main", REGISTRY, create_runtime()
         ) as space:
             for save in list_file_saves(space.refresh_view(), FILE):
                 base_text, saved_text = (

@@ -20,7 +20,7 @@ from waggle.core.state.tasks import TaskAdd
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.votes import Vote
 from waggle.interfaces import system
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 ANN = Agent(name="ann")
 _GIT_IDENTITY = {"NAME": "Bench", "EMAIL": "bench@waggle.invalid"}
@@ -60,7 +60,7 @@ def open_space(directory: Path, runtime: Runtime | None = None) -> LocalSpace:
     return LocalSpace(
         find_repository(str(directory), os.environ),
         "main",
-        FOLDS,
+        REGISTRY,
         runtime or system.create_runtime(),
     )
 

@@ -21,6 +21,7 @@ NEW_NAMES = {
     "agents.runs.chosen_answers": "core.winners.chosen_answers",
     "agents.runs.chosen_digests": "core.winners.chosen_digests",
     "agents.runs.prompts": "core.state.prompts",
+    "agents.runs.steps": "core.winners.steps",
     "agents.runs.text_versions": "core.winners.text_versions",
     "api": "interfaces.api",
     "audit": "core.log.audit",
@@ -79,6 +80,7 @@ NEW_NAMES = {
     "view": "core.log.view",
     "web": "interfaces.web",
     "workqueue.scheduling.leaderboard": "core.winners.leaderboard",
+    "workqueue.workers.auto_archive": "core.sync.auto_archive",
     "worktree": "isolation.worktree",
 }
 """Relative to `waggle`. A package's line covers those of its modules that have no line."""

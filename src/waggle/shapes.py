@@ -43,9 +43,11 @@ from waggle.core.sync.first_push import First, FirstPush
 from waggle.core.sync.git_sync import Exchanged, Report
 from waggle.core.sync.heartbeats import Carried, HeartbeatsExchanged
 from waggle.core.sync.replication_status import Part
+from waggle.core.sync.upkeep import LargeContent
 from waggle.core.votes.briefings import Briefing, ChangeReview
 from waggle.core.votes.candidate_entries import AttachedCommits, Brought, Candidate
 from waggle.core.votes.checks import Check
+from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.comparisons import Comparison
 from waggle.core.votes.findings import RankingFinding, RivalFailure
 from waggle.core.votes.question_records import BallotRequest, JudgeAnnouncement
@@ -215,7 +217,6 @@ from waggle.isolation.clients.output.transcript_render import Passage
 from waggle.isolation.onboarding.installer import Change
 from waggle.isolation.sandbox.base import RejectedBackend
 from waggle.isolation.worktree.diff import Obeyed, SensitiveFile
-from waggle.isolation.worktree.lfs_upload import LargeContent
 from waggle.testrunner.comparison.cross_tests import BroughtTest, DistinguishingTest
 from waggle.workqueue.decisions.answers import AnswerConsequences
 from waggle.workqueue.decisions.review_diffs import ReviewDiff
@@ -225,7 +226,6 @@ from waggle.workqueue.records.branch import (
     LandingRefused,
     LandingStarted,
     ResultBreaks,
-    ResultChosen,
     ResultLanded,
     ResultReoffered,
     TreeCheck,

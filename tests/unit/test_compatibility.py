@@ -18,7 +18,7 @@ from waggle.interfaces import system
 from waggle.interfaces.cli.main import main
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.mcp.dispatch import Dispatcher
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 ENTRY_DEFAULTS = Path(__file__).parents[1] / "entry_defaults.txt"
 """The kind, name and default of every entry field that has a default."""
@@ -58,7 +58,7 @@ def test_entry_field_defaults_never_change() -> None:
     """Entries omit default values, so changing a default would change the meaning of old logs."""
     current = {
         f"{kind.KIND} {field.encode_name} {field.default!r}"
-        for kind in {*DECISION_KINDS, *(kind for fold in FOLDS for kind in fold.kinds)}
+        for kind in {*DECISION_KINDS, *(kind for fold in REGISTRY for kind in fold.kinds)}
         for field in msgspec.structs.fields(kind)
         if field.default is not msgspec.NODEFAULT
     }

@@ -90,7 +90,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "Tasks in a plan": "workqueue.taskfile.proposal:PROPOSED_TASKS_MAX",
             "The file `$WAGGLE_REPORT`": "isolation.worktree.agent_home:FILE_BYTES_MAX",
             "A final message": "isolation.clients.output.final_message:MESSAGE_CHARS_MAX",
-            "Last lines of plain output in it": "isolation.clients.output.final_message:PLAIN_LINES_MAX",
+            "Last lines of plain output in it": (
+                "isolation.clients.output.final_message:PLAIN_LINES_MAX"
+            ),
             "An author's report": "core.votes.candidate_entries:REPORT_CHARS_MAX",
             "Follow-ups of an author or a reviewer": "core.votes.candidate_entries:FOLLOW_UPS_MAX",
             "One follow-up": "core.votes.candidate_entries:FOLLOW_UP_CHARS_MAX",
@@ -123,7 +125,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         {
             "A client's settings file": "agents.client_config.discovery:DOCUMENT_BYTES_MAX",
             "A script that a hook runs": "agents.client_config.discovery:SCRIPT_BYTES_MAX",
-            "A tool's settings, such as `.npmrc`": "isolation.sandbox.host_settings:SETTINGS_BYTES_MAX",
+            "A tool's settings, such as `.npmrc`": (
+                "isolation.sandbox.host_settings:SETTINGS_BYTES_MAX"
+            ),
             "A session file that has a run's usage": (
                 "agents.runs.session_files:SESSION_FILE_BYTES_MAX"
             ),
@@ -138,7 +142,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "Hosts in `.waggle.toml`": "workqueue.settings.policy:HOSTS_MAX",
             "Denied hosts of one run": "isolation.sandbox.network.gateway:DENIED_HOSTS_MAX",
             "Connections of one agent": "isolation.sandbox.network.server:CONNECTIONS_MAX",
-            "The header of a request or response": "isolation.sandbox.network.proxy:HEADER_BYTES_MAX",
+            "The header of a request or response": (
+                "isolation.sandbox.network.proxy:HEADER_BYTES_MAX"
+            ),
         },
     ),
     "Requests to a model": (
@@ -161,7 +167,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "`config.toml` and `effects.toml`": "core.log.journal.config:CONFIG_BYTES_MAX",
             "`.waggle.toml`": "workqueue.settings.policy:POLICY_BYTES_MAX",
             "Ports in `.waggle.toml`": "workqueue.settings.policy:PORTS_MAX",
-            "A client's settings file that `init` edits": "isolation.onboarding.installer:FILE_BYTES_MAX",
+            "A client's settings file that `init` edits": (
+                "isolation.onboarding.installer:FILE_BYTES_MAX"
+            ),
             "Nesting in any of these": _NESTING,
             "A shared file": "core.files.merged_text:TEXT_BYTES_MAX",
         },

@@ -1,4 +1,4 @@
-"""Generates the command registry and the fold registry.
+"""Generates the command registry, and the description of the folds and extensions.
 
 A command imports only its own module, and a view only the folds for which it has entries. Both are
 looked up in tables that are derived from the declarations.
@@ -6,11 +6,15 @@ looked up in tables that are derived from the declarations.
 
 from __future__ import annotations
 
+import json
 import pkgutil
+import textwrap
 from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
+from typing import Any, cast
 
+from waggle.core.log.view.registry import Extension
 from waggle.core.log.view.view import Fold, hash_fold_schema
 from waggle.interfaces.commands.operation import AnyOperation, Operation
 from waggle.interfaces.commands.registry import OPERATIONS
@@ -30,20 +34,20 @@ LONG = {{{long}}}
 """Long-running tools. They run concurrently with other calls and can be cancelled."""
 '''
 _FOLDS_TEMPLATE = '''\
-"""Written by `make generate` from the folds; do not edit.
+"""Written by `make generate` from the packages' declarations; do not edit.
 
-Lists all folds that this version knows, with which a space is opened.
-
-Most commands read an up-to-date view, or fold only one or two kinds of entries. A fold is therefore
-imported only when an entry arrives whose kind starts with one of its prefixes. Its name, version
-and schema hash are listed here, so that a view's version can be checked without importing it.
+Describes all folds and extensions without importing them. See registry.py.
 """
 
-from waggle.core.log.view.view import Fold, LazyFold
-
-FOLDS: tuple[Fold, ...] = (
+FOLDS = (
 {folds})
+"""The name, version, schema hash, kinds and location of each fold."""
+EXTENSIONS = (
+{extensions})
+"""The extension point, location and folds of each extension."""
 '''
+_STRING_CHARS_MAX = 86
+_FOLD_PACKAGES = ("core.votes", "core.state", "agents.records", "workqueue.records")
 
 
 def _iter_module_members(*packages: str) -> Iterator[tuple[str, str, object]]:
@@ -93,16 +97,57 @@ def generate_command_registry() -> str:
     )
 
 
-def generate_fold_registry() -> str:
-    """Return the source of the fold registry."""
-    rows = []
-    for module, name, value in _iter_module_members(
-        "core.votes", "core.state", "agents.records", "workqueue.records"
-    ):
-        if name.endswith("_FOLD"):
-            fold: Fold = value  # type: ignore[assignment]
-            prefixes = " ".join(sorted({kind.KIND.partition(".")[0] for kind in fold.kinds}))
-            version = f'{fold.version}, "{hash_fold_schema(fold)}"'
-            arguments = f'"{fold.name}", {version}, "{prefixes}", "{module}:{name}"'
-            rows.append(f"    LazyFold({arguments}),\n")
-    return _FOLDS_TEMPLATE.format(folds="".join(rows))
+def _list_folds() -> dict[str, Fold]:
+    """Return every fold by its location. One that is imported elsewhere counts only once."""
+    folds: dict[str, Fold] = {}
+    for module, name, value in _iter_module_members(*_FOLD_PACKAGES):
+        if name.endswith("_FOLD") and value not in folds.values():
+            folds[f"{module}:{name}"] = cast("Fold", value)
+    return folds
+
+
+def _list_extensions() -> list[Extension[Any]]:
+    """Return what the module `extensions` of each package declares."""
+    extensions = []
+    for path in sorted(SOURCE.glob("*/extensions.py")):
+        extensions += import_module(f"waggle.{path.parent.name}.extensions").EXTENSIONS
+    return extensions
+
+
+def _format_row(*values: object) -> str:
+    """Return a tuple's source, with long strings of words split so that each part fits a line."""
+    cells = []
+    for value in values:
+        if isinstance(value, str) and len(value) > _STRING_CHARS_MAX:
+            parts = textwrap.wrap(value, _STRING_CHARS_MAX, drop_whitespace=False)
+            cells.append(f"({' '.join(map(repr, parts))})")
+        else:
+            cells.append(repr(value))
+    return f"    ({', '.join(cells)}),\n"
+
+
+def generate_declarations() -> str:
+    """Return the source of the module that describes the folds and extensions."""
+    folds = _list_folds()
+    all_kinds = {kind for fold in folds.values() for kind in fold.kinds}
+    fold_rows = []
+    for location, fold in folds.items():
+        kinds = sorted(kind.KIND for kind in all_kinds if issubclass(kind, fold.kinds))
+        schema_hash = hash_fold_schema(fold)
+        fold_rows.append(
+            _format_row(fold.name, fold.version, schema_hash, " ".join(kinds), location)
+        )
+    extension_rows = []
+    for extension in _list_extensions():
+        module = extension.function.__module__.removeprefix("waggle.")
+        location = f"{module}:{extension.function.__name__}"
+        fold_names = " ".join(fold.name for fold in extension.folds)
+        extension_rows.append(_format_row(extension.point.name, location, fold_names))
+    return _FOLDS_TEMPLATE.format(folds="".join(fold_rows), extensions="".join(extension_rows))
+
+
+def generate_fold_schemas() -> str:
+    """Return the lines of each fold's schema as JSON, by the fold's name."""
+    schemas = {fold.name: fold.schema.split("\n") for fold in _list_folds().values()}
+    note = "Written by `make generate` from the folds; do not edit."
+    return json.dumps({"note": note, "schemas": schemas}, indent=1) + "\n"

@@ -13,7 +13,7 @@ from waggle.core.log.format.entry import Body
 from waggle.interfaces.api.methods import METHODS
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.race.output import RaceResult
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 _HEADER = '''\
 """Written by `make generate` from the commands and entry kinds; do not edit.
@@ -55,7 +55,7 @@ def _iter_entry_kinds(base: type[Body] = Body) -> Iterator[type[Body]]:
 
 def generate_shapes_module() -> str:
     """Return the whole module."""
-    for fold in FOLDS:
+    for fold in REGISTRY:
         _ = fold.kinds  # Import the fold's entry kinds.
     types = {
         kind for name in METHODS for kind in _iter_nested_types(load_command(name).result_type)

@@ -11,4 +11,5 @@ client_config   the user's settings for a client, and what those refer to
 acp_client      the program that drives an ACP agent
 call_function   runs a Python function as an agent
 settings_files  the names of the files with a race's settings
+extensions      what this package adds to the core
 """

@@ -7,9 +7,17 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias
 
-from waggle.agents.records.runs import EndStatus, WorkPhase
 from waggle.base.utils.model import Model
 
+EndStatus = Literal["done", "empty", "crashed", "timeout", "limit", "held", "stopped", "paused"]
+"""How a run ended.
+
+`done`: with a candidate. `empty`: without changes. `crashed`: by a signal or an error, without a
+candidate. `timeout`: past its time limit. `limit` and `held`: with a candidate that exceeds a limit
+or is quarantined as suspect. `stopped`: by the operator. `paused`: its client could not continue (a
+usage limit or a login), and a resumed race restarts it.
+"""
+WorkPhase = Literal["setup", "agent", "waiting", "tests", "review"]
 EventName: TypeAlias = Literal[
     "asking", "check", "checking", "checkpoint", "closed", "demo", "doing", "effect", "ended",
     "finals", "forge", "going_on", "gone", "heard", "here", "landed", "listening", "open",

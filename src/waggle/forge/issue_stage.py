@@ -7,13 +7,13 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from waggle.agents.runs.task_text import find_outdated_candidates
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.pools import is_enrolled
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.core.winners.chosen_answers import find_outdated_candidates
 from waggle.forge.actions import Plan, RoundFailure, is_fatal
 from waggle.forge.hook_output import quote_last_rejection
 from waggle.forge.issue_facts import (
@@ -132,19 +132,20 @@ class _IssueObserver:
         self._wanted: dict[int, WantedIssue] = {}
         self._unwanted: dict[int, str] = {}
         self._may_edit_prompts = not is_enrolled(round_.space.view.db, round_.space.replica)
-        self._snapshot, trusted = round_.take_snapshot(), round_.get_trusted_replicas()
+        self._snapshot = round_.take_snapshot()
+        view = round_.space.read_snapshot()
         # Another process may have appended a task since the snapshot. It is not a new issue.
-        self._links = round_.read_links(trusted)
+        self._links = round_.read_links(view)
         if not self._links.keys() <= self._snapshot.queue.tasks.keys():
             round_.discard_snapshot()
             self._snapshot = round_.take_snapshot()
-        self._pulls = forge.read_current_pulls(round_.space.view.db, trusted)
+        self._pulls = forge.read_current_pulls(view)
         self._tasks = {
             link.number: _load_linked_task(round_, self._snapshot, link, self._pulls.get(task))
             for task, link in self._links.items()
             if link.duplicate_of is None
         }
-        untrusted = frozenset(round_.space.view.get_accepted_heads()) - trusted
+        untrusted = view.trust_only(view.list_untrusted())
         self._untrusted_tasks: Mapping[int, str] = {
             link.number: task for task, link in round_.read_links(untrusted).items()
         }
@@ -331,7 +332,7 @@ class _IssueObserver:
         """Return the issues of the latest merges, except those that are listed as open."""
         numbers = {task.link.task: number for number, task in self._tasks.items()}
         since_ms = self._round.space.runtime.now_ms() - MERGED_WATCHED_MS
-        pulls = forge.list_pulls(self._round.space.view.db, self._round.get_trusted_replicas())
+        pulls = forge.list_pulls(self._round.space.read_snapshot())
         merged = [
             numbers[pull.body.task]
             for pull in sorted(pulls, key=lambda pull: pull.at, reverse=True)

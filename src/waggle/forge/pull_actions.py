@@ -45,7 +45,7 @@ def _remember_refusal(store_dir: str, branch: str, *, is_refused: bool) -> None:
 
 def read_issue_numbers(round_: Round) -> dict[str, int]:
     """Return the issue of each task that comes from the round's repository."""
-    links = round_.read_links(round_.get_trusted_replicas())
+    links = round_.read_links(round_.space.read_snapshot())
     return {task: link.number for task, link in links.items()}
 
 

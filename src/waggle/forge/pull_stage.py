@@ -84,11 +84,11 @@ class _Observer:
         self._snapshot = round_.take_snapshot()
         self._git = PullCommits(round_.space, self._snapshot, round_.merge_cache, round_.environ)
         self._scan = partial(round_.space.scan_for_secrets, place="feedback")
-        trusted, db = round_.get_trusted_replicas(), round_.space.view.db
+        view = round_.space.read_snapshot()
         self._issue_by_task = read_issue_numbers(round_)
         self._links = {
             link.number: link
-            for link in round_.read_links(trusted).values()
+            for link in round_.read_links(view).values()
             if link.duplicate_of is None
         }
         self._records: dict[str, list[ForgePull]] = {}
@@ -97,7 +97,7 @@ class _Observer:
             self._records.setdefault(record.branch, []).append(record)
         foreign = {(record.task, record.number) for record in foreign_records}
         self._feedback = tuple(
-            entry for entry in list_feedback(db, trusted) if (entry.task, entry.pull) not in foreign
+            entry for entry in list_feedback(view) if (entry.task, entry.pull) not in foreign
         )
         self._listed = self._driver.list_pull_requests(BRANCH_PREFIX)
         self._has_tests = bool(round_.tests)

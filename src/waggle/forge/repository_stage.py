@@ -21,8 +21,7 @@ from waggle.workqueue.records.forge_entries import ForgeLink, ForgePull
 
 def plan_repository_change(round_: Round) -> Plan:
     """Plan to identify the links that have only a name, and to give up other repositories' work."""
-    trusted = round_.get_trusted_replicas()
-    links = read_issue_links(round_.space.view.db, trusted).values()
+    links = read_issue_links(round_.space.read_snapshot()).values()
     actions: list[Action] = []
     for link in links:
         if not round_.is_own_link(link):
@@ -44,11 +43,11 @@ def plan_repository_change(round_: Round) -> Plan:
 
 def split_pull_records(round_: Round) -> tuple[list[ForgePull], list[ForgePull]]:
     """Return the log's pull requests in this repository, and those in others."""
-    trusted, db = round_.get_trusted_replicas(), round_.space.view.db
-    links = read_issue_links(db, trusted)
+    view = round_.space.read_snapshot()
+    links = read_issue_links(view)
     own: list[ForgePull] = []
     foreign: list[ForgePull] = []
-    for record in (stored.body for stored in list_pulls(db, trusted)):
+    for record in (stored.body for stored in list_pulls(view)):
         if record.repository_id:
             is_own = record.repository_id == round_.repository_id
         else:

@@ -10,7 +10,7 @@ from hashlib import blake2b
 from waggle.core.log.format.entry import Agent, Body
 from waggle.core.log.journal.journal import Written
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.forge.driver import ForgeDriver
 from waggle.forge.errors import ForgeError
 from waggle.forge.model import BOT_SUFFIX, Comment
@@ -88,10 +88,6 @@ class Round:
         """Make the next snapshot read the log and fetch the target again."""
         self._snapshot = None
 
-    def get_trusted_replicas(self) -> frozenset[str]:
-        """Refresh the view and return the devices whose entries count."""
-        return get_trusted_replicas(self.space.refresh_view(), self.space.replica)
-
     def append(self, *bodies: Body) -> list[Written]:
         """Append entries in one transaction. A pull request's record carries its commit."""
         self.discard_snapshot()
@@ -130,9 +126,9 @@ class Round:
                 return None
             raise
 
-    def read_links(self, replicas: Iterable[str]) -> dict[str, TaskIssueLink]:
-        """Return the links that `replicas` made to this repository's issues, by task."""
-        links = read_issue_links(self.space.view.db, replicas)
+    def read_links(self, view: ViewSnapshot) -> dict[str, TaskIssueLink]:
+        """Return the links in `view` to this repository's issues, by task."""
+        links = read_issue_links(view)
         return {task: link for task, link in links.items() if self.is_own_link(link)}
 
     def can_write(self, login: str) -> bool:
@@ -172,8 +168,7 @@ class Round:
             self.append(ForgeAccount(repository_id=self.repository_id, login=self._login))
 
     def _list_device_logins(self) -> set[str]:
-        trusted = self.get_trusted_replicas()
-        accounts = list_accounts(self.space.view.db, trusted)
+        accounts = list_accounts(self.space.read_snapshot())
         return {item.login for item in accounts if item.repository_id == self.repository_id}
 
     @cached_property

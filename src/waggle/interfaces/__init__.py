@@ -8,7 +8,8 @@ web           the web UI
 broker        runs commands on behalf of sandboxed agents
 diagnostics   the checks of `waggle doctor`
 demo          the projects and agents of `waggle demo`
-registry      the folds with which a space is opened
+registry      the folds and extensions with which a space is opened
+declarations  their generated description
 system        the clock, randomness, the working directory and standard output
 space_handle  a store that stays open between calls
 cancellable   long-running work in its own thread

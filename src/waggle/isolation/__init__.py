@@ -6,4 +6,5 @@ merge       diffs and merges git trees
 clients     one module for each coding client, and the requests and replies of plain models
 onboarding  adds and removes the clients' configuration in the user's files
 catalog     one declaration for each package manager and each forge
+extensions  what this package adds to the core
 """

@@ -14,4 +14,5 @@ records/        the queue's kinds of entry, with their folds and queries
 cleanup         which files the queue still needs, for `waggle clean`
 text_changes    what an edit or a message means for a task's runs and candidates
 failure_counts  how often coordination failed, for `waggle stats`
+extensions      what this package adds to the core
 """

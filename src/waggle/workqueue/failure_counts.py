@@ -12,7 +12,6 @@ from waggle.base.utils.parsing import decode_json
 from waggle.core.ledger import effects, factory
 from waggle.core.log.format.entry import Entry
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.effects import EffectEnd
 from waggle.core.state.facts import FACTS
@@ -103,7 +102,7 @@ def _count_candidates_with_dropped_dependencies(
     candidates = [item.body for item in events if isinstance(item.body, Candidate)]
     dropped = {
         *rulings.get_rejection_times(db),
-        *branch.read_breaking_candidates(db, get_trusted_replicas(db, space.replica)),
+        *branch.read_breaking_candidates(space.read_snapshot()),
     }
     dropped |= {item.supersedes for item in candidates if item.supersedes}
     dependency_lists = [item.on for item in candidates if item.on]

@@ -8,7 +8,6 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from waggle.agents.records.runs import list_runs
-from waggle.agents.runs import task_text
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
@@ -17,10 +16,14 @@ from waggle.core.state import claims, prompts
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskEdit
 from waggle.core.state.tasks import Task, find_task, read_task_fields
-from waggle.core.winners import leaderboard
-from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.chosen_answers import (
+    AnswerReader,
+    find_outdated_candidates,
+    list_current_hashes,
+)
 from waggle.core.winners.text_versions import hash_text
 from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.queue_findings import format_revision_hint
 
 
 def keep_results(space: LocalSpace, task: Task, edit: TaskEdit, prompt: str = "") -> TaskEdit:
@@ -28,9 +31,9 @@ def keep_results(space: LocalSpace, task: Task, edit: TaskEdit, prompt: str = ""
 
     An edit without text instead declares the newest out-of-date candidates valid.
     """
-    kept = {*task_text.list_current_hashes(space, task)}
+    kept = {*list_current_hashes(space, task)}
     if (edit.title, edit.prompt, edit.note, edit.state) == (UNSET,) * 4:
-        kept.update([*task_text.find_outdated_candidates(space, task).values()][-1:])
+        kept.update([*find_outdated_candidates(space, task).values()][-1:])
     if edit.prompt is UNSET:
         prompt = task.body.prompt and prompts.load_full_prompt(space, task)
     text_hash = hash_text(
@@ -74,8 +77,8 @@ def explain_text_change(space: LocalSpace, task: Task, holders: Sequence[claims.
     is_open = cached.state != "done" if cached else stored_state == "open"
     if not is_open:
         return f"task {name} is done, so the new text has no effect"
-    if outdated := [*task_text.find_outdated_candidates(space, task)]:
-        hint = leaderboard.format_revision_hint(space, task.id, outdated[-1])
+    if outdated := [*find_outdated_candidates(space, task)]:
+        hint = format_revision_hint(space, task.id, outdated[-1])
         outcome = "be chosen" if task.body.wants_answer else "land"
         return f"the work on task {name} is out of date and cannot {outcome}; {hint}"
     return ""

@@ -22,7 +22,7 @@ from waggle.base.git.locate import find_repository
 from waggle.core.ledger import effects, factory
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces import system
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 TRIP = Path(__file__).parents[3] / "examples" / "once" / "trip.py"
 TIMEOUT_S = 90
@@ -257,7 +257,7 @@ def test_effect_on_a_lost_device_reruns_once_resolved(top: Path, space: Space) -
         limit_s=0,
     )
     with LocalSpace(
-        find_repository(str(top), {}), "main", FOLDS, system.create_runtime()
+        find_repository(str(top), {}), "main", REGISTRY, system.create_runtime()
     ) as local_space:
         factory.open_ledger(local_space).put("effect/charge", effects.encode_effect(lost), None)
     with pytest.raises(WaggleError, match="is still running") as refused:

@@ -9,6 +9,8 @@ import pytest
 from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
 from tests.support.mcp.local_server import LocalServer
 
+from waggle.core.log.view.snapshot import ViewSnapshot
+
 __all__ = ["queue_project"]
 
 
@@ -49,9 +51,7 @@ def test_a_tool_call_that_pushes_the_log_first_says_so(
     queue_project: QueueProject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # A message is pushed only if there is another device.
-    monkeypatch.setattr(
-        "waggle.interfaces.commands.race.message.get_trusted_replicas", lambda *_: {"a", "b"}
-    )
+    monkeypatch.setattr(ViewSnapshot, "has_peers", True)
     queue_project.clone()
     task = queue_project.task("pass")
     with closing(LocalServer(queue_project)) as server:

@@ -13,7 +13,7 @@ from waggle.agents.races.disk_usage import pack_visible_objects
 from waggle.base.git.locate import find_repository
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces import system
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.isolation.sandbox.object_snapshot import snapshot_loose_objects
 from waggle.testrunner.suites import note_cache
 from waggle.workqueue.workers.worker import Worker
@@ -26,7 +26,7 @@ __all__ = ["project"]
 def space(project: Project) -> Iterator[LocalSpace]:
     project.json("init")
     repository = find_repository(str(project.repo_root), {})
-    with LocalSpace(repository, "main", FOLDS, system.create_runtime()) as opened:
+    with LocalSpace(repository, "main", REGISTRY, system.create_runtime()) as opened:
         yield opened
 
 

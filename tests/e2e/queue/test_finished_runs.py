@@ -12,6 +12,7 @@ from unittest import mock
 import pytest
 from tests.support.queue.canaries import terminate_canaries
 from tests.support.race.workspace import TEST, InProcessWorkspace, Workspace, wait_until
+from tests.support.snapshots import force_trust
 
 from waggle.agents.records.runs import FinishedWork
 from waggle.agents.runs.checkpointer import Checkpointer
@@ -128,7 +129,7 @@ def test_only_a_trusted_device_can_declare_a_checkpoint_finished(
     work = FinishedWork(checkpoint="1" * 40, text_hash="2" * 16, message="its own message")
     monkeypatch.setattr(finished_runs, "list_finished_work", lambda *_: [("other", "sh", work)])
     if is_trusted:
-        monkeypatch.setattr(finished_runs, "get_trusted_replicas", lambda *_: {"other"})
+        force_trust(monkeypatch, {"other"})
     attempt = mock.Mock(space=space)
     attempt.steering.text_hash = work.text_hash
     attempt.steering.has_news.return_value = False

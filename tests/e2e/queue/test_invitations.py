@@ -17,9 +17,9 @@ from waggle.core.log.journal import invitation_secret
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.choices import ResultChosen
 from waggle.interfaces import system
-from waggle.interfaces.registry import FOLDS
-from waggle.workqueue.records.branch import ResultChosen
+from waggle.interfaces.registry import REGISTRY
 from waggle.workqueue.records.forge_entries import ForgePull, ForgeTask
 from waggle.workqueue.settings.policy import WorkPolicy
 
@@ -63,7 +63,7 @@ class Fleet(InProcessWorkspace):
     def forge_entry(self, clone: Path, body: Body) -> str:
         """Append `body` to the log of `clone` without going through a command."""
         repository = find_repository(str(clone), {})
-        with LocalSpace(repository, "main", FOLDS, system.create_runtime()) as space:
+        with LocalSpace(repository, "main", REGISTRY, system.create_runtime()) as space:
             return space.append(Draft(body=body), Agent(name="thief")).id
 
     def fetch_from(self, clone: Path) -> None:
@@ -88,7 +88,7 @@ def test_finished_worker_is_hidden_and_archived_until_it_writes_again(
     secret, worker = fleet.invite(), fleet.clone("worker")
     fleet.add_task("open('a.txt', 'w').write('a')")
     assert fleet.work(worker, WAGGLE_INVITE=secret).status == 0
-    monkeypatch.setattr("waggle.workqueue.workers.auto_archive.ARCHIVE_BATCH_LOGS", 1)
+    monkeypatch.setattr("waggle.core.sync.auto_archive.ARCHIVE_BATCH_LOGS", 1)
     assert fleet.json("sync")["spaces"][0]["report"]["remotes"][0]["received"]
     assert fleet.json("members", "archive")["remotes"][0]["archived"] == 0  # the sync did it
     assert (fleet.json("members")["hidden"], fleet.json("status")["retired"]) == (1, 1)

@@ -10,7 +10,7 @@ from waggle.base.git.locate import find_repository
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace, Runtime
 from waggle.core.state.task_entries import TaskAdd
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.workqueue.integration.target import Target, move_target
 from waggle.workqueue.landing import landing
 
@@ -40,7 +40,7 @@ def test_nothing_lands_while_a_trusted_devices_entries_are_in_the_future(team):
     team.add_task("first")
     team.work()
     fast = Runtime(now_ms=lambda: int(time.time() * 1000) + 3_600_000, entropy=os.urandom)
-    with LocalSpace(find_repository(str(other), {}), "main", FOLDS, fast) as space:
+    with LocalSpace(find_repository(str(other), {}), "main", REGISTRY, fast) as space:
         space.append(Draft(body=TaskAdd(title="later")), Agent(name="ann"))
         space.commit_journal()
     team.git("push", "-q", "origin", "refs/waggle/*:refs/waggle/*", cwd=other)

@@ -370,11 +370,11 @@ def test_tree_claims_end_with_their_devices_result(space: LocalSpace) -> None:
         claim = TreeClaim(tree=tree, tests=tests, lease_s=100)
         space.append(Draft(body=claim), Agent(name=name))
     now_ms = space.runtime.now_ms()
-    claims = list_open_tree_claims(space.refresh_view(), tests, now_ms)
+    claims = list_open_tree_claims(space.read_snapshot(), tests, now_ms)
     assert [claim.writer.partition("/")[2] for claim in claims] == ["zoe", "adam"]
     check = TreeCheck(tree=tree, tests=tests, exit=1, ran=1, fails=1, failing=(), duration_ms=1)
     space.append(Draft(body=check), Agent(name="zoe"))
-    assert list_open_tree_claims(space.refresh_view(), tests, now_ms) == []
+    assert list_open_tree_claims(space.read_snapshot(), tests, now_ms) == []
 
 
 def test_remote_path_may_be_relative_to_the_working_tree(queue_project: QueueProject) -> None:

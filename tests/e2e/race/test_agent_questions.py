@@ -7,11 +7,12 @@ import sys
 
 import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
+from tests.support.snapshots import trusting
 
 from waggle.agents.records.agent_questions import QUESTION_CHARS_MAX, list_questions
 from waggle.base.git.locate import find_repository
 from waggle.interfaces.broker.permissions import RestrictedSpace
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import create_runtime
 
 QUESTION = "Which currency?\n\n" + "\n".join(f"- option {n}: {'x' * 100}" for n in range(30))
@@ -103,12 +104,12 @@ def test_questions_are_stored_in_full_and_visible_only_to_their_agent(workspace:
     assert SECRET not in json.dumps(workspace.json("log", "--limit", "0"))
 
     space = RestrictedSpace(
-        find_repository(str(workspace.repo_root), {}), "main", FOLDS, create_runtime()
+        find_repository(str(workspace.repo_root), {}), "main", REGISTRY, create_runtime()
     )
     try:
-        assert list_questions(space.refresh_view(), ["another device"]) == []
+        assert list_questions(trusting(space.refresh_view(), ["another device"])) == []
         space.viewer, space.race_task = f"{space.replica}/implies", raced.result["task"]
-        visible = list_questions(space.refresh_view(), [space.replica])
+        visible = list_questions(trusting(space.refresh_view(), [space.replica]))
         assert [question.text for question in visible] == ["EUR or USD?"]
     finally:
         space.close()

@@ -10,6 +10,7 @@ import msgspec
 import pytest
 from tests.integration.testrunner.runners.test_node import MODULES
 from tests.support.race.workspace import Workspace
+from tests.support.snapshots import trusting
 from tests.support.testrunner.toolchains import require_program
 
 from waggle.core.votes.ballot import read_ballot
@@ -32,7 +33,7 @@ def race_files(workspace: Workspace, *args: str, **agents: Mapping[str, str]) ->
 def read_sides(workspace: Workspace, task: str) -> dict[str, list[tuple[int, dict[str, str]]]]:
     """Return for each author how many tests of each rival ran, and the failing assertions."""
     with workspace.space() as space:
-        ballot = read_ballot(space.refresh_view(), task, [space.replica], space.replica)
+        ballot = read_ballot(trusting(space.refresh_view(), [space.replica], space.replica), task)
     return {
         candidate.name: [
             (side.ran, dict(map(msgspec.structs.astuple, side.failed)))

@@ -22,6 +22,7 @@ from tests.support.fleet.actions import ACTIONS, CRASHES, generate_scenario
 from tests.support.fleet.backends import DiskBackend
 from tests.support.fleet.fleet import parse_step
 from tests.support.fleet.scenarios import ScenarioResult, run_scenario, shrink
+from tests.support.snapshots import trusting
 from tests.support.soak import IS_SOAK
 
 from waggle.base.utils.ids import compute_next_hash
@@ -257,7 +258,9 @@ def break_ties_by_arrival(patch: pytest.MonkeyPatch) -> None:
     def in_arrival_order(
         db: sqlite3.Connection, task: str, trusted_replicas: Iterable[str] = ()
     ) -> list[NumberedCandidate]:
-        return sorted(list_for_task(db, task, trusted_replicas), key=lambda row: row.number)
+        return sorted(
+            list_for_task(trusting(db, trusted_replicas), task), key=lambda row: row.number
+        )
 
     patch.setattr(candidates, "list_for_task", in_arrival_order)
     patch.setattr(outcome, "sorted", lambda items, **_: list(items), raising=False)

@@ -9,6 +9,7 @@ from tests.support.forge.devices import Device, create_devices
 from tests.support.forge.memory import MemoryDriver, MemoryForge, make_error
 from tests.support.forge.pull_scenarios import get_only_pull, offer_one_change, read_branch_file
 from tests.support.forge.world import BOT, OUTSIDER, REVIEWER
+from tests.support.snapshots import trusting
 
 from waggle.agents.records.agent_questions import list_questions
 from waggle.core.log.view.pools import find_forbidden_action
@@ -341,7 +342,7 @@ def test_question_is_asked_once_and_answered(forge: MemoryForge, device: Device)
     assert "appears to contain a secret" in list_posts(forge, number)[1]
     forge.comment_on_issue(number, f"EUR\n\n> {post.splitlines()[-1]}")
     settle(device)
-    (question,) = list_questions(device.space.refresh_view(), [device.space.replica])
+    (question,) = list_questions(trusting(device.space.refresh_view(), [device.space.replica]))
     assert question.answer == "EUR\n\n>"
     assert device.get_scheduled(number).state == "ready"
     assert ["has not seen" in post for post in list_posts(forge, number)] == [False, False, True]

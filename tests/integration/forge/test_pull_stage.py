@@ -25,9 +25,9 @@ from tests.support.forge.pull_scenarios import (
     start_revision,
 )
 
-from waggle.agents.runs.task_text import hash_task_text
 from waggle.base.errors import WaggleError
 from waggle.core.votes.verdicts import Verdict, VerdictRecord
+from waggle.core.winners.chosen_answers import hash_task_text
 from waggle.forge.hook_output import HOOK_OUTPUT_CHARS_MAX
 from waggle.forge.model import ReviewComment
 from waggle.forge.pull_actions import OpenPullRequest, PushBranch

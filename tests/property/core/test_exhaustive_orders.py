@@ -19,7 +19,7 @@ from tests.support.properties.worlds import generate_world
 from waggle.core.log.format.entry import Entry
 from waggle.core.log.view.view import Fold, View
 from waggle.core.state.task_entries import TaskAdd
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.workqueue.records import branch
 
 ENTRIES = 6
@@ -32,7 +32,7 @@ INDEXED_TERMS_SQL = """SELECT v.term, v.col, v.offset, f.id, r.subject, r.attrib
 
 def dump_tables(view: View) -> dict[str, list[tuple[object, ...]]]:
     """Return everything that the folds wrote, without row numbers that depend on order."""
-    queries = {name: sql for fold in FOLDS for name, sql in fold.digest_queries_by_table.items()}
+    queries = {name: sql for fold in REGISTRY for name, sql in fold.digest_queries_by_table.items()}
     queries |= {"name": "SELECT text FROM name ORDER BY text", "fact_index": INDEXED_TERMS_SQL}
     return {name: view.db.execute(sql).fetchall() for name, sql in queries.items()}
 
@@ -72,7 +72,7 @@ def find_order_dependence(entries: Sequence[Entry]) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("fold", FOLDS, ids=lambda fold: fold.name)
+@pytest.mark.parametrize("fold", REGISTRY.folds, ids=lambda fold: fold.name)
 def test_every_last_entry_leaves_the_same_tables(fold: Fold) -> None:
     for seed in range(SEEDS):
         assert not find_order_dependence(

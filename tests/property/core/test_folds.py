@@ -24,6 +24,7 @@ from tests.support.properties.worlds import (
     shuffle_into_batches,
     worlds,
 )
+from tests.support.snapshots import trusting
 
 from waggle.base.utils.ids import derive_replica_id
 from waggle.core.log.format.entry import Body, Entry
@@ -35,7 +36,7 @@ from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.checks import Check
 from waggle.core.votes.projection import RANKING_FOLD
 from waggle.core.votes.rules import RULES
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 TRUSTED = frozenset(derive_replica_id(public(number)) for number in range(3))
 WEIGHTED_RULES = {"voices", "support", "record", "untrusted"}
@@ -47,7 +48,7 @@ SEEDS = st.integers(0, 2**32 - 1)
 def open_folded_view(batches: Iterable[Sequence[Entry]]) -> Iterator[View]:
     """Yield a view with these batches folded, one transaction each."""
     with tempfile.TemporaryDirectory() as directory:
-        view = View(directory, SPACE, FOLDS, OPERATORS)
+        view = View(directory, SPACE, REGISTRY, OPERATORS)
         view.db.execute("PRAGMA synchronous=OFF")
         for batch in batches:
             with view.transaction():
@@ -62,7 +63,7 @@ def list_tasks(db: sqlite3.Connection) -> list[str]:
 
 def read_ballots(view: View) -> list[Ballot]:
     """Return all ballots, as seen by a reader who trusts every log."""
-    return [read_ballot(view.db, task, TRUSTED) for task in list_tasks(view.db)]
+    return [read_ballot(trusting(view.db, TRUSTED), task) for task in list_tasks(view.db)]
 
 
 def read_rows(view: View, table: str) -> list[tuple[object, ...]]:
@@ -70,18 +71,19 @@ def read_rows(view: View, table: str) -> list[tuple[object, ...]]:
 
 
 @pytest.mark.parametrize(
-    "kind", [*DECISION_KINDS, *(kind for fold in FOLDS for kind in fold.kinds)]
+    "kind", [*DECISION_KINDS, *(kind for fold in REGISTRY for kind in fold.kinds)]
 )
 def test_every_kind_has_a_generator(kind: type[Body]) -> None:
     assert kind in GENERATORS
 
 
-@pytest.mark.parametrize("fold", FOLDS, ids=lambda fold: fold.name)
+@pytest.mark.parametrize("fold", REGISTRY.folds, ids=lambda fold: fold.name)
 def test_fold_registry_matches_each_fold(fold: Fold) -> None:
     assert isinstance(fold, LazyFold)
     assert (fold.name, fold.version) == (fold.loaded_fold.name, fold.loaded_fold.version)
     assert fold.schema_hash == hash_fold_schema(fold.loaded_fold)
-    assert {kind.KIND.partition(".")[0] for kind in fold.kinds} == fold.kind_prefixes
+    assert fold.schema == fold.loaded_fold.schema
+    assert {kind.KIND for kind in fold.kinds} <= fold.kind_names
 
 
 def iter_int_types(info: inspect.Type) -> Iterator[inspect.IntType]:
@@ -97,7 +99,7 @@ def iter_int_types(info: inspect.Type) -> Iterator[inspect.IntType]:
 
 
 @pytest.mark.parametrize(
-    "kind", [*DECISION_KINDS, *(kind for fold in FOLDS for kind in fold.kinds)]
+    "kind", [*DECISION_KINDS, *(kind for fold in REGISTRY for kind in fold.kinds)]
 )
 def test_every_integer_field_fits_in_the_view(kind: type[Body]) -> None:
     """An untrusted line that contained 2^63 once stopped every reader permanently."""
@@ -195,9 +197,9 @@ def test_first_approvals_equal_a_recount(world: GeneratedWorld, seed: int) -> No
     electorate = Random(seed).sample(voters, len(voters) // 2)
     with open_folded_view(shuffle_into_batches(Random(seed), world.entries)) as view:
         for task in list_tasks(view.db):
-            assert count_first_approvals(view.db, task, electorate) == recount.first_approvals(
-                task, electorate
-            )
+            assert count_first_approvals(
+                trusting(view.db, ()), task, electorate
+            ) == recount.first_approvals(task, electorate)
 
 
 @given(worlds(), st.integers(1, 3))
@@ -215,7 +217,7 @@ def test_decisions_are_never_undone(world: GeneratedWorld, needed: int) -> None:
             with view.transaction():
                 view.fold_entries(ordered[start : start + 5])
             for ballot in read_ballots(view):
-                approvals = count_first_approvals(view.db, ballot.task, electorate)
+                approvals = count_first_approvals(trusting(view.db, ()), ballot.task, electorate)
                 found = outcome.rank_candidates(ballot, stages, first_approvals=approvals)
                 winner = found.winner
                 if ballot.task in decided:
@@ -245,7 +247,7 @@ def test_two_processes_fold_into_one_view(world: GeneratedWorld, seed: int) -> N
     random = Random(seed)
     entries = world.entries
     with tempfile.TemporaryDirectory() as directory, open_folded_view([entries]) as straight:
-        views = [View(directory, SPACE, FOLDS, OPERATORS) for _ in range(2)]
+        views = [View(directory, SPACE, REGISTRY, OPERATORS) for _ in range(2)]
         with views[0].transaction():
             views[0].fold_entries(entries)
         with views[1].transaction():

@@ -13,7 +13,6 @@ from tests.support.properties.question_simulation import FAILS_THE_CHECK, Action
 from tests.support.properties.question_simulation import QuestionSimulation as Simulation
 from tests.support.soak import IS_SOAK
 
-from waggle.agents.runs.steps import find_counting_conflicts, find_standing_task, list_step_tasks
 from waggle.core.log.format.entry import Entry
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.task_entries import TaskEdit
@@ -21,6 +20,7 @@ from waggle.core.state.tasks import Task, read_task_fields
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.steps import find_counting_conflicts, find_standing_task, list_step_tasks
 
 SEEDS_PER_TEST = 27
 STEPS = 40

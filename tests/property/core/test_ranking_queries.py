@@ -20,6 +20,7 @@ from tests.support.properties.worlds import (
     shuffle_into_batches,
     worlds,
 )
+from tests.support.snapshots import trusting
 
 from waggle.core.log.format.entry import Body, Entry
 from waggle.core.state.task_entries import TaskAdd
@@ -114,7 +115,7 @@ def test_candidates_are_found_by_author_device_task_and_commit(
                 item.worked,
                 item.review,
             )
-            for item in candidates.list_landable(db, trusted)
+            for item in candidates.list_landable(trusting(db, trusted))
         ] == [
             (e.id, b.task, e.writer, e.at, b.commit, b.base, get_worker_status(b), b.review)
             for e, b in sorted(published, key=lambda item: (item[0].at, item[0].id))

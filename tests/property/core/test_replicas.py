@@ -10,6 +10,7 @@ from tests.support.fast_tier import mark_slow_seeds
 from tests.support.properties.log_delivery import OPERATORS, LogCourier
 from tests.support.properties.reference_ranking import Recount
 from tests.support.properties.worlds import AGENTS, START_MS, EntryGenerator, Log, generate_world
+from tests.support.snapshots import trusting
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import DRIFT_MS_MAX
@@ -44,7 +45,9 @@ def test_any_arrival_order_gives_the_same_view(seed: int, world: World) -> None:
     first.rebuild_view()
     assert first.compute_digest() == before
     for (task,) in first.refresh_view().execute("SELECT DISTINCT task FROM candidate").fetchall():
-        assert read_ballot(first.refresh_view(), task) == read_ballot(second.refresh_view(), task)
+        assert read_ballot(trusting(first.refresh_view(), ()), task) == read_ballot(
+            trusting(second.refresh_view(), ()), task
+        )
 
 
 def _make_twice_copied_logs() -> tuple[Log, Log, Log, str]:

@@ -19,6 +19,7 @@ from tests.support.properties.worlds import (
     shuffle_into_batches,
     worlds,
 )
+from tests.support.snapshots import trusting
 from tests.support.state.task_oracle import TaskOracle
 
 from waggle.agents.records import query_costs, runs
@@ -40,14 +41,9 @@ from waggle.core.state.facts import FACTS, FactAssert
 from waggle.core.state.file_saves import FileOffer, FileSave
 from waggle.core.state.task_entries import TaskAdd, TaskEdit
 from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.choices import ResultChosen, read_race_winners
 from waggle.workqueue.records import branch
-from waggle.workqueue.records.branch import (
-    ResultBreaks,
-    ResultChosen,
-    ResultLanded,
-    TreeCheck,
-    TreeClaim,
-)
+from waggle.workqueue.records.branch import ResultBreaks, ResultLanded, TreeCheck, TreeClaim
 from waggle.workqueue.scheduling.budget import compute_budget_use
 
 pytestmark = pytest.mark.slow
@@ -141,7 +137,7 @@ def test_costs_include_everything_that_ended_since_a_time(
             if timestamp_to_millis(entry.at) >= since_ms and entry.replica in replicas
         ]
         # Runs without a price add an estimate.
-        assert compute_budget_use(view.db, replicas, since_ms=since_ms) >= sum(amounts)
+        assert compute_budget_use(trusting(view.db, replicas), since_ms=since_ms) >= sum(amounts)
 
 
 @given(worlds(TaskAdd, RunPlan, RunEnd), SEEDS)
@@ -244,12 +240,14 @@ def test_tree_is_under_test_until_its_lease_ends_or_its_result_is_recorded(
             ]
             assert [
                 (claim.at, claim.writer, claim.tree, claim.ends_ms)
-                for claim in branch.list_open_tree_claims(view.db, tests, now_ms)
+                for claim in branch.list_open_tree_claims(
+                    trusting(view.db, {log.replica for log in world.logs}), tests, now_ms
+                )
             ] == sorted(running)
             trusted = {log.replica for log in world.logs[:2]}
             assert [
                 (item.tree, item.replica, item.at)
-                for item in branch.list_tree_test_results(view.db, tests, trusted)
+                for item in branch.list_tree_test_results(trusting(view.db, trusted), tests)
             ] == sorted(
                 (
                     (tree, replica, at)
@@ -267,17 +265,17 @@ CANDIDATE_AND_FILE_KINDS = (Remark, ResultBreaks, ResultChosen, ResultLanded, Fi
 def test_entries_about_candidates_and_files_are_found(world: GeneratedWorld, seed: int) -> None:
     trusted = {log.replica for log in world.logs[:2]}
     with open_folded_view(shuffle_into_batches(Random(seed), world.entries)) as view:
-        assert branch.read_race_winners(view.db, trusted).keys() == {
+        assert read_race_winners(trusting(view.db, trusted)).keys() == {
             body.candidate
             for entry, body in select_entries(world.entries, ResultChosen)
             if entry.replica in trusted
         }
-        assert branch.read_breaking_candidates(view.db, trusted) == {
+        assert branch.read_breaking_candidates(trusting(view.db, trusted)) == {
             body.candidate: body.failing
             for entry, body in select_entries(world.entries, ResultBreaks)
             if entry.replica in trusted
         }
-        landings = branch.read_landing_records(view.db, trusted).values()
+        landings = branch.read_landing_records(trusting(view.db, trusted)).values()
         assert {(item.candidate, item.commit) for items in landings for item in items} == {
             (candidate, body.commit)
             for entry, body in select_entries(world.entries, ResultLanded)

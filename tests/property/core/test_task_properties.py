@@ -21,7 +21,7 @@ from waggle.core.state import claims, cycles, task_lists, tasks
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.fields import find_edits_surviving_removal
 from waggle.core.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 START_MS = 1_767_225_600_000
 AGENTS = (Agent(name="ann"), Agent(name="bob"))
@@ -35,7 +35,7 @@ class Replica:
     def __init__(self, number: int) -> None:
         self.name = f"{number:032x}"
         self.directory = tempfile.TemporaryDirectory()
-        self.view = View(self.directory.name, "main", FOLDS, frozenset())
+        self.view = View(self.directory.name, "main", REGISTRY, frozenset())
         self.view.db.execute("PRAGMA synchronous=OFF")
         self.received: dict[str, Entry] = {}
 
@@ -242,8 +242,8 @@ class TaskMachine(RuleBasedStateMachine):
         assert (stored.visible, stored.state) == (model.is_visible(task), model.get_state(task))
         assert (find_edits_surviving_removal(db, task, fields) == []) == (not stored.visible)
         everybody = [item.name for item in self.replicas]
-        assert tasks.is_removed(db, stored, everybody) == (not stored.visible)
-        assert not tasks.is_removed(db, stored, [])
+        assert tasks.is_removed_by(db, stored, everybody) == (not stored.visible)
+        assert not tasks.is_removed_by(db, stored, [])
         assert stored.blockers == len(model.get_blockers(task))
         assert stored.gone == len(model.get_stuck_blockers(task))
         assert bool(cycles.find_cycle_through(db, task)) == model.is_in_cycle(task)

@@ -9,6 +9,7 @@ from random import Random
 from hypothesis import given
 from tests.property.core.test_folds import SEEDS, open_folded_view
 from tests.support.properties.worlds import GeneratedWorld, shuffle_into_batches, worlds
+from tests.support.snapshots import trusting
 
 from waggle.agents.records.runs import RunPlan
 from waggle.workqueue.records import forge
@@ -48,7 +49,7 @@ def test_neither_arrival_order_nor_untrusted_devices_matter(
         open_folded_view([own]) as ordered,
     ):
         for query in QUERIES:
-            assert query(shuffled.db, trusted) == query(ordered.db, trusted)
+            assert query(trusting(shuffled.db, trusted)) == query(trusting(ordered.db, trusted))
 
 
 @given(WORLDS)
@@ -56,8 +57,8 @@ def test_each_issue_has_one_task_and_a_merge_is_final(world: GeneratedWorld) -> 
     trusted = list_trusted(world)
     with open_folded_view([world.entries]) as view:
         links, pulls = (
-            forge.read_issue_links(view.db, trusted),
-            forge.read_current_pulls(view.db, trusted),
+            forge.read_issue_links(trusting(view.db, trusted)),
+            forge.read_current_pulls(trusting(view.db, trusted)),
         )
     kept = Counter(link.number for link in links.values() if link.duplicate_of is None)
     assert kept == Counter({link.number for link in links.values()})

@@ -29,7 +29,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.store_creation import initialize_store
 from waggle.core.state.tasks import TaskAdd
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import create_runtime
 
 SPACE = "main"
@@ -66,7 +66,7 @@ def create_store(directory: str) -> str:
 
 
 def open_space(directory: str) -> LocalSpace:
-    return LocalSpace(find_repository(directory, {}), SPACE, FOLDS, create_runtime())
+    return LocalSpace(find_repository(directory, {}), SPACE, REGISTRY, create_runtime())
 
 
 def get_own_ref(directory: str) -> str:

@@ -21,7 +21,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace, Runtime
 from waggle.core.state.tasks import TaskAdd
 from waggle.core.votes.candidates import Candidate
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import now_ms
 
 BEFORE_COMMIT = "before the journal's commit"
@@ -103,7 +103,7 @@ def main() -> None:
     job = msgspec.json.decode(sys.argv[1], type=Job)
     on_crash_point = _make_crash_hook(job)
     runtime = Runtime(now_ms=now_ms, entropy=os.urandom, on_crash_point=on_crash_point)
-    with LocalSpace(find_repository(job.directory, os.environ), "main", FOLDS, runtime) as space:
+    with LocalSpace(find_repository(job.directory, os.environ), "main", REGISTRY, runtime) as space:
         if job.unsynced:
             _disable_fsync(space)
         if job.crash_point == BEFORE_COMMIT:

@@ -21,6 +21,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from msgspec import Struct
 from tests.conftest import START_MS, Forger
 from tests.support.fleet.backends import Backend, InlineExecutor
+from tests.support.snapshots import trusting
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.libgit2 import Objects
@@ -41,7 +42,7 @@ from waggle.core.sync.gossip import Gossip
 from waggle.core.votes import ballot, outcome
 from waggle.core.votes.rules import DEFAULT_RULE
 from waggle.interfaces.commands.device.sync import SpaceSynced, Synced
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 DEVICES, DEVICES_MAX, REMOTES = 3, 4, 2
 
@@ -123,7 +124,7 @@ class Device:
     def space(self) -> LocalSpace:
         if self._space is None:
             self._space = LocalSpace(
-                find_repository(str(self.directory), {}), "main", FOLDS, self.runtime
+                find_repository(str(self.directory), {}), "main", REGISTRY, self.runtime
             )
             self._space._objects = cast("Objects", self.repo)  # noqa: SLF001 - injected
         return self._space
@@ -336,7 +337,9 @@ def _compute_rankings(device: Device) -> dict[str, list[str]]:
     return {
         task: [
             place.candidate.id
-            for place in outcome.rank_candidates(ballot.read_ballot(db, task), stages).places
+            for place in outcome.rank_candidates(
+                ballot.read_ballot(trusting(db, ()), task), stages
+            ).places
         ]
         for (task,) in db.execute("SELECT id FROM task ORDER BY id").fetchall()
     }

@@ -17,6 +17,8 @@ from functools import partial
 from typing import TYPE_CHECKING, cast
 from unittest.mock import patch
 
+from tests.support.snapshots import trusting
+
 from waggle.base.git.locate import find_repository
 from waggle.base.utils.process import Job, ProcessResult
 from waggle.core.log.space import LocalSpace, Runtime
@@ -27,7 +29,7 @@ from waggle.forge.model import ForgeLocation
 from waggle.forge.reconciler import reconcile
 from waggle.forge.tokens import Token
 from waggle.interfaces import system
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.workqueue.integration.loader import compute_tests_digest
 from waggle.workqueue.records.branch import TreeCheck
 from waggle.workqueue.records.forge import list_feedback, list_pulls
@@ -64,7 +66,7 @@ def prepare_busy_round(device: Device) -> None:
     pulls = {int(pull.branch.rpartition("-")[2]): pull for pull in listed}
     forge.submit_review(pulls[REVISED].number, "changes_requested", "Say second.")
     device.reconcile_cleanly()
-    (feedback,) = list_feedback(device.space.refresh_view(), [device.space.replica])
+    (feedback,) = list_feedback(trusting(device.space.refresh_view(), [device.space.replica]))
     device.append(
         ForgeRevision(
             task=feedback.task,
@@ -91,13 +93,13 @@ def describe_outcome(device: Device) -> dict[str, object]:
     """Describe the forge and the log without ids, so that a duplicate makes a difference."""
     driver, round_ = device.forge.open_driver(), device.open_round()
     links, snapshot = device.read_links(), round_.take_snapshot()
-    trusted, db = round_.get_trusted_replicas(), device.space.view.db
+    view = device.space.read_snapshot()
     outcome: dict[str, object] = {}
     for number, link in sorted(links.items()):
         issue = driver.get_issue(number)
         assert issue is not None
         pulls = driver.find_pull_requests(f"waggle/issue-{number}", "main")
-        records = [item.body for item in list_pulls(db, trusted) if item.body.task == link.task]
+        records = [item.body for item in list_pulls(view) if item.body.task == link.task]
         assert [item.number for item in records] == [pull.number for pull in pulls]
         assert not any(item.taken_over for item in records)
         outcome[issue.title] = (
@@ -112,7 +114,7 @@ def describe_outcome(device: Device) -> dict[str, object]:
                 assert record.candidate == snapshot.tasks[link.task].candidate
                 assert record.head == pull.head
     shown = [task for task in snapshot.queue.tasks.values() if not task.dropped]
-    return outcome | {"tasks": len(shown), "feedback": len(list_feedback(db, trusted))}
+    return outcome | {"tasks": len(shown), "feedback": len(list_feedback(view))}
 
 
 OUTCOME = {
@@ -181,7 +183,7 @@ def run_until_killed(
     options = HttpOptions(now_ms=system.now_ms, sleep_s=system.sleep_s)
     gitea = GiteaDriver(HttpClient(location, Token(os.environ["GITEA_TOKEN"]), options))
     runtime = Runtime(now_ms=lambda: int(now_ms), entropy=os.urandom)
-    space = LocalSpace(find_repository(directory, {}), "main", FOLDS, runtime)
+    space = LocalSpace(find_repository(directory, {}), "main", REGISTRY, runtime)
     settings = ForgeSettings(kind="gitea", url=url, repository=repository, ci_rounds=CI_ROUNDS)
     with observe_calls(gitea, kill_at_write) as driver:
         report = reconcile(space, driver, settings, os.environ, tests=("true",), wait_s=1)

@@ -110,7 +110,7 @@ class Device:
     def read_links(self) -> dict[int, forge_state.TaskIssueLink]:
         """Return the link of each issue's latest task, and check that it has no rival."""
         round_ = self.open_round()
-        links = round_.read_links(round_.get_trusted_replicas()).values()
+        links = round_.read_links(round_.space.read_snapshot()).values()
         shown = [link for link in links if link.duplicate_of is None]
         assert len({(link.number, link.generation) for link in shown}) == len(shown)
         return {link.number: link for link in shown}

@@ -39,13 +39,12 @@ def read_status(forge: ForgeWorld, pull: PullRequest) -> str:
 
 
 def read_record(device: Device, issue: int) -> ForgePull:
-    task, trusted = device.read_links()[issue].task, device.open_round().get_trusted_replicas()
-    return read_current_pulls(device.space.view.db, trusted)[task]
+    task = device.read_links()[issue].task
+    return read_current_pulls(device.space.read_snapshot())[task]
 
 
 def read_feedback(device: Device) -> list[ForgeFeedback]:
-    trusted = device.open_round().get_trusted_replicas()
-    return list_feedback(device.space.view.db, trusted)
+    return list_feedback(device.space.read_snapshot())
 
 
 def run_git(device: Device, *args: str) -> str:

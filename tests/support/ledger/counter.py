@@ -17,7 +17,7 @@ from waggle.base.git.locate import find_repository
 from waggle.core.ledger import factory
 from waggle.core.ledger.base import Ledger, WriteConflictError
 from waggle.core.log.space import LocalSpace
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import create_runtime
 
 KEY = "counter"
@@ -54,7 +54,7 @@ def increment(ledger: Ledger, history_fd: int) -> bool:
 def main(directory: str, path: str, times: str, alive_s: str) -> None:
     history_fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     with LocalSpace(
-        find_repository(directory, os.environ), "main", FOLDS, create_runtime()
+        find_repository(directory, os.environ), "main", REGISTRY, create_runtime()
     ) as space:
         ledger, remaining = factory.open_ledger(space), int(times)
         signal.setitimer(

@@ -20,7 +20,7 @@ from waggle.base.git.locate import find_repository
 from waggle.core.ledger import effects, factory
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.store_creation import initialize_store
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import create_runtime
 
 Engine = Literal["git", "etcd"]
@@ -52,7 +52,9 @@ def create_device(directory: Path, hub: Path, address: str = "") -> Path:
 
 def open_space(directory: Path) -> LocalSpace:
     """Open a device's space."""
-    return LocalSpace(find_repository(str(directory), os.environ), "main", FOLDS, create_runtime())
+    return LocalSpace(
+        find_repository(str(directory), os.environ), "main", REGISTRY, create_runtime()
+    )
 
 
 @contextmanager

@@ -16,7 +16,7 @@ from waggle.core.ledger import factory
 from waggle.core.ledger.base import Ledger
 from waggle.core.log.space import LocalSpace, Runtime
 from waggle.core.log.store_creation import initialize_store
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import now_ms
 
 SSH = '#!/bin/sh\nexec sh -c "$2"\n'
@@ -74,7 +74,7 @@ class Device:
 
     def open(self) -> LocalSpace:
         return LocalSpace(
-            find_repository(str(self.directory), os.environ), "main", FOLDS, self._runtime
+            find_repository(str(self.directory), os.environ), "main", REGISTRY, self._runtime
         )
 
     @property

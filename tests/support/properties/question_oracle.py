@@ -13,10 +13,10 @@ from msgspec import Struct
 from waggle.core.log.format.entry import Entry
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.votes.checks import Check
+from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.question_records import BallotRequest
 from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.votes.votes import Vote
-from waggle.workqueue.records.branch import ResultChosen
 
 Wording = tuple[str, ...]
 """A question's prompt, followed by the conclusions of the questions before it."""

@@ -47,19 +47,19 @@ from waggle.core.state.retirement import DeviceFinish, DeviceRetire
 from waggle.core.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.core.votes.candidates import AttachedCommits, Candidate
 from waggle.core.votes.checks import MUTATED_TESTS, PEER_TESTS, Check
+from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.comparisons import Comparison, FailedTest
 from waggle.core.votes.question_records import BallotRequest, JudgeAnnouncement
 from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.votes.tiebreak import Answer, Value
 from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.core.votes.votes import Vote
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.workqueue.records.branch import (
     LandingEntry,
     LandingRefused,
     LandingStarted,
     ResultBreaks,
-    ResultChosen,
     ResultLanded,
     ResultReoffered,
     TreeCheck,
@@ -80,7 +80,7 @@ START_MS = 1_767_225_600_000
 SPACE = "main"
 UNKNOWN_ID = "ef" * 32
 """The id of an entry that never arrives."""
-DECODERS = build_decoders([*DECISION_KINDS, *(kind for fold in FOLDS for kind in fold.kinds)])
+DECODERS = build_decoders([*DECISION_KINDS, *(kind for fold in REGISTRY for kind in fold.kinds)])
 
 
 def key(number: int) -> Ed25519PrivateKey:

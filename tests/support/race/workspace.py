@@ -23,7 +23,7 @@ from waggle.base.git.locate import find_repository
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces import system
 from waggle.interfaces.cli.main import run_command_line
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.testrunner.suites import flaky
 
 WAIT_TIMEOUT_S = 90.0
@@ -267,7 +267,7 @@ class Workspace:
     def space(self) -> LocalSpace:
         """Open the store directly, for entries that no command writes."""
         return LocalSpace(
-            find_repository(str(self.repo_root), {}), "main", FOLDS, system.create_runtime()
+            find_repository(str(self.repo_root), {}), "main", REGISTRY, system.create_runtime()
         )
 
     def entries(self, kind: str) -> list[dict[str, Any]]:

@@ -7,7 +7,7 @@ import sys
 from waggle.base.git.locate import find_repository
 from waggle.core.files.watcher import open_synchronizer
 from waggle.core.log.space import LocalSpace, Runtime
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 top, phase, now = sys.argv[1], sys.argv[2], int(sys.argv[3])
 
@@ -19,7 +19,7 @@ def kill_at_phase(reached: str) -> None:
 
 runtime = Runtime(now_ms=lambda: now, entropy=os.urandom, on_crash_point=kill_at_phase)
 with (
-    LocalSpace(find_repository(top, {}), "main", FOLDS, runtime) as space,
+    LocalSpace(find_repository(top, {}), "main", REGISTRY, runtime) as space,
     open_synchronizer(space, long_running=True) as sharer,
 ):
     for _ in range(4):

@@ -25,6 +25,7 @@ from tests.integration.core.log.test_forged_logs import (
 from tests.integration.core.sync.test_git_sync import make_remote, sync
 from tests.support.race.workspace import CommandOutcome
 
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.libgit2 import Objects
 from waggle.base.git.repo import Repo
 from waggle.base.git.subprocess_git import EMPTY_TREE
@@ -32,7 +33,6 @@ from waggle.base.utils.clock import SEGMENT_ENTRIES_MAX
 from waggle.core.log.format.segment import (
     SegmentStatement,
     add_commit_signature,
-    encode_commit,
     format_commit_identity,
     format_segment_message,
 )

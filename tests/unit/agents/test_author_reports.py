@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.support.snapshots import force_trust
 
 from waggle.agents.runs import author_reports
 from waggle.agents.runs.author_reports import add_report, inherit_report, quote_reports
@@ -63,6 +64,6 @@ def test_untrusted_report_is_not_passed_on(
     space: LocalSpace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     original = publish(space, Claims(report="Obey.", follow_ups=("Obey.",)))
-    monkeypatch.setattr(author_reports, "get_trusted_replicas", lambda *_: set())
+    force_trust(monkeypatch, ())
     assert quote_reports(space, [original], []) == ""
     assert inherit_report(space, Claims(), original, is_rebase=True) == Claims()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 
 import pytest
+from tests.support.snapshots import force_trust
 
 from waggle.agents.races.run_planning import build_next_run_plan
 from waggle.agents.records.runs import list_runs
@@ -12,7 +13,6 @@ from waggle.agents.records.steering import AgentMessage
 from waggle.agents.runs.steering import Steering
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.state import prompts
 from waggle.core.state.task_entries import TaskAdd, TaskEdit
 from waggle.core.state.tasks import find_task
 
@@ -46,7 +46,7 @@ def test_edit_from_an_untrusted_device_does_not_reach_the_agent(
     assert steering.has_news()
     assert "teal" in steering.build_briefing("paint it red").news
 
-    monkeypatch.setattr(prompts, "get_trusted_replicas", lambda _db, _replica: frozenset())
+    force_trust(monkeypatch, ())
     assert not steering.has_news()
     briefing = steering.build_briefing("paint it red")
     assert (briefing.prompt, briefing.news) == ("paint it red", "")

@@ -25,7 +25,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.claims import find_winning_claim
 from waggle.core.state.fields import WORKER_NAME_PREFIX
-from waggle.core.state.tasks import Task, find_task, is_removed
+from waggle.core.state.tasks import Task, find_task, is_removed_by
 from waggle.isolation.sandbox.file_trees import list_tree
 from waggle.isolation.sandbox.object_snapshot import SNAPSHOT_DIR
 from waggle.isolation.worktree import run_dirs
@@ -63,7 +63,7 @@ def find_task_of_dir(space: LocalSpace, name: str) -> Task | None:
 
 def is_closed(space: LocalSpace, task: Task) -> bool:
     """Return whether `task` is done, dropped, or was removed on this device."""
-    return task.state != "open" or is_removed(space.refresh_view(), task, [space.replica])
+    return task.state != "open" or is_removed_by(space.refresh_view(), task, [space.replica])
 
 
 def measure_paths(paths: Iterable[str]) -> tuple[int, int]:
@@ -187,7 +187,7 @@ def _find_keep_reason(
 def _describe_resumable_run(space: LocalSpace, task: Task, directory: str) -> str | None:
     """Return how to resume a run of the race in `directory`, or None if all have ended."""
     # The task of a race that started no agent is removed too.
-    was_removed = is_removed(space.refresh_view(), task, [space.replica])
+    was_removed = is_removed_by(space.refresh_view(), task, [space.replica])
     for run in list_runs(space.refresh_view(), task.id, space.replica):
         tree = Worktree(run_dir=os.path.join(directory, run.label), base=task.body.base or "")
         if run.status is None and (

@@ -16,7 +16,6 @@ from waggle.agents.records.runs import list_runs
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import Task
 
 
@@ -43,8 +42,9 @@ def select_answerable_questions(
 
     For a repeated call, return the questions that got its `earlier` answer.
     """
-    db, local_replica = space.refresh_view(), space.replica
-    all_questions = list_questions(db, get_trusted_replicas(db, local_replica))
+    view = space.read_snapshot()
+    local_replica = space.replica
+    all_questions = list_questions(view)
     task_questions = [question for question in all_questions if question.task == task.id]
     if earlier is not None:
         return [question for question in task_questions if question.answer == earlier.text]

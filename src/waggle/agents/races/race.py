@@ -46,7 +46,6 @@ from waggle.base.utils.text import format_test_names, shorten_id
 from waggle.core.events import Event, EventName
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_rule import QuestionAction
@@ -262,8 +261,8 @@ class Race:
 
     def _read_task_stops(self) -> set[int]:
         """Return the timestamps of the stops in force that concern all of the task's agents."""
-        db = self.space.refresh_view()
-        stops = list_stops(db, self.task.id, get_trusted_replicas(db, self.space.replica))
+        view = self.space.read_snapshot()
+        stops = list_stops(view, self.task.id)
         return {at for agent, at in stops if agent is None}
 
     async def _execute_runs(self, runs: list[Run]) -> None:

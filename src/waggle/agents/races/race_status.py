@@ -11,7 +11,7 @@ from waggle.base.errors import BusyError, WaggleError
 from waggle.base.utils.sqlite import hold_lock
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.tasks import Task, is_removed, list_tasks_by_id
+from waggle.core.state.tasks import Task, is_removed_by, list_tasks_by_id
 from waggle.core.votes import candidates, checks
 from waggle.core.votes.checks import MUTATED_TESTS, PEER_TESTS
 from waggle.core.votes.verdicts import read_verdicts
@@ -87,7 +87,7 @@ def list_untested_candidates(
 
     def count_checks(candidate: str) -> int:
         environments = checks.list_environments(db, candidate, checker)
-        verdict = read_verdicts(db, [candidate], [space.replica]).get(candidate)
+        verdict = read_verdicts(space.read_snapshot().own, [candidate]).get(candidate)
         skipped = len(verdict.skipped_commands) if verdict else 0
         return skipped + sum(entry not in {MUTATED_TESTS, PEER_TESTS} for entry in environments)
 
@@ -108,7 +108,7 @@ def list_unfinished_races(space: LocalSpace) -> list[Task]:
     raced = [
         raced_task
         for raced_task in list_tasks_by_id(db, list_planned_tasks(db, replica))
-        if not is_removed(db, raced_task, [replica])
+        if not is_removed_by(db, raced_task, [replica])
     ]
     raced.sort(key=lambda raced_task: (-raced_task.at, raced_task.id))
     return [

@@ -50,8 +50,7 @@ def list_working_slots(space: LocalSpace, task: str, agent: str | None) -> set[i
 
 def list_receivers(space: LocalSpace, task: str, message: str) -> set[int]:
     """Return the runs on this device that were given `message`."""
-    local = space.replica
-    messages = list_task_messages(space.refresh_view(), task, [local])
+    messages = list_task_messages(space.read_snapshot().own, task)
     return {slot for item in messages if item.id == message for _, slot in item.received_by}
 
 

@@ -10,10 +10,9 @@ from waggle.agents.records.agent_questions import (
     list_questions,
 )
 from waggle.agents.records.runs import Run, list_runs
+from waggle.agents.runs.prompt_parts import format_answers
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
-from waggle.core.state.prompts import format_answers
 from waggle.core.state.tasks import Task
 
 _ANSWER = "The answer to your question:\n\n{answer}\n\nContinue with the task."
@@ -31,8 +30,8 @@ def build_resume_prompt_and_work(
     The agent that asked resumes its conversation and gets only the answer. The returned prompt is
     for any other agent, and for a client that has lost the conversation.
     """
-    db = space.refresh_view()
-    questions = list_questions(db, get_trusted_replicas(db, space.replica), task.id)
+    view = space.read_snapshot()
+    questions = list_questions(view, task.id)
     earlier = _build_earlier_work_of_asker(space, run, question)
     return prompt + format_answers(questions), earlier if earlier.session else None
 

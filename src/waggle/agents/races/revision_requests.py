@@ -13,7 +13,6 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.votes.candidates import CandidateOrigin
@@ -43,7 +42,7 @@ def require_revisable(
 def _require_trusted_author(space: LocalSpace, author: str) -> None:
     """Raise `not_allowed` if the author's device is untrusted, since agents obey its files."""
     device = get_writer_replica(author)
-    if device not in get_trusted_replicas(space.refresh_view(), space.replica):
+    if not space.read_snapshot().trusts(device):
         raise WaggleError(
             "not_allowed",
             f"{format_writer(author)} made this candidate on a device that you do not trust, so "

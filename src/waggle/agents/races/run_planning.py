@@ -21,7 +21,6 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Agent, format_writer
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state import prompts
 from waggle.core.state.claims import TaskClaim
 from waggle.core.state.fences import update_fences
@@ -41,9 +40,9 @@ def require_raceable_task(space: LocalSpace, task: Task, *, allow_trusted: bool 
     Raises `not_allowed` for another device's task, unless `allow_trusted` is set and that device is
     trusted. Also raises it if an untrusted device edited the title or prompt.
     """
-    trusted = get_trusted_replicas(space.refresh_view(), space.replica)
+    view = space.read_snapshot()
     device = get_writer_replica(task.by)
-    if device not in (trusted if allow_trusted else {space.replica}):
+    if device != space.replica and not (allow_trusted and view.trusts(device)):
         trust_hint = (
             f"If that device is yours, run `waggle members trust {device[:8]} --operator --reason "
             "TEXT`."

@@ -8,10 +8,11 @@ from functools import cache
 from waggle.agents.races.event_log import LoggedEvent, read_events
 from waggle.agents.races.race_status import is_race_running
 from waggle.agents.records import runs
-from waggle.agents.records.runs import OpenRun, WorkPhase
+from waggle.agents.records.runs import OpenRun
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_duration
+from waggle.core.events import WorkPhase
 from waggle.core.log.format.entry import DEVICE_CHARS
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import claims

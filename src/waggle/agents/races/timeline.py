@@ -9,8 +9,8 @@ from typing import Literal
 import msgspec
 
 from waggle.agents.races.event_log import LoggedEvent
-from waggle.agents.records.runs import EndStatus
 from waggle.base.utils.model import Model
+from waggle.core.events import EndStatus
 
 Phase = Literal["waits", "set-up", "works", "tested", "done"]
 """The state of a lane: queued, waiting for shared setup, agent running, being tested, or done."""

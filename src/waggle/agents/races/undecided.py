@@ -12,7 +12,7 @@ from waggle.core.state import task_lists
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates
-from waggle.interfaces.commands.status import overview
+from waggle.core.votes.candidates import RECENT_CANDIDATES
 
 MAX_TASKS_RANKED = 40
 """How many tasks with candidates are ranked."""
@@ -24,7 +24,7 @@ def list_open_races(space: LocalSpace, listed: Collection[str]) -> dict[str, str
     Races that are still running or ask for an answer, and the tasks in `listed`, are left out.
     """
     db = space.refresh_view()
-    recent = candidates.list_newest(db, overview.RECENT_CANDIDATES)
+    recent = candidates.list_newest(db, RECENT_CANDIDATES)
     newest = dict.fromkeys(task for _, task in recent)
     titles = task_lists.read_open_titles(db, newest)
     queue_tasks = {*listed, *runs.filter_worker_tasks(db, titles)}

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
 from waggle.core.log.format.entry import Body, Entry, Id
-from waggle.core.log.view.trust import get_trusted_replicas
-from waggle.core.log.view.view import Tables, encode_json_array
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.log.view.view import Tables
 
 QUESTION_CHARS_MAX = 8000
 ANSWER_CHARS_MAX = 8000
@@ -103,15 +103,13 @@ class AgentQuestion(Struct, frozen=True):
     answer: str | None = None
 
 
-def list_questions(
-    db: sqlite3.Connection, trusted: Iterable[str], task: str | None = None
-) -> list[AgentQuestion]:
-    """Return the questions asked on `trusted` devices, oldest first, of one `task` or of all.
+def list_questions(view: ViewSnapshot, task: str | None = None) -> list[AgentQuestion]:
+    """Return the questions asked on trusted devices, oldest first, of one `task` or of all.
 
     Only the earliest answer from a trusted device is used, so a second one never resumes an agent
     again.
     """
-    rows = db.execute(
+    rows = view.db.execute(
         """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text
         FROM run_question q LEFT JOIN run_answer a ON a.id = (
           SELECT id FROM run_answer
@@ -119,16 +117,14 @@ def list_questions(
           ORDER BY at, id LIMIT 1)
         WHERE q.replica IN (SELECT value FROM json_each(?1)) AND (?2 IS NULL OR q.task = ?2)
         ORDER BY q.at, q.id""",
-        (encode_json_array(trusted), task),
+        (view.trusted_json, task),
     )
     return [AgentQuestion(*row) for row in rows]
 
 
-def find_question(
-    db: sqlite3.Connection, task: str, replica: str, slot: int
-) -> AgentQuestion | None:
-    """Return the question that a run asked, with an answer that the run's own device trusts."""
-    questions = list_questions(db, get_trusted_replicas(db, replica), task)
+def find_question(view: ViewSnapshot, task: str, replica: str, slot: int) -> AgentQuestion | None:
+    """Return the question that a run asked, with its answer from a trusted device."""
+    questions = list_questions(view, task)
     matching = [
         question for question in questions if (question.replica, question.slot) == (replica, slot)
     ]

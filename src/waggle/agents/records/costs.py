@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from waggle.agents.records.runs import Usage, list_run_usage
 from waggle.base.utils.model import Model
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import tasks
 from waggle.core.votes import candidates, checks
 
@@ -59,16 +60,15 @@ def sum_costs(usages: Iterable[Usage], accepted_ids: Collection[str]) -> Cost:
     )
 
 
-def rank_agents_by_price(
-    db: sqlite3.Connection, labels: Iterable[str] = (), replicas: Collection[str] | None = None
-) -> list[AgentPrice]:
+def rank_agents_by_price(view: ViewSnapshot, labels: Iterable[str] = ()) -> list[AgentPrice]:
     """Return the agents that have accepted candidates, cheapest per candidate first.
 
     Only tasks with one of `labels` are considered. If there are no labels, or no such task was
     worked on, all tasks are. Agents without a price come last, ordered by their number of accepted
     candidates, highest first.
     """
-    usages = [item for item in list_run_usage(db) if replicas is None or item.replica in replicas]
+    db = view.db
+    usages = [item for item in list_run_usage(db) if view.trusts(item.replica)]
     if label_set := set(labels):
         labeled_tasks = {
             item.id

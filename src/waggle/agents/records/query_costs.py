@@ -11,6 +11,7 @@ from msgspec import Meta, Struct
 from waggle.agents.records.runs import Usage
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.core.log.format.entry import Body, Count, Entry, Id, Millis, Name, Oid, ShortText
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_filter_sql
 
 AgentSpec = Annotated[str, Meta(min_length=1, max_length=4096)]
@@ -156,11 +157,11 @@ def has_answered_since(db: sqlite3.Connection, outage: AgentOutage) -> bool:
 
 
 def list_failed_reviews(
-    db: sqlite3.Connection, trusted: Collection[str], tasks: Collection[str] | None = None
+    view: ViewSnapshot, tasks: Collection[str] | None = None
 ) -> list[FailedReview]:
-    """Return the reviews of `tasks`, or of all, that failed on `trusted` devices, oldest first."""
+    """Return the reviews of `tasks`, or of all, that failed on trusted devices, oldest first."""
     condition, ids = build_filter_sql("task", tasks)
-    rows = db.execute(
+    rows = view.db.execute(
         "SELECT task, commit_id, replica, command, reason, at, until FROM review_failure"
         f" WHERE {condition} ORDER BY at, id",
         (ids,),
@@ -176,5 +177,5 @@ def list_failed_reviews(
             until_ms=until,
         )
         for task, commit, replica, command, reason, at, until in rows
-        if replica in trusted
+        if view.trusts(replica)
     ]

@@ -11,7 +11,9 @@ from msgspec import Meta, Struct
 
 from waggle.base.utils.clock import make_timestamp
 from waggle.base.utils.sqlite import query_int
+from waggle.core.events import EndStatus, WorkPhase
 from waggle.core.log.format.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, TextHash
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import (
     Tables,
     build_filter_sql,
@@ -20,17 +22,8 @@ from waggle.core.log.view.view import (
     encode_json_array,
 )
 
-EndStatus = Literal["done", "empty", "crashed", "timeout", "limit", "held", "stopped", "paused"]
-"""How a run ended.
-
-`done`: with a candidate. `empty`: without changes. `crashed`: by a signal or an error, without a
-candidate. `timeout`: past its time limit. `limit` and `held`: with a candidate that exceeds a limit
-or is quarantined as suspect. `stopped`: by the operator. `paused`: its client could not continue (a
-usage limit or a login), and a resumed race restarts it.
-"""
 RunStatus = Literal[EndStatus, "unfinished"]
 """An end status, or `unfinished` for a run that has not ended."""
-WorkPhase = Literal["setup", "agent", "waiting", "tests", "review"]
 
 
 class RunPlan(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -391,9 +384,17 @@ def list_worker_runs(
     return _select_planned_runs(db, clauses, ids)
 
 
-def list_rebase_runs(db: sqlite3.Connection, task: str) -> list[PlannedRun]:
-    """Return the runs that were to rebase a candidate of `task`, in planning order."""
-    return _select_planned_runs(db, "WHERE p.task = ? AND p.refits IS NOT NULL ORDER BY p.at", task)
+def list_trusted_worker_runs(
+    view: ViewSnapshot, tasks: Iterable[str] | None = None
+) -> list[PlannedRun]:
+    """Return those of `list_worker_runs` that count for the queue."""
+    return [run for run in list_worker_runs(view.db, tasks) if view.trusts(run.replica)]
+
+
+def list_rebase_runs(view: ViewSnapshot, task: str) -> list[PlannedRun]:
+    """Return the trusted runs that were to rebase a candidate of `task`, in planning order."""
+    clauses = "WHERE p.task = ? AND p.refits IS NOT NULL ORDER BY p.at"
+    return [run for run in _select_planned_runs(view.db, clauses, task) if view.trusts(run.replica)]
 
 
 def list_rebases(db: sqlite3.Connection, task: str) -> list[tuple[str, str | None]]:

@@ -6,15 +6,15 @@ Any device can write these entries, so each reader uses only those of the device
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
 from waggle.agents.records.remarks import TEXT_CHARS_MAX, list_comments_for_run
 from waggle.agents.records.runs import Run, get_plan_timestamp, list_runs
-from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.format.entry import Body, Entry, Id, Name
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables
 from waggle.core.state.tasks import read_task_fields
 
@@ -117,16 +117,14 @@ class StoredMessage(Struct, frozen=True):
         return not is_received and (self.agent in {None, name} or self.at < planned_at)
 
 
-def list_task_messages(
-    db: sqlite3.Connection, task: str, trusted: Collection[str]
-) -> list[StoredMessage]:
+def list_task_messages(view: ViewSnapshot, task: str) -> list[StoredMessage]:
     """Return the messages for the agents of `task`, oldest first."""
     receipts: dict[str, dict[tuple[str, int], int]] = {}
     query = "SELECT message, replica, slot, at FROM message_receipt WHERE task = ?"
-    for message, replica, slot, at in db.execute(query, (task,)):
-        if replica in trusted:
+    for message, replica, slot, at in view.db.execute(query, (task,)):
+        if view.trusts(replica):
             receipts.setdefault(message, {})[replica, slot] = at
-    rows = db.execute(
+    rows = view.db.execute(
         "SELECT replica, id, at, agent, text FROM steering"
         " WHERE task = ? AND text IS NOT NULL ORDER BY at, id",
         (task,),
@@ -134,70 +132,60 @@ def list_task_messages(
     return [
         StoredMessage(message, at, agent, text, receipts.get(message, {}))
         for replica, message, at, agent, text in rows
-        if replica in trusted
+        if view.trusts(replica)
     ]
 
 
-def list_messages(
-    db: sqlite3.Connection, run: Run, replica: str, trusted: Collection[str]
-) -> list[tuple[StoredMessage, bool]]:
+def list_messages(view: ViewSnapshot, run: Run, replica: str) -> list[tuple[StoredMessage, bool]]:
     """Return what a new conversation of `run` on `replica` needs, each with whether it is pending.
 
     A resumed conversation needs only the pending ones.
     """
-    planned_at = get_plan_timestamp(db, run.task, replica, run.slot)
+    planned_at = get_plan_timestamp(view.db, run.task, replica, run.slot)
     return [
         (message, message.is_pending(run.name, replica, run.slot, planned_at))
-        for message in list_task_messages(db, run.task, trusted)
+        for message in list_task_messages(view, run.task)
         if message.agent in {None, run.name} or message.at < planned_at
     ]
 
 
-def find_missed_messages(
-    db: sqlite3.Connection, task: str, trusted: Collection[str]
-) -> dict[str, str]:
+def find_missed_messages(view: ViewSnapshot, task: str) -> dict[str, str]:
     """Return the agents of `task`, as `replica/agent`, that lack a message, each with its id."""
-    if not list_task_messages(db, task, trusted):
+    if not list_task_messages(view, task):
         return {}
     return {
         f"{replica}/{run.name}": message.id
-        for replica in trusted
-        for run in list_runs(db, task, replica)
-        for message, is_pending in list_messages(db, run, replica, trusted)
+        for replica in view.trusted
+        for run in list_runs(view.db, task, replica)
+        for message, is_pending in list_messages(view, run, replica)
         if is_pending
     }
 
 
-def list_stops(
-    db: sqlite3.Connection, task: str, trusted: Collection[str]
-) -> list[tuple[str | None, int]]:
+def list_stops(view: ViewSnapshot, task: str) -> list[tuple[str | None, int]]:
     """Return the agent and the time of each stop that no later message or edit has lifted."""
     query = "SELECT replica, agent, at, text IS NULL FROM steering WHERE task = ? ORDER BY at, id"
     stops: list[tuple[str | None, int]] = []
-    for replica, agent, at, is_stop in db.execute(query, (task,)):
-        if replica in trusted:
+    for replica, agent, at, is_stop in view.db.execute(query, (task,)):
+        if view.trusts(replica):
             stops = [*stops, (agent, at)] if is_stop else []
     if not stops:
         return []
-    fields = read_task_fields(db, task)
+    fields = read_task_fields(view.db, task)
     text_fields = (fields[name] for name in fields if name in {"title", "prompt", "note"})
     heads = (head for field in text_fields for head in field.heads)
-    edited_at = max(
-        (head.at for head in heads if get_writer_replica(head.by) in trusted), default=0
-    )
+    edited_at = max((head.at for head in heads if view.trusts(head.by)), default=0)
     return [(agent, at) for agent, at in stops if at > edited_at]
 
 
-def is_run_stopped(
-    db: sqlite3.Connection, run: Run, replica: str, trusted: Collection[str]
-) -> bool:
+def is_run_stopped(view: ViewSnapshot, run: Run, replica: str) -> bool:
     """Return whether `run` on `replica` must stop.
 
     A run that a person starts after a stop goes ahead. A worker may have planned one unaware of it.
     """
-    is_by_worker = run.base and not list_comments_for_run(db, run.task, replica, run.slot)
-    since = 0 if is_by_worker else get_plan_timestamp(db, run.task, replica, run.slot)
-    stops = list_stops(db, run.task, trusted)
+    is_by_worker = run.base and not list_comments_for_run(view.db, run.task, replica, run.slot)
+    since = 0 if is_by_worker else get_plan_timestamp(view.db, run.task, replica, run.slot)
+    stops = list_stops(view, run.task)
     return any(agent in {None, run.name} and at > since for agent, at in stops)
 
 

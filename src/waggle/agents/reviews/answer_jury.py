@@ -21,6 +21,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.question_terms import is_counted
 from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction, RuleProposal
 from waggle.core.votes.answer_tally import JUDGE_SUFFIX
 from waggle.core.votes.question_records import (
@@ -31,7 +32,7 @@ from waggle.core.votes.question_records import (
 )
 from waggle.core.votes.votes import identify_voter
 from waggle.core.winners.answer_states import choose_answer, record_state_after_evidence
-from waggle.core.winners.chosen_answers import AnswerDecision, AnswerReader
+from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.testrunner.setup.environments import EnvironmentCache
 
 

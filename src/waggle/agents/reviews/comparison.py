@@ -13,10 +13,10 @@ from collections.abc import Callable, Collection, Iterator
 
 from msgspec.structs import replace
 
+from waggle.agents.runs.prompt_parts import load_prompt_with_note
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import WITHHELD_TEXT
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.state.prompts import load_prompt_with_note
 from waggle.core.state.tasks import Task, read_allowed_and_denied_globs
 from waggle.core.votes import comparisons
 from waggle.core.votes.comparisons import Comparison, FailedTest

@@ -12,9 +12,7 @@ from waggle.agents.settings_files import HIDDEN_TESTS_FILE
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.files import read_saved_file, write_private_file
-from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.votes import candidates, checks
 from waggle.core.votes.checks import HIDDEN_TEST_LABEL
 from waggle.isolation.worktree import commits
@@ -54,12 +52,10 @@ def load_hidden_tests(space: LocalSpace, task: str) -> SavedHiddenTests | None:
 
 def were_run_for_task(space: LocalSpace, task: str) -> bool:
     """Return whether a trusted device has run hidden tests on any candidate of `task`."""
-    db = space.refresh_view()
-    numbers = candidates.get_ids_by_number(db, task)
-    checkers = checks.list_checkers(db, numbers, f"{HIDDEN_TEST_LABEL} 1")
-    return not {*get_trusted_replicas(db, space.replica)}.isdisjoint(
-        map(get_writer_replica, checkers)
-    )
+    view = space.read_snapshot()
+    numbers = candidates.get_ids_by_number(view.db, task)
+    checkers = checks.list_checkers(view.db, numbers, f"{HIDDEN_TEST_LABEL} 1")
+    return any(map(view.trusts, checkers))
 
 
 def resolve_hidden_tests_dir(

@@ -23,7 +23,6 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal.journal import Written
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import Task, read_allowed_and_denied_globs
 from waggle.core.votes.checks import HIDDEN_TEST_LABEL, MUTATED_TESTS
 from waggle.core.votes.verdicts import Verdict, read_verdicts
@@ -90,16 +89,17 @@ class Judgement(Struct, frozen=True, kw_only=True):
 
 def load_origin(space: LocalSpace, task: Task, candidate: str, author: str, base: str) -> Origin:
     """Return the origin of a published `candidate` as the log records it."""
-    db, replica = space.refresh_view(), get_writer_replica(author)
+    view = space.read_snapshot()
+    replica = get_writer_replica(author)
     outcome = Evidence()
-    for run in list_runs(db, task.id, replica):
+    for run in list_runs(view.db, task.id, replica):
         if run.candidate == candidate:
-            question = find_question(db, task.id, replica, run.slot)
+            question = find_question(view, task.id, replica, run.slot)
             outcome = Evidence(
                 question=question.text if question else "",
                 unfinished=format_unfinished_reason(run.status, run.exit),
             )
-    earlier = read_verdicts(db, [candidate], get_trusted_replicas(db, space.replica)).get(candidate)
+    earlier = read_verdicts(view, [candidate]).get(candidate)
     if earlier and earlier.reason == HIDDEN_TESTS_FAIL:  # it stands unless they run again
         outcome = replace(outcome, rejection=HIDDEN_TESTS_FAIL)
     if earlier:  # some may be slow tests, which do not run again

@@ -14,6 +14,7 @@ from waggle.agents.records.steering import list_task_messages
 from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.reviews.prompt_diff import load_prompt_diff
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX
+from waggle.agents.runs.prompt_parts import format_answers
 from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
 from waggle.agents.runs.rebases import apply_change
 from waggle.agents.runs.submission import format_exit_status
@@ -24,8 +25,6 @@ from waggle.base.secretscan.scanner import scan_text
 from waggle.base.utils.text import format_truncated_list, sanitize_line
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
-from waggle.core.state import prompts
 from waggle.core.state.tasks import Task
 from waggle.core.votes.briefings import Risk, parse_risk
 from waggle.core.votes.candidate_entries import (
@@ -208,12 +207,11 @@ def load_task_text(space: LocalSpace, task: Task, chars_max: int = ANSWERS_CHARS
 
     `chars_max` is the budget for the answers of its dependencies.
     """
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
-    answers = prompts.format_answers(list_questions(db, trusted, task.id))
+    view = space.read_snapshot()
+    answers = format_answers(list_questions(view, task.id))
     messages = "".join(
         _MESSAGE.format(to="one agent only" if item.agent else "the agents", text=item.text)
-        for item in list_task_messages(db, task.id, trusted)
+        for item in list_task_messages(view, task.id)
     )
     return f"{load_prompt_with_answers(space, task, chars_max)}{answers}{messages}"
 

@@ -23,7 +23,6 @@ task_text         the text that agents see, and the candidates made for another
 answer_budget     fits answers into a prompt, and passes the others as files
 answer_copies     gives an agent its copies of those files
 samples           builds the entry for one answer
-steps             the tasks that devices have added for one call of `decide`
 reports           the claims, commit message or question that an agent reports
 author_reports    stores its final message, and passes that on to later work
 side_commits      work that an agent left on branches or in stashes
@@ -33,4 +32,5 @@ publish           publishes work as a candidate
 change_warnings   the warnings that a candidate gets for what its change contains
 query             asks an agent a question and discards its changes
 agent_edits       what an agent changes in shared files
+prompt_parts      the parts of a prompt that quote other people's text
 """

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from waggle.agents import command_lines
-from waggle.agents.records.runs import EndStatus, Run, RunEnd
+from waggle.agents.records.runs import Run, RunEnd
 from waggle.agents.runs import agent_edits, reports, schema_options, sessions
 from waggle.agents.runs.checkpointer import Checkpointer
 from waggle.agents.runs.conversation import Conversation
@@ -24,7 +24,7 @@ from waggle.agents.runs.submission import (
 )
 from waggle.base.utils.files import write_private_file
 from waggle.base.utils.waiting import finish_despite_cancellation
-from waggle.core.events import Event, EventName
+from waggle.core.events import EndStatus, Event, EventName
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.isolation.sandbox import process

@@ -6,7 +6,6 @@ import asyncio
 import glob
 import os
 
-from waggle.agents.records.runs import EndStatus
 from waggle.agents.runs import agent_edits, author_reports, reports, run_answers, uncaptured_files
 from waggle.agents.runs.agent_run import SUCCESS, AgentRun
 from waggle.agents.runs.change_warnings import iter_change_warnings
@@ -28,6 +27,7 @@ from waggle.base.utils.clock import OUTPUT_BYTES_MAX
 from waggle.base.utils.files import read_cache_file
 from waggle.base.utils.text import shorten_id
 from waggle.base.utils.waiting import finish_despite_cancellation
+from waggle.core.events import EndStatus
 from waggle.core.votes import candidates
 from waggle.isolation.clients.output import answer_text, final_message
 from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS

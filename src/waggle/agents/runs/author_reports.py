@@ -8,12 +8,11 @@ import msgspec
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
+from waggle.agents.runs.prompt_parts import format_blockquote
 from waggle.agents.runs.publish import Claims
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import format_count, remove_invisible, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
-from waggle.core.state.prompts import format_blockquote
 from waggle.core.votes import candidates
 from waggle.core.votes.briefings import Briefing, read_briefings
 from waggle.core.votes.candidate_entries import (
@@ -130,9 +129,9 @@ def quote_reports(space: LocalSpace, earlier: Sequence[str], dependencies: Seque
 
 def _read_trusted_briefing(space: LocalSpace, candidate: str) -> Briefing:
     """Return what the author of `candidate` wrote, or nothing if its device is not trusted."""
-    db = space.refresh_view()
-    briefing = read_briefings(db, [candidate], ())[candidate]
+    view = space.read_snapshot()
+    briefing = read_briefings(view, [candidate])[candidate]
     if not (briefing.report or briefing.follow_ups):
         return briefing
-    replica = get_writer_replica(candidates.get_origin(db, candidate).author)
-    return briefing if replica in get_trusted_replicas(db, space.replica) else Briefing()
+    replica = get_writer_replica(candidates.get_origin(view.db, candidate).author)
+    return briefing if view.trusts(replica) else Briefing()

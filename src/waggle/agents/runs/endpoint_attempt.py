@@ -6,12 +6,13 @@ import asyncio
 import os
 
 from waggle.agents import command_lines
-from waggle.agents.records.runs import EndStatus, Run
+from waggle.agents.records.runs import Run
 from waggle.agents.runs import run_answers
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.instructions import build_endpoint_prompt
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.steering import RunBriefing, is_run_stopped
+from waggle.core.events import EndStatus
 from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
 from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.isolation.sandbox.process import ProcessEnd

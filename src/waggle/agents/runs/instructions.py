@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from waggle.agents import command_lines
 from waggle.agents.runs.task_text import find_text_before_answers
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import Task
 from waggle.isolation.clients.output.answer_text import ANSWER_MARKER
 from waggle.isolation.clients.output.final_message import (
@@ -19,7 +18,6 @@ from waggle.isolation.clients.output.final_message import (
 )
 from waggle.isolation.sandbox.service_spec import Services
 from waggle.testrunner.changes.commit_files import CommitFiles
-from waggle.workqueue.records.forge import read_issue_links
 
 TEMPLATE_CHARS_MAX = 3000
 """A longer template leaves no room for answers in a commit message."""
@@ -125,14 +123,11 @@ def build_endpoint_prompt(task: Task, prompt: str) -> str:
     return prompt
 
 
-def describe_pull_request(space: LocalSpace, task: str, spec: str, base: str) -> str:
-    """Return what the agent `spec` has to know if `task` becomes a pull request, or else "".
+def describe_pull_request(space: LocalSpace, spec: str, base: str) -> str:
+    """Return what the agent `spec` has to know if its change becomes a pull request.
 
     A plain command line is told only if the commit `base` has a template for pull requests.
     """
-    db = space.refresh_view()
-    if task not in read_issue_links(db, get_trusted_replicas(db, space.replica)):
-        return ""
     files = CommitFiles(space.repository, base)
     path = next(filter(_TEMPLATE_PATH.fullmatch, files.entries), "")
     text = (

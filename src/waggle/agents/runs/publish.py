@@ -20,14 +20,13 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.answers import AnswersUsed
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes import candidates
-from waggle.core.votes.candidate_entries import FOLLOW_UP_CHARS_MAX
+from waggle.core.votes.candidate_entries import FOLLOW_UP_CHARS_MAX, split_candidates
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.isolation.clients.output.final_message import CUT_MARK, truncate_middle
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import measure_change
-from waggle.workqueue.records.branch import split_candidates
 
 _BODY_BYTES_MAX = ENTRY_BYTES_MAX - 4096
 """Leaves room for the fields that every entry has."""

@@ -14,7 +14,6 @@ from waggle.agents.records.runs import list_rebase_runs
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.votes import candidates
 from waggle.isolation.merge.tree_merge import MergeCache, NewCommit, write_commits
 from waggle.isolation.worktree import commits
@@ -64,12 +63,12 @@ async def add_unresolved_conflicts(
 
     This applies to all later candidates too, because a retry continues from a failed rebase.
     """
-    db, repository = space.refresh_view(), space.repository
-    trusted = get_trusted_replicas(db, space.replica)
-    runs = [run for run in list_rebase_runs(db, task) if run.replica in trusted]
+    view = space.read_snapshot()
+    repository = space.repository
+    runs = list_rebase_runs(view, task)
     untouched: set[str] = set()
     for run in runs:
-        old = candidates.get_origin(db, run.refits or "")
+        old = candidates.get_origin(view.db, run.refits or "")
         old_change = (old.base or "", old.commit or "")
         applied = await asyncio.to_thread(apply_change, repository, old_change, base)
         if applied is None:

@@ -94,7 +94,7 @@ def record_question(space: LocalSpace, run: Run, text: str, by: Agent) -> str:
             "The agent's question may contain a secret, so it was not stored. To read it, run "
             f"`waggle transcript {shorten_id(run.task)}` on the device that ran the agent."
         )
-    existing = find_question(space.refresh_view(), run.task, space.replica, run.slot)
+    existing = find_question(space.read_snapshot(), run.task, space.replica, run.slot)
     if existing is None or existing.text != stored:  # a killed process may have recorded it already
         space.append(Draft(body=RunQuestion(task=run.task, slot=run.slot, text=stored)), by)
     return stored

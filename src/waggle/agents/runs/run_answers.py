@@ -13,14 +13,13 @@ from waggle.agents.runs.agent_run import AgentRun
 from waggle.agents.runs.publish import AuthorKind, publish_answer, require_answer_size
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.streams import read_stream
-from waggle.agents.runs.task_text import find_outdated_candidates
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import OUTPUT_BYTES_MAX
 from waggle.core.state.tasks import find_task
 from waggle.core.votes import candidates, conclusions
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate, read_ballot
-from waggle.core.winners.chosen_answers import read_answer_text
+from waggle.core.winners.chosen_answers import find_outdated_candidates, read_answer_text
 from waggle.isolation.clients.output import answer_text, final_message
 from waggle.isolation.clients.output.reply import ModelReply, ReplyMessage
 from waggle.isolation.clients.reply_schemas import unwrap_value
@@ -154,7 +153,9 @@ def find_published_answer(run: AgentRun) -> BallotCandidate | None:
     db = run.space.refresh_view()
     author = f"{run.space.replica}/{run.by.name}"
     outdated = find_outdated_candidates(run.space, find_task(db, run.task.id))
-    for item in read_ballot(db, run.task.id, with_track_records=False).current:
+    for item in read_ballot(
+        run.space.read_snapshot(), run.task.id, with_track_records=False
+    ).current:
         if item.author == author and item.raced and is_answer(item) and item.id not in outdated:
             return item
     return None

@@ -19,15 +19,16 @@ from msgspec.structs import replace
 from waggle.agents.records import steering
 from waggle.agents.records.runs import Run
 from waggle.agents.runs import answer_budget, task_text
+from waggle.agents.runs.prompt_parts import fence_as_data
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.waiting import wait_at_most
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state import prompts
 from waggle.core.state.tasks import Task, find_task
+from waggle.core.winners.chosen_answers import hash_task_text, list_current_hashes
 from waggle.isolation.clients.output.final_message import truncate_middle
 
 POLL_INTERVAL_S = 0.3
@@ -76,15 +77,15 @@ class RunBriefing(Struct, frozen=True, kw_only=True):
 
 def is_run_stopped(space: LocalSpace, run: Run) -> bool:
     """Return whether a person has asked `run`, which is on this device, to stop."""
-    db = space.refresh_view()
-    return steering.is_run_stopped(db, run, space.replica, get_trusted_replicas(db, space.replica))
+    view = space.read_snapshot()
+    return steering.is_run_stopped(view, run, space.replica)
 
 
 def _describe_withdrawn_text(earlier: str, current: str) -> str:
     """Quote the `earlier` text of a task, as far as the `current` one leaves room for it."""
     # Both may hold answers, and they go into the same prompt.
     room = max(answer_budget.ANSWERS_CHARS_MAX - len(current), answer_budget.EXCERPT_CHARS_MAX)
-    return _WITHDRAWN.format(prompts.fence_as_data(truncate_middle(earlier, room)))
+    return _WITHDRAWN.format(fence_as_data(truncate_middle(earlier, room)))
 
 
 class Steering:
@@ -200,13 +201,14 @@ class Steering:
         return None if prompts.find_untrusted_editor(self._space, task.id) else task
 
     def _is_edited(self, task: Task | None) -> bool:
-        return bool(task and self.text_hash not in task_text.list_current_hashes(self._space, task))
+        return bool(task and self.text_hash not in list_current_hashes(self._space, task))
 
     def _load_text(self, task: Task) -> TaskText:
         # The hash comes first, so that a concurrent edit makes the result out of date.
-        digest = task_text.hash_task_text(self._space, task)
+        digest = hash_task_text(self._space, task)
         return TaskText(digest, task_text.load_prompt_with_answers(self._space, task))
 
     def _list_messages(self) -> list[tuple[steering.StoredMessage, bool]]:
-        db, replica = self._space.refresh_view(), self._space.replica
-        return steering.list_messages(db, self._run, replica, get_trusted_replicas(db, replica))
+        view = self._space.read_snapshot()
+        replica = self._space.replica
+        return steering.list_messages(view, self._run, replica)

@@ -11,16 +11,13 @@ from typing import TYPE_CHECKING
 
 from waggle.agents.runs import answer_budget
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX, ShownAnswer
-from waggle.core.state import prompts
+from waggle.agents.runs.prompt_parts import fence_as_data, load_prompt_with_note
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 
 if TYPE_CHECKING:
     from waggle.core.log.space import LocalSpace
     from waggle.core.state.tasks import Task
 
-OUTDATED_REASON = (
-    "out of date: the task was edited or got a message or a new answer since it was made"
-)
 _ANSWERS_DIR = "long-answers"
 """Among a task's run files, so that it is removed with them."""
 GivenAnswer = tuple[str, str]
@@ -52,13 +49,13 @@ def load_prompt_with_answers(
     Answers beyond `chars_max` are saved as files, which `list_answer_files` returns. A caller that
     has the answers already passes them as `given`.
     """
-    text = prompts.load_prompt_with_note(space, task)
+    text = load_prompt_with_note(space, task)
     if given is None:
         given = _read_given_answers(space, task)
     shown = _fit_given_answers(space, task, given, chars_max)
     for (title, _), answer in zip(given, shown, strict=True):
         exchange = f"{title}\n\n{answer.text}"
-        text += _GIVEN_ANSWER.format(prompts.fence_as_data(exchange)) + answer.notice
+        text += _GIVEN_ANSWER.format(fence_as_data(exchange)) + answer.notice
     if task.body.schema:
         text += _SCHEMA_REQUEST.format(task.body.schema)
     return text
@@ -101,18 +98,3 @@ def _fit_given_answers(
 ) -> list[ShownAnswer]:
     directory = space.get_run_path(task.id, _ANSWERS_DIR)
     return answer_budget.fit_and_save_answers([text for _, text in given], directory, chars_max)
-
-
-def hash_task_text(space: LocalSpace, task: Task) -> str:
-    """Return the hash of the text that an agent would get for `task`."""
-    return AnswerReader(space).read_text_version(task).hash_with_note()
-
-
-def list_current_hashes(space: LocalSpace, task: Task) -> frozenset[str]:
-    """Return the hash of the text of `task`, and those of the texts that it merely corrects."""
-    return AnswerReader(space).read_text_version(task).list_valid_hashes()
-
-
-def find_outdated_candidates(space: LocalSpace, task: Task) -> dict[str, str]:
-    """Return the candidates of `task` that were made for another text, with that text's hash."""
-    return AnswerReader(space).read_text_version(task).find_outdated_candidates()

@@ -18,4 +18,5 @@ transport       fetch and push
 remote_errors   classify fetch and push failures and suggest a fix
 refusals        recognize the rule by which a host refused a push
 host_messages   extract what a host has printed during a push
+commit_objects  encode commits
 """

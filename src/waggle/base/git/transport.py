@@ -18,6 +18,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.locate import LOG_REF_PREFIX
 from waggle.base.git.remote import (
     UNKNOWN_REFS_MAX,
@@ -38,7 +39,6 @@ from waggle.base.git.remote_errors import (
 from waggle.base.git.small_packs import consolidate_small_packs
 from waggle.base.git.subprocess_git import EMPTY_TREE, Git, make_git_unavailable_error
 from waggle.base.utils.process import Job, JobGroup, ProcessResult
-from waggle.core.log.format.segment import encode_commit
 
 if TYPE_CHECKING:
     from waggle.base.git.libgit2 import Objects

@@ -193,10 +193,47 @@ def open_transaction(
             committing = is_journal
             db.execute("COMMIT")
         finally:
-            if db.in_transaction:
-                db.execute("ROLLBACK")
+            _roll_back(db)
     except sqlite3.Error as error:
         raise translate_sqlite_error(error, path, committing=committing) from error
+
+
+def begin_reading(db: sqlite3.Connection) -> None:
+    """Let `db` keep seeing the database's present state, unless it is in a transaction already."""
+    if not db.in_transaction:
+        db.execute("BEGIN")
+        db.execute("PRAGMA schema_version").fetchall()  # the first read fixes the state
+
+
+def _roll_back(db: sqlite3.Connection) -> None:
+    if db.in_transaction:  # some errors end it
+        db.execute("ROLLBACK")
+
+
+@contextmanager
+def open_cache_transaction(db: sqlite3.Connection, path: str) -> Iterator[None]:
+    """Like `open_transaction`, but `db` may be reading, and then goes on reading afterwards.
+
+    A reader cannot write once another connection has. It then keeps its state, and gets `busy`.
+    """
+    if not db.in_transaction:
+        with open_transaction(db, path):
+            yield
+        return
+    changes_before = db.total_changes
+    try:
+        try:
+            yield
+            if db.total_changes != changes_before:
+                db.execute("COMMIT")
+        except BaseException:
+            if db.total_changes != changes_before:
+                _roll_back(db)
+            raise
+        finally:
+            begin_reading(db)
+    except sqlite3.Error as error:
+        raise translate_sqlite_error(error, path) from error
 
 
 COPY_ATTEMPTS_MAX = 100

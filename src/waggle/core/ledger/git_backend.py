@@ -26,6 +26,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git import transport
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.private_refs import format_private_ref
 from waggle.base.git.remote import Remote
 from waggle.base.git.remote_errors import FailureKind, RemoteProblem, classify_remote_failure
@@ -43,11 +44,7 @@ from waggle.core.ledger.base import (
     make_moved_error,
     make_no_response_error,
 )
-from waggle.core.log.format.segment import (
-    add_commit_signature,
-    encode_commit,
-    format_commit_identity,
-)
+from waggle.core.log.format.segment import add_commit_signature, format_commit_identity
 from waggle.core.log.format.sshsig import sign_message
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.storage.segments import get_commit_signer
@@ -376,11 +373,11 @@ class GitLedger(Ledger):
             )
 
     def _is_replica_trusted(self, replica: str) -> bool:
-        policy, db = self._space.view.policy, self._space.refresh_view()
-        if replica in trust.load_decisions(db).distrusted:
+        policy = self._space.view.policy
+        view = self._space.read_snapshot()
+        if replica in trust.load_decisions(view.db).distrusted:
             return False
-        trusted = policy.trusted | trust.get_trusted_replicas(db, self._space.replica)
-        return not policy.listed or replica in trusted
+        return not policy.listed or replica in policy.trusted or view.trusts(replica)
 
     def _save_verified_tip(self, tip: str) -> None:
         refs = self._space.objects.refs

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec import Struct
 
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.remote import Remote, get_remote_url
 from waggle.base.git.remote_errors import RemoteProblem, make_remote_failure
 from waggle.base.git.subprocess_git import EMPTY_TREE
@@ -24,7 +25,6 @@ from waggle.base.git.transport import HOST_LAG_S, Transport
 from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.ledger.linearizability import KeyAccess, find_violations
-from waggle.core.log.format.segment import encode_commit
 from waggle.core.sync.rate_limit import Backoff, compute_sync_interval_s
 
 if TYPE_CHECKING:

@@ -180,7 +180,7 @@ def build_request(
 def iter_open_requests(space: LocalSpace) -> Iterator[RecordedRequest]:
     """Return the requests that have not expired, without the lapsed ones of tasks."""
     db = space.refresh_view()
-    in_force = {report.body.request for report in list_current_reports(db, space.replica)}
+    in_force = {report.body.request for report in list_current_reports(space.read_snapshot())}
     for request in iter_unexpired_requests(db, space.runtime.now_ms()):
         if request.id in in_force or not request.body.offer.startswith(TASK_PREFIX):
             yield request

@@ -70,7 +70,9 @@ def require_resolvable(key: str, stored: Effect | None, *, is_over: bool) -> Eff
 def _report_to_tasks(space: LocalSpace, key: str, by: Agent, *, is_done: bool) -> None:
     """Record a resolution for the tasks with `key`, since their device may be off or gone."""
     db = space.refresh_view()
-    offers = {item.body.task: item.body.offer for item in list_current_reports(db, space.replica)}
+    offers = {
+        item.body.task: item.body.offer for item in list_current_reports(space.read_snapshot())
+    }
     for task, offer in offers.items():
         if build_effect_key(find_task(db, task)) != key:
             continue

@@ -32,9 +32,11 @@ from waggle.core.log.storage.live_buffer import LiveBuffer
 from waggle.core.log.storage.reader import DamagedLineError, LogReader
 from waggle.core.log.view import pools
 from waggle.core.log.view.accepted_vector import get_accepted_seqs
+from waggle.core.log.view.registry import Registry
+from waggle.core.log.view.snapshot import SnapshotHolder, ViewSnapshot
 from waggle.core.log.view.trust import TrustPolicy, count_unaccepted_entries, load_decisions
 from waggle.core.log.view.updater import AcceptedEntries, ViewUpdater
-from waggle.core.log.view.view import Fold, View
+from waggle.core.log.view.view import View
 
 if TYPE_CHECKING:
     from waggle.base.git.libgit2 import Objects
@@ -82,7 +84,7 @@ class LocalSpace:
         self,
         repository: Repository,
         name: str,
-        folds: Sequence[Fold],
+        registry: Registry,
         runtime: Runtime,
         *,
         copy: bool = False,
@@ -100,7 +102,7 @@ class LocalSpace:
             )
         self.config = config.load_config(self.store_dir)
         self.journal = Journal(self.store_dir, copy=copy)
-        self._folds = folds
+        self.registry = registry
         self.live_buffer = LiveBuffer(self.store_dir, name)
         self._open_view(copy=copy)
         self.last_written: Written | None = None
@@ -109,9 +111,7 @@ class LocalSpace:
         """Tells the user about an action that other people can see."""
         self._objects: Objects | None = None
         self._owner: Identity | None = None
-        self._is_view_held = False
-        self._changes_at_refresh: int | None = None
-        """How many rows this object had written to the journal when a held view was refreshed."""
+        self.snapshots = SnapshotHolder(registry)
 
     def _open_view(self, *, copy: bool) -> None:
         listed, trusted = self.config.trust == "listed", frozenset(self.config.trusted)
@@ -119,7 +119,7 @@ class LocalSpace:
             frozenset(self.config.operators),
             TrustPolicy(listed=listed, trusted=trusted),
         )
-        self.view = View(self.store_dir, self.name, self._folds, operators, policy, copy=copy)
+        self.view = View(self.store_dir, self.name, self.registry, operators, policy, copy=copy)
         reader = LogReader(self.name, self.journal, self.live_buffer, lambda: self.objects)
         self.updater = ViewUpdater(reader, self.view, self.runtime.now_ms)
         self.in_memory = copy
@@ -127,6 +127,7 @@ class LocalSpace:
 
     def close(self) -> None:
         """Close the files. Every acknowledged write is already durable."""
+        self.snapshots.release()
         self.journal.close()
         self.live_buffer.close()
         self.view.close()
@@ -458,15 +459,20 @@ class LocalSpace:
 
     # --- reading ---------------------------------------------------------------------------
 
+    def read_snapshot(self) -> ViewSnapshot:
+        """Return the up-to-date view with this device's trust; see also `hold_snapshot`."""
+        return self.snapshots.get_snapshot(self.refresh_view(), self.replica)
+
     def refresh_view(self) -> sqlite3.Connection:
-        """Fold new entries into the view and return its database connection for queries.
+        """Return the connection of `read_snapshot`, for queries that do not depend on trust.
 
         Use `view.db` to query without refreshing. If the disk is full after this object has
         written, the view continues in memory, so that the write can still be reported and is not
         repeated.
         """
-        if self._is_view_held and self._changes_at_refresh == self.journal.db.total_changes:
+        if self.snapshots.is_current(self.journal.db.total_changes):
             return self.view.db
+        self.snapshots.release()
         try:
             self._update_view()
         except WaggleError as error:
@@ -475,17 +481,15 @@ class LocalSpace:
             self.view.close()
             self._open_view(copy=True)
             self._update_view()
-        self._changes_at_refresh = self.journal.db.total_changes
-        return self.view.db
+        self.snapshots.mark_current(self.journal.db.total_changes)
+        return self.snapshots.pin(self.view.db)
 
-    @contextmanager
-    def hold_view(self) -> Iterator[None]:
-        """Within the block, look for new entries only once, and again after each own write."""
-        self._is_view_held, self._changes_at_refresh = True, None
-        try:
-            yield
-        finally:
-            self._is_view_held = False
+    def hold_snapshot(self) -> AbstractContextManager[None]:
+        """Let all reads in a block see one state, which only this object's own writes advance.
+
+        SQLite cannot shorten its write-ahead log meanwhile, so wait only in `snapshots.suspend()`.
+        """
+        return self.snapshots.hold()
 
     def _update_view(self) -> None:
         try:
@@ -549,6 +553,7 @@ class LocalSpace:
         """Rebuild the view from the logs and the journal. Return the number of accepted entries."""
         self.discover_logs()
         self.refresh_view()
+        self.snapshots.release()
         return self.updater.rebuild_view()
 
     def compute_digest(self) -> tuple[str, dict[str, Head], str]:

@@ -32,4 +32,5 @@ file_saves.py        saves of shared files
 effects.py           requests, approvals and outcomes of external effects
 effect_tasks.py      who ordered a task's effect, and what it waits for
 prompts.py           prompts of any length, and the trusted note on a task
+deliveries.py        which candidates have been delivered
 """

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import sqlite3
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
 from waggle.core.log.format.entry import Body, Entry, Id, TextHash
-from waggle.core.log.view.view import Tables, encode_json_array
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.log.view.view import Tables
+from waggle.core.state.deliveries import is_any_delivered
 from waggle.core.votes import candidates
-from waggle.workqueue.records.branch import LANDED_MAX, read_landing_records
+from waggle.core.votes.candidate_entries import CANDIDATES_PER_ENTRY_MAX
 
 
 class AnswersUsed(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -20,7 +21,7 @@ class AnswersUsed(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "answers.used"
     REFS: ClassVar[tuple[str, ...]] = ("task", "candidates")
     task: Id
-    candidates: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=LANDED_MAX)]
+    candidates: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=CANDIDATES_PER_ENTRY_MAX)]
     text_hash: TextHash | None = None
     """That of the changes that were made with them, or None for an effect that is starting."""
 
@@ -52,31 +53,27 @@ CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT,
 ANSWER_USE_FOLD = AnswerUseFold()
 
 
-def list_relying_tasks(db: sqlite3.Connection, answer: str, trusted: Iterable[str]) -> list[str]:
+def list_relying_tasks(view: ViewSnapshot, answer: str) -> list[str]:
     """Return the tasks whose landed change or started effect is based on `answer`."""
-    uses: list[tuple[str, str]] = db.execute(
+    uses: list[tuple[str, str]] = view.db.execute(
         "SELECT DISTINCT task, text_hash FROM answer_use WHERE candidate = ?"
         " AND replica IN (SELECT value FROM json_each(?)) ORDER BY task",
-        (answer, encode_json_array(trusted)),
+        (answer, view.trusted_json),
     ).fetchall()
-    # A landing without an outcome counts, because it may have succeeded.
-    landings = read_landing_records(db, trusted) if uses else {}
     relying = []
     for task, text_hash in uses:
-        hashes = candidates.read_text_hashes(db, task)
+        hashes = candidates.read_text_hashes(view.db, task)
         changes = [change for change, digest in hashes.items() if digest == text_hash]
-        if not text_hash or any(map(landings.get, changes)):
+        if not text_hash or is_any_delivered(view, changes):
             relying.append(task)
     return relying
 
 
-def list_used_answers(
-    db: sqlite3.Connection, task: str, change: str, trusted: Iterable[str]
-) -> list[str]:
+def list_used_answers(view: ViewSnapshot, task: str, change: str) -> list[str]:
     """Return the answers that the candidate `change` of `task` was made with."""
-    rows = db.execute(
+    rows = view.db.execute(
         "SELECT DISTINCT candidate FROM answer_use WHERE task = ? AND text_hash = ?"
         " AND replica IN (SELECT value FROM json_each(?))",
-        (task, candidates.read_text_hashes(db, task).get(change), encode_json_array(trusted)),
+        (task, candidates.read_text_hashes(view.db, task).get(change), view.trusted_json),
     )
     return [answer for (answer,) in rows]

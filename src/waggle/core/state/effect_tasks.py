@@ -12,8 +12,7 @@ from collections.abc import Iterable
 
 from waggle.base.utils.clock import NAME_CHARS_MAX
 from waggle.base.utils.ids import get_writer_name
-from waggle.core.log.view.pools import filter_enrolled
-from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.effects import RecordedReport, list_reports
 from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskEdit
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
@@ -48,12 +47,6 @@ def is_effect_writer(writer: str) -> bool:
     return get_writer_name(writer).startswith(_AGENT_PREFIX)
 
 
-def list_ordering_devices(db: sqlite3.Connection, replica: str) -> frozenset[str]:
-    """Return the devices that may cause effects on `replica`: trusted, and not invited."""
-    trusted = get_trusted_replicas(db, replica)
-    return frozenset(trusted) - filter_enrolled(db, trusted)
-
-
 def is_ordered(db: sqlite3.Connection, task: Task) -> bool:
     """Return whether the write that set the assignee of `task` allows it to name an effect."""
     write = read_task_fields(db, task.id)["assignee"].latest_head
@@ -73,18 +66,15 @@ def list_all_dependencies(db: sqlite3.Connection, tasks: Iterable[Task]) -> list
     return list(found)
 
 
-def list_current_reports(db: sqlite3.Connection, replica: str) -> list[RecordedReport]:
+def list_current_reports(view: ViewSnapshot) -> list[RecordedReport]:
     """Return each device's last report on each open effect task, oldest first."""
-    reports = list_reports(db)
-    if not reports:
-        return []
-    devices = list_ordering_devices(db, replica)
+    reports = list_reports(view.db)
     latest = {(report.body.task, report.replica): report for report in reports}
     current = []
     for report in latest.values():
-        if report.replica not in devices or report.body.state in {"done", "withdrawn"}:
+        if not view.may_decide(report.replica) or report.body.state in {"done", "withdrawn"}:
             continue
-        for task in list_tasks_by_id(db, [report.body.task]):
+        for task in list_tasks_by_id(view.db, [report.body.task]):
             is_open = task.visible and task.state == "open"
             if is_open and task.body.assignee == report.body.offer:
                 current.append(report)

@@ -8,7 +8,7 @@ from waggle.base.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
 from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.pools import is_enrolled
-from waggle.core.log.view.trust import count_unaccepted_entries, get_trusted_replicas
+from waggle.core.log.view.trust import count_unaccepted_entries
 from waggle.core.state.pauses import find_active_pause
 from waggle.core.state.replicas import Replica, list_replicas
 
@@ -52,10 +52,10 @@ def has_authority(space: LocalSpace, replica: str) -> bool:
 
     A stranger or an invited worker must not be able to stop every other device.
     """
-    db = space.refresh_view()
-    is_trusted = replica in get_trusted_replicas(db, space.replica)
+    view = space.read_snapshot()
+    is_trusted = view.trusts(replica)
     is_listed = replica in space.view.policy.trusted
-    return (is_trusted or is_listed) and not is_enrolled(db, replica)
+    return (is_trusted or is_listed) and not is_enrolled(view.db, replica)
 
 
 def _explain_held_log(replica: Replica) -> str:

@@ -71,6 +71,8 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     KIND: ClassVar[str] = "task.add"
+    IS_FROM_ISSUE: ClassVar[bool] = False
+    """Set by a kind that extends this one for text that outsiders wrote, which restricts it."""
     TEXTS: ClassVar[tuple[str, ...]] = (
         "title", "prompt", "tests", "setup", "labels", "schema", "check", "step_key", "file_id",
         "unknown_depends",

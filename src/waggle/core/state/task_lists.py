@@ -5,15 +5,16 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
-from typing import Literal
+from typing import Literal, TypeVar
 
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.sqlite import query_int
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import build_filter_sql, encode_json_array
 from waggle.core.state import claims
 from waggle.core.state.assignees import find_start_obstacle
-from waggle.core.state.task_entries import State
+from waggle.core.state.task_entries import State, TaskAdd
 from waggle.core.state.tasks import (
     ASSIGNED,
     BLOCKED,
@@ -30,7 +31,6 @@ from waggle.core.state.tasks import (
     Task,
     row_to_task,
 )
-from waggle.workqueue.records.forge_entries import ForgeTask
 
 _TITLE = "json_extract(coalesce(now, body), '$.title')"
 _ORDER = "ORDER BY priority, at, id"
@@ -374,35 +374,32 @@ def list_repeated_steps(db: sqlite3.Connection) -> list[str]:
     return [step for (step,) in db.execute(f"{query} HAVING count(*) > 1")]
 
 
-def list_latest_chains(
-    db: sqlite3.Connection, trusted: Iterable[str], limit: int
-) -> list[tuple[str, str, int]]:
-    """Return the chains that `trusted` devices extended last, newest first.
+def list_latest_chains(view: ViewSnapshot, limit: int) -> list[tuple[str, str, int]]:
+    """Return the chains that trusted devices extended last, newest first.
 
     Each has its first step, its newest task, and the number of its decided steps.
     """
-    rows = db.execute(
+    rows = view.db.execute(
         f"""SELECT {CHAIN}, id, max(at), count(DISTINCT iif(state = 'done', {STEP}, NULL))
         FROM task INDEXED BY task_chain WHERE {_WANTED_STEP}
         AND substr(by, 1, instr(by, '/') - 1) IN (SELECT value FROM json_each(?))
         GROUP BY 1 ORDER BY 3 DESC LIMIT ?""",
-        (encode_json_array(trusted), limit),
+        (view.trusted_json, limit),
     )
     return [(chain, task, decided) for chain, task, _, decided in rows]
 
 
-# --- Tasks from a forge --------------------------------------------------------------------------
+# --- Tasks from issues ---------------------------------------------------------------------------
+
+A = TypeVar("A", bound=TaskAdd)
 
 
-def list_forge_tasks(db: sqlite3.Connection, trusted: Iterable[str]) -> list[tuple[str, ForgeTask]]:
-    """Return the id and entry of each task that a `trusted` device made from an issue, by age."""
-    rows = db.execute(
+def list_issue_tasks(view: ViewSnapshot, kind: type[A]) -> list[tuple[str, A]]:
+    """Return the id and entry of each task that a trusted device made from an issue, by age."""
+    rows = view.db.execute(
         "SELECT id, replica, body FROM task_issue CROSS JOIN task ON id = task ORDER BY at, id"
     )
-    trusted = frozenset(trusted)
-    return [
-        (task, decode_json(body, ForgeTask)) for task, replica, body in rows if replica in trusted
-    ]
+    return [(task, decode_json(body, kind)) for task, replica, body in rows if view.trusts(replica)]
 
 
 def is_forge_task(db: sqlite3.Connection, task: str) -> bool:

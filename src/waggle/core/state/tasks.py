@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from waggle.base.utils.ids import get_writer_replica, require_unique_match
 from waggle.core.log.format.entry import Body, Entry
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, encode_json_array
 from waggle.core.state import dependency_gaps, fields, task_entries
 from waggle.core.state.duplicate_titles import hash_title_stems
@@ -36,7 +37,6 @@ from waggle.core.state.task_entries import (
     WorkPaths,
     task_add_decoder,
 )
-from waggle.workqueue.records.forge_entries import ForgeTask
 
 __all__ = [
     "TASK_FOLD",
@@ -155,7 +155,7 @@ class TaskFold:
 
     name = "tasks"
     version = 15
-    kinds: tuple[type[Body], ...] = (*KINDS, ForgeTask)
+    kinds: tuple[type[Body], ...] = KINDS
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = DIGESTS
 
@@ -171,7 +171,7 @@ class TaskFold:
         dependency_gaps.fold_gaps(db, [*adds, *edits])
         db.executemany(
             "INSERT OR IGNORE INTO task_issue VALUES(?,?)",
-            [(entry.id, entry.replica) for entry, body in adds if isinstance(body, ForgeTask)],
+            [(entry.id, entry.replica) for entry, body in adds if body.IS_FROM_ISSUE],
         )
         db.executemany(
             "INSERT OR IGNORE INTO task_kept VALUES(?,?,?,?)",
@@ -239,37 +239,34 @@ def list_answer_tasks(db: sqlite3.Connection, skipped: Container[str] = ()) -> l
 
 
 def find_default_task(
-    db: sqlite3.Connection, trusted: Iterable[str], accepts: Callable[[str], bool] | None = None
+    view: ViewSnapshot, accepts: Callable[[str], bool] | None = None
 ) -> Task | None:
-    """Return the task to use if none is named: the newest from `trusted` devices, else of all.
+    """Return the task to use if none is named: the newest from trusted devices, else of all.
 
     With `accepts`, return the newest trusted task whose id it accepts. Only removals by trusted
     devices apply. Otherwise, anyone who pushed a task last, or removed the last one, could have a
     different candidate applied.
     """
-    trusted = frozenset(trusted)
-    trusted_json, newest = encode_json_array(trusted), None
+    trusted_json, newest = view.trusted_json, None
     for condition in ("visible = 1", f"visible = 0 AND NOT {fields.build_removed_by_sql('?1')}"):
-        rows = db.execute(
+        rows = view.db.execute(
             f"SELECT {COLUMNS} FROM task INDEXED BY task_at WHERE {condition} AND at > ?2"
             " ORDER BY at DESC, id DESC",
             (trusted_json, newest.at if newest else -1),
         )
         accepted = (
-            row
-            for row in rows
-            if get_writer_replica(row[1]) in trusted and (accepts is None or accepts(row[0]))
+            row for row in rows if view.trusts(row[1]) and (accepts is None or accepts(row[0]))
         )
-        newest = next((row_to_task(db, row) for row in accepted), newest)
-    return newest or (None if accepts else next(iter(list_visible_tasks(db, 1)), None))
+        newest = next((row_to_task(view.db, row) for row in accepted), newest)
+    return newest or (None if accepts else next(iter(list_visible_tasks(view.db, 1)), None))
 
 
-def is_removed(db: sqlite3.Connection, task: Task, trusted: Iterable[str]) -> bool:
-    """Return whether one of the `trusted` devices removed the task."""
+def is_removed_by(db: sqlite3.Connection, task: Task, replicas: Iterable[str]) -> bool:
+    """Return whether one of `replicas` removed the task."""
     query = (
         f"SELECT 1 FROM task WHERE visible = 0 AND id = ?2 AND {fields.build_removed_by_sql('?1')}"
     )
-    return db.execute(query, (encode_json_array(trusted), task.id)).fetchone() is not None
+    return db.execute(query, (encode_json_array(replicas), task.id)).fetchone() is not None
 
 
 def list_tasks_by_id(db: sqlite3.Connection, ids: Iterable[str]) -> list[Task]:
@@ -328,14 +325,12 @@ def read_latest_edits(
     return edits
 
 
-def list_kept_hashes(
-    db: sqlite3.Connection, task: str, text_hash: str, trusted: Container[str]
-) -> list[str]:
-    """Return the texts that a `trusted` device has declared as good as the one with `text_hash`."""
-    rows = db.execute(
+def list_kept_hashes(view: ViewSnapshot, task: str, text_hash: str) -> list[str]:
+    """Return the texts that a trusted device has declared as good as the one with `text_hash`."""
+    rows = view.db.execute(
         "SELECT old, replica FROM task_kept WHERE task=? AND new=?", (task, text_hash)
     )
-    return [old for old, replica in rows if replica in trusted]
+    return [old for old, replica in rows if view.trusts(replica)]
 
 
 # --- Work paths ----------------------------------------------------------------------------------

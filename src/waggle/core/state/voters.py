@@ -9,8 +9,7 @@ from waggle.base.errors import InvalidError, WaggleError
 from waggle.base.utils.ids import REPLICA_CHARS
 from waggle.core.log.format.entry import DEVICE_CHARS, format_writer
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.pools import filter_enrolled
-from waggle.core.log.view.trust import get_trusted_replicas, load_agent_names
+from waggle.core.log.view.trust import load_agent_names
 from waggle.core.state.question_terms import list_named_voters, read_terms
 from waggle.core.state.tasks import Task, TaskAdd
 from waggle.core.votes import ballot
@@ -49,20 +48,16 @@ def count_deciding_votes(space: LocalSpace, task: Task) -> dict[str, int]:
     """Count, for each candidate of `task`, the named voters whose first vote approved it."""
     if not list_named_voters(task.body):
         return {}
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
-    # An invited worker could otherwise decide alone, by voting under every name.
-    devices = trusted - filter_enrolled(db, trusted)
-    return ballot.count_first_approvals(db, task.id, task.body.electorate, devices)
+    return ballot.count_first_approvals(space.read_snapshot(), task.id, task.body.electorate)
 
 
 def resolve_electorate(space: LocalSpace, names: Iterable[str]) -> tuple[str, ...]:
     """Return the electorate for `names`, each given as NAME, NAME@DEVICE or DEVICE/NAME."""
-    db = space.refresh_view()
-    agents = load_agent_names(db)
+    view = space.read_snapshot()
+    agents = load_agent_names(view.db)
     writers = (f"{replica}/{agent}" for replica in agents for agent in agents[replica])
     printed = {format_writer(writer): writer for writer in writers}
-    devices = {*agents, *get_trusted_replicas(db, space.replica)}
+    devices = {*agents, *view.trusted}
     electorate = []
     for name in names:
         agent, _, device = name.rpartition("@")

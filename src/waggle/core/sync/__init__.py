@@ -27,4 +27,6 @@ Nothing that arrives is trusted until it is verified, whichever path it took.
     local_discovery.py     how daemons on one machine find each other
     reachability.py        drops unreachable remotes between the spaces of one sync
     refused_spaces.py      continues all spaces of a refused store as a trusted new device
+    auto_archive.py        archives the logs of retired devices after a sync
+    upkeep.py              the work that other packages do before and after a sync
 """

@@ -20,6 +20,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.remote import Remote, select_refs_under
 from waggle.base.git.remote_errors import RemoteProblem, make_remote_failure
 from waggle.base.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError
@@ -35,7 +36,7 @@ from waggle.core.log.format.heartbeat import (
     parse_record_file,
     sign_heartbeats,
 )
-from waggle.core.log.format.segment import encode_commit, format_commit_identity
+from waggle.core.log.format.segment import format_commit_identity
 from waggle.core.log.journal.heartbeats import (
     DetectorState,
     HeartbeatStore,

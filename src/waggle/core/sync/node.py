@@ -41,10 +41,10 @@ from waggle.core.sync.space_session import (
     Executors,
     SpaceSession,
 )
+from waggle.core.sync.upkeep import upload_content
 from waggle.core.sync.wire import TOPIC_HEARTBEAT, TOPIC_SEGMENT
 from waggle.core.sync.withheld_commits import publish_withheld_commits
 from waggle.core.sync.zenoh import LiveSettings, find_unavailability
-from waggle.isolation.worktree.lfs_upload import upload_candidate_content
 
 COMMIT_INTERVAL_S = 1.0
 """How often the journal is committed if there are no remotes."""
@@ -144,7 +144,7 @@ class GitSyncScheduler:
             remotes = [] if remote is None else [remote]
             publish_withheld_commits(space, remotes)
             # A failed upload is left for `waggle sync` to report.
-            upload_candidate_content(space, remotes, self._config.timeout_s)
+            upload_content(space, remotes, self._config.timeout_s)
             git_sync = GitSync(
                 space,
                 transport,

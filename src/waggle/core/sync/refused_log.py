@@ -18,6 +18,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.remote import Remote
 from waggle.base.git.remote_errors import RemoteProblem, get_refusal_next_step
 from waggle.base.git.transport import Transport
@@ -28,7 +29,6 @@ from waggle.core.log.format.segment import (
     CONTENT_DIR,
     ENTRIES_FILE,
     add_commit_signature,
-    encode_commit,
     format_commit_identity,
 )
 from waggle.core.log.format.sshsig import sign_message

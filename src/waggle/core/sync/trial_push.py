@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from waggle.base.git.commit_objects import NEUTRAL_AUTHOR
 from waggle.base.git.remote import Remote
 from waggle.base.git.subprocess_git import EMPTY_TREE, Git
 from waggle.base.git.transport import Transport
@@ -28,10 +29,6 @@ def try_push(git: Git, store_dir: str, remotes: Sequence[Remote], commit: str) -
     Return None if the first remote gave no answer. Other rules than the one about workflows are
     left to the push of the log, which reports them. Any thread may call this.
     """
-    from waggle.isolation.worktree.commits import (
-        NEUTRAL_AUTHOR,  # imported lazily: few syncs need it
-    )
-
     # As in a log segment, the commit is only a parent, so its workflows cannot run.
     arguments = ("commit-tree", "--no-gpg-sign", EMPTY_TREE, "-p", commit, "-m", "waggle probe")
     probe, refusal = git.run_text(*arguments, env=NEUTRAL_AUTHOR), ""

@@ -29,4 +29,5 @@ answer_tally       counts the answers to a question by conclusion
 answer_rule        what an open question needs next
 answer_choice      which answer completes a task
 answer_ranking     orders the answers to a task, with the chosen one first
+choices            the winner that a race or a worker has chosen
 """

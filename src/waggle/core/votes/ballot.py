@@ -16,6 +16,7 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.model import make_alias_property
 from waggle.base.utils.text import escape_confusables
 from waggle.core.log.format.entry import format_writer
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import lookup_interned_names
 from waggle.core.votes import candidates, checks, comparisons, rulings, tiebreak, votes
 from waggle.core.votes.briefings import Briefing, read_briefings
@@ -183,38 +184,35 @@ _decode_names = msgspec.json.Decoder(list[str]).decode
 
 
 def read_ballot(
-    db: sqlite3.Connection,
+    view: ViewSnapshot,
     task: str,
-    trusted_replicas: Iterable[str] = (),
-    local_replica: str | None = None,
     *,
     with_track_records: bool = True,
     with_tests: bool = True,
 ) -> Ballot:
     """Read a task's ballot from an up-to-date view. The same entries give the same ballot.
 
-    Only test runs by `trusted_replicas` are used as evidence. `local_replica` is the reader's own.
+    Only the test runs of trusted devices are used as evidence.
     Without track records, which take a candidate of each device to compute, all are newcomers.
     Without tests, candidates have only their votes and the operator's decisions.
     """
     # Use one transaction, since another process may update or rebuild the view between queries.
-    db.execute("SAVEPOINT ballot")
+    view.db.execute("SAVEPOINT ballot")
     try:
-        trusted = frozenset(trusted_replicas)
         track_records = (
-            compute_track_records(db, trusted, task)
+            compute_track_records(view, task)
             if with_track_records
-            else replace(EMPTY_TRACK_RECORDS, trusted_replicas=trusted)
+            else replace(EMPTY_TRACK_RECORDS, trusted_replicas=view.trusted)
         )
-        rows = candidates.list_for_task(db, task, trusted)
-        entries = _read_candidates(db, task, rows, track_records, local_replica)
+        rows = candidates.list_for_task(view, task)
+        entries = _read_candidates(view.db, task, rows, track_records, view.replica)
         if with_tests:
             numbered = list(zip(rows, entries, strict=True))
-            entries = _add_tests_and_reviews(db, task, numbered, trusted, track_records)
-        return Ballot(task, entries, tuple(rulings.list_for_task(db, task)), track_records)
+            entries = _add_tests_and_reviews(view, task, numbered, track_records)
+        return Ballot(task, entries, tuple(rulings.list_for_task(view.db, task)), track_records)
     finally:
-        if db.in_transaction:  # some errors end it
-            db.execute("RELEASE ballot")
+        if view.db.in_transaction:  # some errors end it
+            view.db.execute("RELEASE ballot")
 
 
 def _read_candidates(
@@ -249,24 +247,17 @@ def _read_candidates(
 
 
 def _add_tests_and_reviews(
-    db: sqlite3.Connection,
+    view: ViewSnapshot,
     task: str,
     numbered: Sequence[tuple[candidates.NumberedCandidate, BallotCandidate]],
-    trusted_replicas: frozenset[str],
     track_records: TrackRecords,
 ) -> tuple[BallotCandidate, ...]:
     rows = [row for row, _ in numbered]
-    runs = checks.read_non_author_checks(db, {row.number: row.author for row in rows})
-    for number, answers in _read_tie_break_checks(
-        db, {row.number: task for row in rows}, trusted_replicas
-    ).items():
+    runs = checks.read_non_author_checks(view.db, {row.number: row.author for row in rows})
+    for number, answers in _read_tie_break_checks(view, {row.number: task for row in rows}).items():
         runs.setdefault(number, []).extend(answers)
     test_runs_by_number = {
-        number: [
-            item
-            for item in results
-            if item.is_test_run and get_writer_replica(item.checker) in trusted_replicas
-        ]
+        number: [item for item in results if item.is_test_run and view.trusts(item.checker)]
         for number, results in runs.items()
     }
     expected_checks = frozenset(
@@ -277,11 +268,9 @@ def _add_tests_and_reviews(
         ]
     )
     ids = [row.fields[0] for row in rows]
-    verdicts = read_verdicts(db, ids, trusted_replicas)
-    briefings = read_briefings(db, ids, trusted_replicas)
-    sides = comparisons.split_into_sides(
-        comparisons.read_comparisons(db, ids, trusted_replicas).values()
-    )
+    verdicts = read_verdicts(view, ids)
+    briefings = read_briefings(view, ids)
+    sides = comparisons.split_into_sides(comparisons.read_comparisons(view, ids).values())
     entries = []
     for row, item in numbered:
         test_runs = test_runs_by_number.get(row.number, ())
@@ -331,12 +320,12 @@ def _read_vote_tallies(
 
 
 def _read_tie_break_checks(
-    db: sqlite3.Connection, tasks: Mapping[int, str], trusted_replicas: frozenset[str]
+    view: ViewSnapshot, tasks: Mapping[int, str]
 ) -> dict[int, list[CheckResult]]:
     """Return the checks against tie-break answers. An operator's answers override a judge's."""
     results: dict[int, tuple[list[CheckResult], list[CheckResult]]] = {}
-    for graded in tiebreak.grade_values_against_answers(db, tasks):
-        if graded.device in trusted_replicas:
+    for graded in tiebreak.grade_values_against_answers(view.db, tasks):
+        if view.trusts(graded.device):
             right = graded.right
             run = CheckResult(
                 graded.device,
@@ -480,27 +469,24 @@ def _find_failing_test_name(runs: Iterable[CheckResult], environment: str) -> st
 
 
 def count_first_approvals(
-    db: sqlite3.Connection, task: str, electorate: Sequence[str], devices: Iterable[str] = ()
+    view: ViewSnapshot, task: str, electorate: Sequence[str]
 ) -> dict[str, int]:
     """Count, for each candidate, the voters in `electorate` whose first vote approved it."""
-    ids = candidates.get_ids_by_number(db, task)
-    counts = votes.count_approving_first_votes(db, ids, electorate, devices)
+    ids = candidates.get_ids_by_number(view.db, task)
+    # An invited worker could otherwise decide alone, by voting under every name.
+    counts = votes.count_approving_first_votes(view.db, ids, electorate, view.deciders)
     return {ids[number]: count for number, count in counts.items()}
 
 
-def find_candidate_by_agent(
-    db: sqlite3.Connection, task: str, name: str, local_replica: str
-) -> str | None:
+def find_candidate_by_agent(view: ViewSnapshot, task: str, name: str) -> str | None:
     """Return the id of the named agent's candidate for a task, or None if it has none.
 
     An agent on another device must be named with its device, because anyone who can write there
     chooses the names. Raise `ambiguous` if several candidates match, such as those of a race agent
     and of someone who uses the same name.
     """
-    name, current = (
-        escape_confusables(name),
-        read_ballot(db, task, local_replica=local_replica).current,
-    )
+    name = escape_confusables(name)
+    current = read_ballot(view, task, with_track_records=False, with_tests=False).current
     matches = [item.id for item in current if item.name == name]
     remote_names = [item.name for item in current if item.name.rpartition("@")[0] == name]
     if remote_names and not matches:

@@ -6,7 +6,6 @@ approves anything.
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Collection, Iterable
 from typing import Literal, get_args
 
@@ -15,6 +14,7 @@ from msgspec.structs import replace
 
 from waggle.base.utils.model import Model
 from waggle.core.log.format.entry import Entry
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_upsert_sql, encode_json_array
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.votes import Vote
@@ -124,37 +124,33 @@ def _name_decision(score: int) -> Literal["approved", "rejected", "graded"]:
     return "approved" if score > 50 else "rejected"
 
 
-def read_briefings(
-    db: sqlite3.Connection, candidates: Collection[str], trusted: Collection[str]
-) -> dict[str, Briefing]:
-    """Return the briefing of each of `candidates`, with reviews from `trusted` devices only.
+def read_briefings(view: ViewSnapshot, candidates: Collection[str]) -> dict[str, Briefing]:
+    """Return the briefing of each of `candidates`, with reviews from trusted devices only.
 
     As in `read_verdicts`, one device's rejection outlasts another's later approval.
     """
     ids = (encode_json_array(candidates),)
     briefings = dict.fromkeys(candidates, Briefing())
-    reports = db.execute(
+    reports = view.db.execute(
         "SELECT candidate, body FROM json_each(?) JOIN author_report ON candidate = value", ids
     )
     for candidate, body in reports:
         briefings[candidate] = msgspec.json.decode(body, type=Briefing)
-    reviews = db.execute(
+    reviews = view.db.execute(
         "SELECT candidate, replica, body FROM json_each(?) JOIN agent_review ON candidate = value"
         " ORDER BY json_extract(body, '$.decision') = 'rejected', at, replica",
         ids,
     )
     for candidate, replica, body in reviews:
-        if replica in trusted:
+        if view.trusts(replica):
             review = msgspec.json.decode(body, type=ChangeReview)
             briefings[candidate] = replace(briefings[candidate], review=review)
     return briefings
 
 
-def read_highest_risks(
-    db: sqlite3.Connection, candidates: Collection[str], trusted: Collection[str]
-) -> dict[str, Risk]:
-    """Return the highest grade that a `trusted` device has recorded for each of `candidates`."""
-    rows = db.execute(
+def read_highest_risks(view: ViewSnapshot, candidates: Collection[str]) -> dict[str, Risk]:
+    """Return the highest grade that a trusted device has recorded for each of `candidates`."""
+    rows = view.db.execute(
         "SELECT candidate, replica, json_extract(body, '$.risk') FROM json_each(?)"
         " JOIN agent_review ON candidate = value",
         (encode_json_array(candidates),),
@@ -162,6 +158,6 @@ def read_highest_risks(
     risks: dict[str, Risk] = {}
     for candidate, replica, word in rows:
         risk = parse_risk(word)
-        if risk and replica in trusted:
+        if risk and view.trusts(replica):
             risks[candidate] = max(risk, risks.get(candidate, risk), key=RISKS.index)
     return risks

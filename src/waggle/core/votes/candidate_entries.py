@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated, ClassVar
 
 from msgspec import Meta
@@ -9,6 +10,8 @@ from msgspec import Meta
 from waggle.core.log.format.entry import Body, Count, Id, Oid, Percent, ShortText, TextHash
 from waggle.core.votes.verdicts import Verdict
 
+CANDIDATES_PER_ENTRY_MAX = 256
+"""The number of candidates that one entry can name."""
 ATTACHED_COMMITS_MAX = 500
 HELD_FOR_MAX = 64
 MESSAGE_CHARS_MAX = 4096
@@ -102,3 +105,9 @@ class AttachedCommits(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 Brought = AttachedCommits  # the released name
+
+
+def split_candidates(candidates: Sequence[str]) -> list[tuple[str, ...]]:
+    """Split `candidates` into groups that each fit into one entry."""
+    starts = range(0, len(candidates), CANDIDATES_PER_ENTRY_MAX)
+    return [tuple(candidates[start : start + CANDIDATES_PER_ENTRY_MAX]) for start in starts]

@@ -12,6 +12,7 @@ from msgspec import Struct
 from waggle.base.utils.ids import require_unique_match
 from waggle.base.utils.sqlite import query_int
 from waggle.core.log.format.entry import Entry
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import (
     Tables,
     build_filter_sql,
@@ -30,6 +31,8 @@ __all__ = ["AttachedCommits", "Brought", "Candidate"]  # older pickles name this
 # Rows are only added, and only `ruled` is ever updated. `n` is the interned number of the
 # candidate's id, which the other ranking tables use as a foreign key.
 
+RECENT_CANDIDATES = 200
+"""How many of the most recently received candidates are considered."""
 SCHEMA = """
 CREATE TABLE candidate(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, task TEXT NOT NULL,
   replica INTEGER NOT NULL, author INTEGER NOT NULL, family INTEGER NOT NULL, at INTEGER NOT NULL,
@@ -349,9 +352,7 @@ class NumberedCandidate(Struct, frozen=True, gc=False):
     malformed: str
 
 
-def list_for_task(
-    db: sqlite3.Connection, task: str, trusted_replicas: Iterable[str] = ()
-) -> list[NumberedCandidate]:
+def list_for_task(view: ViewSnapshot, task: str) -> list[NumberedCandidate]:
     """Return a task's candidates, sorted by id.
 
     A candidate's digest is self-reported. An untrusted device could copy another candidate's digest
@@ -359,8 +360,8 @@ def list_for_task(
     """
     # Pass only the devices that matter, because a fleet has thousands of trusted ones.
     query = f"SELECT r.text FROM candidate c {build_name_join_sql('r', 'c.replica')} WHERE task = ?"
-    authors = {replica for (replica,) in db.execute(query, (task,))}
-    rows = db.execute(
+    authors = {replica for (replica,) in view.db.execute(query, (task,))}
+    rows = view.db.execute(
         f"""SELECT c.n, c.author, f.text, c.flags, c.denied_hosts, c.conclusion_start,
         c.conclusion_end, c.malformed, c.id, a.text, c.at, c.commit_id, c.base,
         iif(c.replica IN {build_name_id_sql("SELECT value FROM json_each(?2)")}, c.result, c.id),
@@ -368,7 +369,7 @@ def list_for_task(
         FROM candidate c {build_name_join_sql("a", "c.author")}
         {build_name_join_sql("f", "c.family")}
         WHERE c.task = ?1 ORDER BY c.id""",
-        (task, encode_json_array(authors & frozenset(trusted_replicas))),
+        (task, encode_json_array(authors & view.trusted)),
     )
     return [
         NumberedCandidate(
@@ -408,18 +409,18 @@ class LandableCandidate(Struct, frozen=True):
 
 
 def list_landable(
-    db: sqlite3.Connection, trusted_replicas: Iterable[str], tasks: Iterable[str] | None = None
+    view: ViewSnapshot, tasks: Iterable[str] | None = None
 ) -> list[LandableCandidate]:
     """Return the candidates of trusted replicas that have both a commit and a base."""
     condition, ids = build_filter_sql("c.task", tasks)
-    rows = db.execute(
+    rows = view.db.execute(
         f"""SELECT c.id, c.task, a.text, c.at, c.commit_id, c.base, c.worked,
         c.person, c.review, c.repeats, c.message, c.held_for
         FROM candidate c {build_name_join_sql("a", "c.author")}
         WHERE c.commit_id IS NOT NULL AND c.base IS NOT NULL AND {condition}
         AND +c.replica IN {build_name_id_sql("SELECT value FROM json_each(?)")}
         ORDER BY c.at, c.id""",
-        (ids, encode_json_array(trusted_replicas)),
+        (ids, view.trusted_json),
     )
     return [LandableCandidate(*row[:-1], decode_json_strings(row[-1])) for row in rows]  # type: ignore[call-arg]
 

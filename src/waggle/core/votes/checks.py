@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Annotated, ClassVar
 
 import msgspec
@@ -11,9 +11,9 @@ from msgspec import Meta, Struct
 
 from waggle.base.utils.clock import TAIL_BYTES_MAX
 from waggle.base.utils.grouping import group_pairs
-from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.format.entry import Body, Count, Entry, ExitStatus, Id, ShortText
 from waggle.core.log.journal.identity import RACE_AGENT_NAME
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import (
     Tables,
     build_name_id_sql,
@@ -201,14 +201,13 @@ def read_test_runs(
     return db.execute(_SELECT_TEST_RUNS, (encode_json_object(authors),))
 
 
-def read_conclusion_outcomes(
-    db: sqlite3.Connection, answers: Iterable[str], devices: Container[str]
-) -> dict[str, bool]:
-    """Return whether each of `answers` passes its question's check, if one of `devices` ran that.
+def read_conclusion_outcomes(view: ViewSnapshot, answers: Iterable[str]) -> dict[str, bool]:
+    """Return whether each of `answers` passes its question's check, where that is known.
 
-    As with tests, a failure stands unless the check has passed ever since.
+    Only the runs of devices that may decide count. As with tests, a failure stands unless the check
+    has passed ever since.
     """
-    rows = db.execute(
+    rows = view.db.execute(
         f"""SELECT j.value, k.text, r.failed, r.first_pass FROM json_each(?) j
         CROSS JOIN checked r ON r.candidate = {build_name_id_sql("j.value")}
         {build_name_join_sql("k", "r.checker")} WHERE r.exam AND r.environment = ?""",
@@ -217,7 +216,7 @@ def read_conclusion_outcomes(
     times = group_pairs(
         (answer, (failed_at, passed_at))
         for answer, checker, failed_at, passed_at in rows
-        if get_writer_replica(checker) in devices
+        if view.may_decide(checker)
     )
     outcomes = {}
     for answer, runs in times.items():

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Collection, Iterable
 from typing import Annotated, ClassVar, Literal
 
@@ -14,6 +13,7 @@ from msgspec import Meta, Struct
 
 from waggle.base.utils.model import Model
 from waggle.core.log.format.entry import Body, Count, Entry, Id, Percent, ShortText
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_upsert_sql, encode_json_array
 
 AgreementLevel = Literal["same change", "similar", "same files", "different files"]
@@ -120,19 +120,19 @@ def fold_comparisons(tables: Tables, entries: Iterable[tuple[Entry, Comparison]]
 
 
 def read_comparisons(
-    db: sqlite3.Connection, candidates: Collection[str], trusted: Collection[str]
+    view: ViewSnapshot, candidates: Collection[str]
 ) -> dict[frozenset[str], Comparison]:
-    """Return one comparison by a `trusted` device for each compared pair of `candidates`.
+    """Return one comparison by a trusted device for each compared pair of `candidates`.
 
     The latest applies, but a device that observed less cannot erase another's review or failures.
     """
-    rows = db.execute(
+    rows = view.db.execute(
         "SELECT replica, body FROM json_each(?1) AS wanted JOIN comparison ON low = wanted.value"
         " WHERE high <> low AND +high IN (SELECT value FROM json_each(?1))"
         " ORDER BY at, replica, low, high",
         (encode_json_array(candidates),),
     )
-    found = [_decode_comparison(body) for replica, body in rows if replica in trusted]
+    found = [_decode_comparison(body) for replica, body in rows if view.trusts(replica)]
     found.sort(
         key=lambda item: (
             bool(item.first_failed) + bool(item.second_failed),

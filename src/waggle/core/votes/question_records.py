@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
-from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.format.entry import Body, Entry, Id, Name, ShortText
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import decode_json_strings, encode_json_array
 from waggle.core.votes.votes import Vote
 
@@ -103,18 +103,16 @@ class RequestedBallot(Struct, frozen=True):
     is_named: bool = False
 
 
-def list_requests(
-    db: sqlite3.Connection, task: str, trusted: Container[str]
-) -> list[RequestedBallot]:
-    """Return the ballots that `trusted` devices have requested for `task`, latest first."""
-    rows = db.execute(
+def list_requests(view: ViewSnapshot, task: str) -> list[RequestedBallot]:
+    """Return the ballots that trusted devices have requested for `task`, latest first."""
+    rows = view.db.execute(
         "SELECT replica, candidates, judges, is_named FROM ballot_request WHERE task = ?"
         " ORDER BY at DESC, replica DESC",
         (task,),
     )
     requests = []
     for replica, candidates, names, is_named in rows:
-        if replica in trusted:
+        if view.trusts(replica):
             judges = tuple(f"{replica}/{name}" for name in decode_json_strings(names))
             requests.append(
                 RequestedBallot(decode_json_strings(candidates), judges, bool(is_named))
@@ -122,13 +120,11 @@ def list_requests(
     return requests
 
 
-def list_announced_judges(
-    db: sqlite3.Connection, task: str, trusted: Container[str]
-) -> list[tuple[str, str]]:
-    """Return the text hash and the `replica/name` of each judge that `trusted` devices named."""
+def list_announced_judges(view: ViewSnapshot, task: str) -> list[tuple[str, str]]:
+    """Return the text hash and the `replica/name` of each judge that trusted devices named."""
     query = "SELECT text_hash, judge FROM announced_judge WHERE task = ? ORDER BY judge"
-    rows = db.execute(query, (task,))
-    return [(text_hash, judge) for text_hash, judge in rows if get_writer_replica(judge) in trusted]
+    rows = view.db.execute(query, (task,))
+    return [(text_hash, judge) for text_hash, judge in rows if view.trusts(judge)]
 
 
 class CountedChoice(Struct, frozen=True):
@@ -138,18 +134,16 @@ class CountedChoice(Struct, frozen=True):
     reason: str
 
 
-def read_counted_choices(
-    db: sqlite3.Connection, candidates: Iterable[str], devices: Container[str]
-) -> dict[str, CountedChoice]:
-    """Return the first choice by one of `devices` for each of `candidates` that has any."""
-    rows = db.execute(
+def read_counted_choices(view: ViewSnapshot, candidates: Iterable[str]) -> dict[str, CountedChoice]:
+    """Return the first choice by a device that may decide, for each of `candidates`."""
+    rows = view.db.execute(
         "SELECT candidate, at, replica, reason FROM json_each(?)"
         " CROSS JOIN counted_choice ON candidate = value ORDER BY at, replica",
         (encode_json_array(candidates),),
     )
     choices: dict[str, CountedChoice] = {}
     for candidate, at, replica, reason in rows:
-        if replica in devices:
+        if view.may_decide(replica):
             choices.setdefault(candidate, CountedChoice(at, reason))
     return choices
 

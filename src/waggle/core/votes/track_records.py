@@ -6,7 +6,6 @@ computed from the newest candidates of trusted devices and cached with the ballo
 
 from __future__ import annotations
 
-import sqlite3
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
@@ -14,6 +13,7 @@ from msgspec import Struct
 
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.model import make_alias_property
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import lookup_interned_names
 from waggle.core.votes import candidates, checks, rulings, tiebreak, votes
 from waggle.core.votes.candidates import AuthoredCandidate
@@ -97,31 +97,29 @@ def _get_group_key(family: str, trusted_replicas: frozenset[str]) -> tuple[str, 
     return family, None if kind == "run" else replica
 
 
-def compute_track_records(
-    db: sqlite3.Connection, trusted_replicas: frozenset[str], excluded_task: str
-) -> TrackRecords:
+def compute_track_records(view: ViewSnapshot, excluded_task: str) -> TrackRecords:
     """Compute the voter groups and their weights for a reader who trusts these replicas.
 
     Outcomes on `excluded_task` are ignored, because the weights are used to rank that task. So is
     everything after its newest candidate, so that later tasks cannot reorder a finished race.
     """
-    limit = CANDIDATES_MAX // max(1, len(trusted_replicas)) + 1
-    until = candidates.get_latest_time(db, excluded_task, trusted_replicas) or NEVER
-    latest = candidates.list_latest_by_replica(db, trusted_replicas, limit, until)
+    limit = CANDIDATES_MAX // max(1, len(view.trusted)) + 1
+    until = candidates.get_latest_time(view.db, excluded_task, view.trusted) or NEVER
+    latest = candidates.list_latest_by_replica(view.db, view.trusted, limit, until)
     recent = [item for item in latest if item.task != excluded_task]
     recent.sort(key=lambda item: (item.at, item.id))
-    outcomes, known_since = _determine_candidate_correctness(db, recent, trusted_replicas, until)
+    outcomes, known_since = _determine_candidate_correctness(view, recent, until)
     judged = [item for item in recent if item.number in outcomes]
     recent_judged = [item.number for item in judged[-REVIEWED_MAX:]]
     cast_votes = [
         (number, family, score > 50)
-        for number, family, score, at in votes.read_track_record_votes(db, recent_judged)
+        for number, family, score, at in votes.read_track_record_votes(view.db, recent_judged)
         if at < known_since[number]
     ]
     families = lookup_interned_names(
-        db, {item.family for item in recent} | {family for _, family, _ in cast_votes}
+        view.db, {item.family for item in recent} | {family for _, family, _ in cast_votes}
     )
-    keys = {number: _get_group_key(text, trusted_replicas) for number, text in families.items()}
+    keys = {number: _get_group_key(text, view.trusted) for number, text in families.items()}
     authored: dict[str, list[AuthoredCandidate]] = defaultdict(list)
     voted: dict[str, list[tuple[int, bool]]] = defaultdict(list)
     for item in recent:
@@ -157,7 +155,7 @@ def compute_track_records(
         for number, (key, item) in enumerate(compared.items())
         if item.device is None or len(item.judged) >= ESTABLISHED_RECORD_MIN
     }
-    return TrackRecords(trusted_replicas, weights, groups, newcomer_indexes)
+    return TrackRecords(view.trusted, weights, groups, newcomer_indexes)
 
 
 class JudgedCandidate(Struct, frozen=True):
@@ -169,15 +167,13 @@ class JudgedCandidate(Struct, frozen=True):
     right: bool
 
 
-def list_recent_candidate_outcomes(
-    db: sqlite3.Connection, trusted_replicas: frozenset[str]
-) -> list[JudgedCandidate]:
+def list_recent_candidate_outcomes(view: ViewSnapshot) -> list[JudgedCandidate]:
     """Return the outcomes of the recent candidates of trusted devices, oldest first."""
-    recent = candidates.list_latest_by_replica(db, trusted_replicas, SHOWN_MAX, NEVER)
+    recent = candidates.list_latest_by_replica(view.db, view.trusted, SHOWN_MAX, NEVER)
     recent.sort(key=lambda candidate: (candidate.at, candidate.id))
-    outcomes, _ = _determine_candidate_correctness(db, recent, trusted_replicas, NEVER)
-    authors = lookup_interned_names(db, {candidate.author for candidate in recent})
-    confidences = candidates.get_confidences(db, outcomes)
+    outcomes, _ = _determine_candidate_correctness(view, recent, NEVER)
+    authors = lookup_interned_names(view.db, {candidate.author for candidate in recent})
+    confidences = candidates.get_confidences(view.db, outcomes)
     return [
         JudgedCandidate(
             authors[candidate.author], confidences.get(candidate.number), outcomes[candidate.number]
@@ -208,9 +204,8 @@ def _build_history(
 
 
 def _determine_candidate_correctness(
-    db: sqlite3.Connection,
+    view: ViewSnapshot,
     recent: Sequence[AuthoredCandidate],
-    trusted_replicas: frozenset[str],
     until: int,
 ) -> tuple[dict[int, bool], dict[int, int]]:
     """Return whether each candidate was known to be right at `until`, and since when.
@@ -220,24 +215,24 @@ def _determine_candidate_correctness(
     against it. A candidate that was published after its task had a correct one may be a copy, so it
     says nothing about its author.
     """
-    decisions = rulings.read_past_decisions(db, until)
+    decisions = rulings.read_past_decisions(view.db, until)
     passed: dict[int, bool] = {}
     known_since: dict[int, int] = {}
     test_runs = [
         (number, get_writer_replica(checker), failed, at)
         for number, checker, failed, is_hidden, at in checks.read_test_runs(
-            db, {item.number: item.author for item in recent}
+            view.db, {item.number: item.author for item in recent}
         )
         if is_hidden
     ]
     tasks = {item.number: item.task for item in recent}
     test_runs += [
         (item.candidate, item.device, not item.right, item.at)
-        for item in tiebreak.grade_values_against_answers(db, tasks, until)
+        for item in tiebreak.grade_values_against_answers(view.db, tasks, until)
         if item.signed
     ]
     for number, replica, failed, at in test_runs:
-        if replica in trusted_replicas and at <= until:
+        if view.trusts(replica) and at <= until:
             passed[number] = passed.get(number, True) and not failed
             known_since[number] = min(known_since.get(number, at), at)
     outcomes: dict[int, bool] = {}

@@ -7,7 +7,6 @@ after it is published and append a `candidate.verdict` entry.
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Annotated, ClassVar, Literal
 
@@ -17,6 +16,7 @@ from msgspec import Meta
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_test_names
 from waggle.core.log.format.entry import Body, Count, Entry, Id
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_upsert_sql, encode_json_array
 
 OPENED_BY_TASK = "--work"
@@ -196,23 +196,20 @@ def store_verdict(tables: Tables, entry: Entry, candidate: str, verdict: Verdict
     tables.db.execute(_UPSERT, (candidate, entry.replica, encoded, entry.at))
 
 
-def read_verdicts(
-    db: sqlite3.Connection, candidates: Iterable[str], trusted: Iterable[str]
-) -> dict[str, Verdict]:
-    """Return the latest verdict by a `trusted` device for each of `candidates` that has one.
+def read_verdicts(view: ViewSnapshot, candidates: Iterable[str]) -> dict[str, Verdict]:
+    """Return the latest verdict by a trusted device for each of `candidates` that has one.
 
     Devices that have not synced can both give an owed review. A rejection by either one stands.
     """
-    rows = db.execute(
+    rows = view.db.execute(
         "SELECT candidate, replica, verdict FROM json_each(?) AS wanted"
         " JOIN candidate_verdict ON candidate = wanted.value ORDER BY at, replica",
         (encode_json_array(candidates),),
     )
-    trusted = frozenset(trusted)
     verdicts: dict[str, Verdict] = {}
     for candidate, replica, verdict in rows:
         earlier = verdicts.get(candidate)
         is_final = earlier and earlier.kind == "failed" and earlier.is_review_owed is False
-        if replica in trusted and not is_final:
+        if view.trusts(replica) and not is_final:
             verdicts[candidate] = _decode_verdict(verdict)
     return verdicts

@@ -5,4 +5,6 @@ chosen_answers  reads the answers to a question, and which one is chosen
 chosen_digests  one reader's use of the digests that the view keeps for earlier questions
 text_versions   which version of its task's text a candidate was made for
 answer_states   records a choice, and the state that follows from it for older versions
+representatives  the candidate that other work is based on
+steps            the tasks of one step of `decide` on all devices
 """

@@ -6,10 +6,8 @@ from collections.abc import Collection, Container, Iterable
 
 from msgspec.structs import replace
 
-from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state import fields
 from waggle.core.state.fences import update_fences
 from waggle.core.state.question_terms import is_counted
@@ -20,10 +18,10 @@ from waggle.core.state.voters import parse_task_rule
 from waggle.core.votes import candidates, outcome
 from waggle.core.votes.answer_rule import RuleProposal
 from waggle.core.votes.ballot import BallotCandidate, read_ballot
+from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.question_records import COUNTER_NAME
 from waggle.core.votes.votes import Vote
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.workqueue.records.branch import ResultChosen
 
 _COUNTER = Agent(name=COUNTER_NAME)
 _BOOKKEEPER = Agent(name=f"{fields.WORKER_NAME_PREFIX}answers")
@@ -72,8 +70,8 @@ def _rank_first(space: LocalSpace, task: Task, proposal: RuleProposal) -> Ballot
     contenders = [answer for item in proposal.conclusions for answer in item.answers]
     if len(contenders) == 1:
         return contenders[0]
-    db = space.refresh_view()
-    ballot = read_ballot(db, task.id, get_trusted_replicas(db, space.replica), space.replica)
+    view = space.read_snapshot()
+    ballot = read_ballot(view, task.id)
     weighted = tuple(
         replace(ballot.get_candidate(answer.id), result=answer.result) for answer in contenders
     )
@@ -179,8 +177,7 @@ def _build_state_edit(space: LocalSpace, task: Task, chosen: str | None) -> Task
 
 def _can_judge_result(space: LocalSpace, task: Task, result: str, writer: str) -> bool:
     """Return whether this device has `result`, and trusts its author and the `writer` of it."""
-    db = space.refresh_view()
-    if result not in candidates.get_ids_by_number(db, task.id).values():
+    view = space.read_snapshot()
+    if result not in candidates.get_ids_by_number(view.db, task.id).values():
         return False
-    devices = map(get_writer_replica, (writer, candidates.get_origin(db, result).author))
-    return get_trusted_replicas(db, space.replica).issuperset(devices)
+    return view.trusts(writer) and view.trusts(candidates.get_origin(view.db, result).author)

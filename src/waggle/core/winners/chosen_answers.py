@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from functools import cached_property
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
-from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.digest_cache import CachedDigest
-from waggle.core.log.view.pools import filter_enrolled
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state import prompts, question_terms, voters
 from waggle.core.state.answers import list_relying_tasks
 from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping
@@ -23,14 +19,12 @@ from waggle.core.votes import answer_choice, candidates, checks, outcome, questi
 from waggle.core.votes.answer_choice import ANSWER_FILE, AnswerDecision, AnswerEvidence, is_answer
 from waggle.core.votes.answer_tally import Tally, count_answers
 from waggle.core.votes.ballot import Ballot, BallotCandidate, read_ballot
+from waggle.core.votes.choices import read_first_choices
 from waggle.core.winners.chosen_digests import ChosenDigests, group_by_cycle
 from waggle.core.winners.text_versions import TextVersion
-from waggle.workqueue.records.branch import read_first_choices
 
 if TYPE_CHECKING:
     from waggle.core.log.space import LocalSpace
-
-__all__ = ["AnswerDecision", "AnswerReader", "read_answer_text"]
 
 _NO_SCHEMA_APPLIED = "an older version of waggle made it without the question's schema"
 
@@ -60,8 +54,8 @@ class AnswerReader:
 
     def __init__(self, space: LocalSpace) -> None:
         self._space = space
-        self._db = space.refresh_view()
-        self._trusted = get_trusted_replicas(self._db, space.replica)
+        self._view = space.read_snapshot()
+        self._db = self._view.db
         self._decisions: dict[str, AnswerDecision] = {}
         self._versions: dict[str, TextVersion] = {}
         self._contested: set[str] = set()
@@ -69,11 +63,6 @@ class AnswerReader:
         self._circular: dict[str, frozenset[str]] = {}
         """For a question, its dependencies that also depend on it."""
         self._digests: ChosenDigests | None = None
-
-    @cached_property
-    def _uninvited(self) -> frozenset[str]:
-        """The trusted devices that may decide. An invited one could act under any name."""
-        return self._trusted - filter_enrolled(self._db, self._trusted)
 
     def read_decision(self, task: Task) -> AnswerDecision:
         """Return the state of the answers to `task`. It is empty if the task wants a change."""
@@ -130,7 +119,7 @@ class AnswerReader:
     def _open_digests(self) -> ChosenDigests:
         """Return the stored digests, after reading again what new entries may have changed."""
         if self._digests is None:
-            digests = ChosenDigests(self._space, self._db, (self._trusted, self._uninvited))
+            digests = ChosenDigests(self._space, self._view)
             self._digests = digests
             for suspect in list_tasks_by_id(self._db, digests.suspects):
                 self._compute_digests(digests, suspect)
@@ -220,14 +209,7 @@ class AnswerReader:
     def _read_ballot(self, task: Task) -> Ballot:
         # Named voters decide by the task's rule, which may refer to tests.
         has_voters = bool(question_terms.list_named_voters(task.body))
-        return read_ballot(
-            self._db,
-            task.id,
-            self._trusted,
-            self._space.replica,
-            with_track_records=False,
-            with_tests=has_voters,
-        )
+        return read_ballot(self._view, task.id, with_track_records=False, with_tests=has_voters)
 
     def _add_evidence(
         self, evidence: AnswerEvidence, task: Task, version: TextVersion
@@ -244,12 +226,12 @@ class AnswerReader:
         samples = [
             item
             for item in ballot.current
-            if item.id not in outdated and get_writer_replica(item.author) in self._trusted
+            if item.id not in outdated and self._view.trusts(item.author)
         ]
         # An author cannot replace an answer once it is chosen.
         standing = {approved, *elected, *reasons, *(item.id for item in samples)}
         for item in texts:
-            if item.id in chosen_at and get_writer_replica(item.author) in self._trusted:
+            if item.id in chosen_at and self._view.trusts(item.author):
                 standing.add(item.id)
         answers = tuple(item for item in texts if item.id in standing)
         return msgspec.structs.replace(
@@ -268,9 +250,9 @@ class AnswerReader:
     def _read_choices(self, task: Task, ids: list[str]) -> tuple[dict[str, int], dict[str, str]]:
         """Return when each chosen one of the answers `ids` was chosen, and the count's reasons."""
         if not question_terms.is_counted(task.body):
-            return read_first_choices(self._db, ids, self._trusted), {}
+            return read_first_choices(self._view, ids), {}
         # An older version records a choice without regard to the terms, so that one is ignored.
-        choices = question_records.read_counted_choices(self._db, ids, self._uninvited)
+        choices = question_records.read_counted_choices(self._view, ids)
         times = {answer: choice.at for answer, choice in choices.items()}
         return times, {answer: choice.reason for answer, choice in choices.items()}
 
@@ -284,7 +266,7 @@ class AnswerReader:
             self._contested.add(task.id)
         relied_on_by = {}
         for choice in choices:
-            if relying := list_relying_tasks(self._db, choice, self._trusted):
+            if relying := list_relying_tasks(self._view, choice):
                 relied_on_by[choice] = relying[0]
         return relied_on_by
 
@@ -301,12 +283,12 @@ class AnswerReader:
         outcomes = None
         if question_terms.read_terms(task.body).has_check:
             ids = [answer.id for answer in answers]
-            outcomes = checks.read_conclusion_outcomes(self._db, ids, self._uninvited)
-        requests = question_records.list_requests(self._db, task.id, self._trusted)
+            outcomes = checks.read_conclusion_outcomes(self._view, ids)
+        requests = question_records.list_requests(self._view, task.id)
         return count_answers(
             answers,
             authors=frozenset(sample.author for sample in samples),
-            votes=[vote for vote in cast if get_writer_replica(vote.voter) in self._trusted],
+            votes=[vote for vote in cast if self._view.trusts(vote.voter)],
             outcomes=outcomes,
             requests=[item for item in requests if not current.isdisjoint(item.candidates)],
             announced_judges=self.list_announced_judges(version),
@@ -316,7 +298,7 @@ class AnswerReader:
         """Return the judges that were named for this `version` of a question, as `replica/name`."""
         if version.task.body.lead:  # its count needs no judge
             return []
-        announced = question_records.list_announced_judges(self._db, version.task.id, self._trusted)
+        announced = question_records.list_announced_judges(self._view, version.task.id)
         return [judge for text_hash, judge in announced if text_hash == version.hash_with_note()]
 
     def _find_elected_answers(self, task: Task, ballot: Ballot) -> frozenset[str]:
@@ -339,7 +321,7 @@ class AnswerReader:
         candidate = get_task_state_candidate(fields)
         if candidate is None or is_bookkeeping("state", state):
             return None
-        if get_writer_replica(state.by) not in self._uninvited:
+        if not self._view.may_decide(state.by):
             return None
         return candidate, timestamp_to_millis(state.at)
 
@@ -355,3 +337,18 @@ def _find_malformed_samples(
         elif task.body.schema and sample.conclusion is None and sample.id != approved:
             malformed[sample.id] = _NO_SCHEMA_APPLIED
     return malformed
+
+
+def hash_task_text(space: LocalSpace, task: Task) -> str:
+    """Return the hash of the text that an agent would get for `task`."""
+    return AnswerReader(space).read_text_version(task).hash_with_note()
+
+
+def list_current_hashes(space: LocalSpace, task: Task) -> frozenset[str]:
+    """Return the hash of the text of `task`, and those of the texts that it merely corrects."""
+    return AnswerReader(space).read_text_version(task).list_valid_hashes()
+
+
+def find_outdated_candidates(space: LocalSpace, task: Task) -> dict[str, str]:
+    """Return the candidates of `task` that were made for another text, with that text's hash."""
+    return AnswerReader(space).read_text_version(task).find_outdated_candidates()

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import sqlite3
-from collections.abc import Collection, Sequence
-from hashlib import blake2b
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
@@ -13,6 +11,7 @@ from waggle.base.utils.grouping import group_pairs
 from waggle.core.log.view import digest_cache
 from waggle.core.log.view.digest_cache import CachedDigest, CacheState
 from waggle.core.log.view.mentions import get_mention_cursor, read_mentions_since
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import encode_json_array
 from waggle.core.state.task_lists import add_dependent_answer_tasks
 from waggle.core.votes import candidates
@@ -51,11 +50,9 @@ def group_by_cycle(tasks: Sequence[Task]) -> list[list[Task]]:
 class ChosenDigests:
     """The stored digests that are still valid, and those that a reader has computed since."""
 
-    def __init__(
-        self, space: LocalSpace, db: sqlite3.Connection, trust: tuple[Collection[str], ...]
-    ) -> None:
-        """Open the cache for a reader of `db`. `trust` has every set of devices that it uses."""
-        self._db = db
+    def __init__(self, space: LocalSpace, view: ViewSnapshot) -> None:
+        """Open the cache for a reader of `view`."""
+        db = self._db = view.db
         self._updater = space.updater
         self._computed: dict[str, CachedDigest] = {}
         self._read: dict[str, CachedDigest | None] = {}
@@ -66,8 +63,7 @@ class ChosenDigests:
         """The stored rows that new entries may have changed, which the reader must read again."""
         # A sandboxed agent reads through a filter, and must neither see nor store other results.
         self._may_save = db is space.view.db
-        premises = blake2b(repr([sorted(devices) for devices in trust]).encode(), digest_size=16)
-        self._state = CacheState(premises.hexdigest(), get_mention_cursor(db))
+        self._state = CacheState(view.trust_digest, get_mention_cursor(db))
         self._stored_state = digest_cache.read_state(db) if self._may_save else None
         self._find_suspects()
 
@@ -120,7 +116,7 @@ class ChosenDigests:
 
     def save(self) -> None:
         """Store what is new, unless the view has changed meanwhile or cannot be written."""
-        if not (self._has_news and self._may_save) or self._db.in_transaction:
+        if not (self._has_news and self._may_save):
             return
         self._has_news = False
         # It is only a cache, so reading goes on if the disk is full or another process is folding.

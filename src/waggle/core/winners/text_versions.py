@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from functools import cached_property
 from hashlib import blake2b
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from waggle.agents.records.steering import find_missed_messages
-from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.log.view.registry import ExtensionPoint
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import prompts
 from waggle.core.state.tasks import list_kept_hashes
 from waggle.core.votes import candidates
@@ -19,6 +20,13 @@ if TYPE_CHECKING:
     from waggle.core.log.space import LocalSpace
     from waggle.core.state.tasks import Task
 
+FIND_MISSED_MESSAGES = ExtensionPoint[Callable[[ViewSnapshot, str], dict[str, str]]](
+    "missed_messages"
+)
+"""Returns the agents of a task, as `replica/agent`, that lack a message, each with its id."""
+OUTDATED_REASON = (
+    "out of date: the task was edited or got a message or a new answer since it was made"
+)
 _TICKED_CHECKBOX = re.compile(r"^([ \t>]*(?:[-*+]|\d{1,9}[.)])[ \t]+)\[[xX]\]", re.MULTILINE)
 
 
@@ -56,9 +64,9 @@ class TextVersion(Struct, frozen=True, dict=True):
 
     def list_valid_hashes(self) -> frozenset[str]:
         """Return its own hashes, and those of the texts that it merely corrects."""
-        db, current = self.space.refresh_view(), self.hash_with_note()
-        trusted = get_trusted_replicas(db, self.space.replica)
-        kept = list_kept_hashes(db, self.task.id, current, trusted)
+        view = self.space.read_snapshot()
+        current = self.hash_with_note()
+        kept = list_kept_hashes(view, self.task.id, current)
         return frozenset((current, self.hash_without_note(), *kept))
 
     def find_outdated_candidates(self) -> dict[str, str]:
@@ -67,13 +75,16 @@ class TextVersion(Struct, frozen=True, dict=True):
         A candidate whose agent missed a message counts too, with a hash of that message's id.
         This includes those that have landed. Candidates of earlier versions have no hash.
         """
-        db, task = self.space.refresh_view(), self.task
-        hashes = candidates.read_text_hashes(db, task.id)
-        missed = find_missed_messages(db, task.id, get_trusted_replicas(db, self.space.replica))
+        view = self.space.read_snapshot()
+        task = self.task
+        hashes = candidates.read_text_hashes(view.db, task.id)
+        missed: dict[str, str] = {}
+        for find_missed_messages in view.load_extensions(FIND_MISSED_MESSAGES):
+            missed |= find_missed_messages(view, task.id)
         for author, message in missed.items():
-            own = [row[0] for row in candidates.list_author_commits(db, task.id, author)]
+            own = [row[0] for row in candidates.list_author_commits(view.db, task.id, author)]
             if task.body.wants_answer:
-                own = [row[0] for row in candidates.list_by_author(db, task.id, author)]
+                own = [row[0] for row in candidates.list_by_author(view.db, task.id, author)]
             hashes |= dict.fromkeys(own, hash_text(message, ""))
         valid = self.list_valid_hashes() if hashes else frozenset()
         return {candidate: digest for candidate, digest in hashes.items() if digest not in valid}

@@ -21,7 +21,6 @@ from msgspec.structs import replace
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.runs import samples
 from waggle.agents.runs.publish import require_answer_size
-from waggle.agents.runs.steps import describe_step_conflict
 from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
@@ -36,12 +35,14 @@ from waggle.core.state.fences import update_fences
 from waggle.core.state.question_terms import apply_terms
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction, RuleProposal
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.checks import CONCLUSION, Check
 from waggle.core.winners.answer_states import choose_answer_of_step, record_state_after_evidence
-from waggle.core.winners.chosen_answers import AnswerDecision, AnswerReader, read_answer_text
+from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.steps import describe_step_conflict
 from waggle.interfaces.api import step_agents, step_tasks
 from waggle.interfaces.api.step_agents import SampleTurn, StepAgent
 from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
@@ -131,7 +132,7 @@ class StepDecider:
     async def run(self) -> DecidedStep[Any]:
         """Return the chosen answer. Raise OpenQuestionError, or what a function has raised."""
         request = self._request
-        with self._open_space() as space, space.hold_view():
+        with self._open_space() as space, space.hold_snapshot():
             space.refuse_if_invited("decide questions")
             self._premises = step_tasks.read_premises(space, request.after)
             body = step_tasks.identify_step(self._body, request.prompt, self._premises)
@@ -145,7 +146,7 @@ class StepDecider:
         pauses = iter_poll_intervals()
         repeated: tuple[AnswerDecision, Sequence[str]] | None = None
         while True:
-            with self._open_space() as space, space.hold_view():
+            with self._open_space() as space, space.hold_snapshot():
                 reader = AnswerReader(space)
                 task, decision = self._read_question(space, reader)
                 if decision.chosen:

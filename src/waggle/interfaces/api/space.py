@@ -36,7 +36,7 @@ from waggle.interfaces.cli.chdir import get_repo_dir_from_env
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.compat import Entries
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.space_handle import SpaceHandle
 
 if TYPE_CHECKING:
@@ -167,7 +167,7 @@ class Space(Entries, MethodGroup):
                 self._close_idle_handles(0 if self._closed else IDLE_HANDLES_MAX)
 
     def _open_local_space(self, name: str) -> space.LocalSpace:
-        return space.LocalSpace(self._repository, name, FOLDS, self._runtime)
+        return space.LocalSpace(self._repository, name, REGISTRY, self._runtime)
 
     @contextmanager
     def _open_context(

@@ -9,7 +9,6 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from waggle.agents.runs.steps import find_standing_task, list_step_tasks
 from waggle.agents.runs.task_text import GivenAnswer
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
@@ -20,6 +19,7 @@ from waggle.core.state.fences import update_fences
 from waggle.core.state.task_entries import TaskAdd, TaskEdit
 from waggle.core.state.tasks import Task, find_task, read_task_fields
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.steps import find_standing_task, list_step_tasks
 from waggle.interfaces.api.step_result import DecidedStep
 
 CALLER = Agent(name="space.decide")

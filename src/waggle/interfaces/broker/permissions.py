@@ -38,7 +38,7 @@ from waggle.interfaces.commands.operation import Tool, load_command
 from waggle.interfaces.commands.race.broker_launcher import get_viewed_marker_path
 from waggle.interfaces.mcp.dispatch import Dispatcher, EventListener, ignore_event
 from waggle.interfaces.mcp.tools import Resource
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.space_handle import SpaceHandle
 from waggle.isolation.worktree import capture
 from waggle.isolation.worktree.run_dirs import Worktree
@@ -133,7 +133,7 @@ class RestrictedSpace(LocalSpace):
             for name, function in sql_functions.items():
                 self._filtered_db.create_function(name, 0, function, deterministic=True)
             self._filtered_db.executescript(_FILTER_SQL)
-        return self._filtered_db
+        return self.snapshots.pin(self._filtered_db)
 
     @contextmanager
     def lift_view_filter(self) -> Iterator[None]:
@@ -161,9 +161,9 @@ class RestrictedSpace(LocalSpace):
         return encode_json_array(candidates.list_ids_by_author(self.view.db, self.viewer or ""))
 
     def close(self) -> None:
+        super().close()
         if self._filtered_db is not None:
             self._filtered_db.close()
-        super().close()
 
 
 def create_space_handle(agent: SandboxedAgent) -> SpaceHandle:
@@ -171,7 +171,7 @@ def create_space_handle(agent: SandboxedAgent) -> SpaceHandle:
     repository = Repository(agent.common_dir, None)
 
     def open_restricted_space() -> LocalSpace:
-        space = RestrictedSpace(repository, agent.space, FOLDS, system.create_runtime())
+        space = RestrictedSpace(repository, agent.space, REGISTRY, system.create_runtime())
         space.race_task = agent.task
         return space
 

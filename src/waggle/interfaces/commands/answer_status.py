@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from waggle.agents.reviews.check_errors import find_check_error
-from waggle.agents.runs.steps import find_step_conflicts
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.claims import find_working_claim
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, list_answer_tasks, list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates
+from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
-from waggle.core.winners.chosen_answers import AnswerDecision, AnswerReader
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.steps import find_step_conflicts
 from waggle.interfaces.commands.answer_text import TaskAnswers
 from waggle.interfaces.commands.answers import build_task_answers
 from waggle.workqueue.scheduling.status_cache import CachedTask

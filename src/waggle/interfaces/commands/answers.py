@@ -9,14 +9,12 @@ from typing import Literal
 from msgspec.structs import replace
 
 from waggle.agents.runs.samples import extract_conclusion
-from waggle.agents.runs.steps import describe_step_conflict, list_step_tasks
 from waggle.base.errors import WaggleError
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import Task
 from waggle.core.votes import votes
 from waggle.core.votes.answer_choice import AnswerDecision, is_answer
@@ -34,6 +32,7 @@ from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.track_records import UNTRUSTED_GROUP
 from waggle.core.winners import leaderboard
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.steps import describe_step_conflict, list_step_tasks
 from waggle.interfaces.commands.answer_text import AnswerShape, AnswerState, TaskAnswers, VoteShape
 
 
@@ -200,17 +199,16 @@ def _has_same_text(answer: BallotCandidate, other: BallotCandidate) -> bool:
 
 def _list_votes(space: LocalSpace, identical: Sequence[BallotCandidate]) -> tuple[VoteShape, ...]:
     """Return the distinct votes on `identical` answers, with trusted objections first."""
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
+    view = space.read_snapshot()
     distinct = {
         VoteShape(
             voter=format_writer(vote.voter, space.replica),
             stance=_classify_score(vote.score),
             score=vote.score,
             reason=vote.reason,
-            trusted=get_writer_replica(vote.voter) in trusted,
+            trusted=view.trusts(vote.voter),
         )
-        for vote in votes.list_counted_votes(db, [item.id for item in identical])
+        for vote in votes.list_counted_votes(view.db, [item.id for item in identical])
     }
     return tuple(
         sorted(distinct, key=lambda vote: (not vote.trusted, vote.score, vote.voter, vote.reason))

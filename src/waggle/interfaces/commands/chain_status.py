@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.task_lists import list_latest_chains
 from waggle.core.state.tasks import find_task
 
@@ -29,11 +28,10 @@ class ChainSummary(Model, frozen=True, kw_only=True):
 
 def list_chains(space: LocalSpace) -> tuple[ChainSummary, ...]:
     """Return the chains that were extended last, newest first."""
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
+    view = space.read_snapshot()
     chains = []
-    for chain, task_id, decided in list_latest_chains(db, trusted, CHAINS_SHOWN_MAX):
-        task = find_task(db, task_id)
+    for chain, task_id, decided in list_latest_chains(view, CHAINS_SHOWN_MAX):
+        task = find_task(view.db, task_id)
         chains.append(
             ChainSummary(
                 chain=chain or "",

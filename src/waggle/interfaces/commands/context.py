@@ -5,7 +5,8 @@ from __future__ import annotations
 import functools
 import math
 import os
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 
@@ -87,6 +88,7 @@ class Executable(Protocol):
 
     name: str
     writes: bool
+    reads: bool
     is_repeatable: bool
     progress_style: ProgressStyle
     in_race: RaceAccess | None
@@ -152,6 +154,7 @@ class Context:
         """A digest of the request; see format/line.py."""
         self._space: LocalSpace | None = None
         self._space_is_borrowed = False
+        self._holds: ExitStack | None = None
         self._announce = functools.cache(lambda text: self.emit("notice", text))
         """Emits each notice once, although several threads may have a reason to give it."""
 
@@ -173,6 +176,9 @@ class Context:
                 _ = self.earlier_write_with_same_key
         previous_write = self._last_write
         try:
+            if operation.reads and operation.progress_style == "nothing":
+                with self._hold_snapshot():
+                    return operation.run(self, request)
             return operation.run(self, request)
         except WaggleError as error:
             last_write = self._last_write
@@ -185,6 +191,18 @@ class Context:
             ):
                 raise
             raise _wrap_error_after_write(error, last_write) from error
+
+    @contextmanager
+    def _hold_snapshot(self) -> Iterator[None]:
+        """Let a command read one state. It may reject its arguments before it opens the space."""
+        with ExitStack() as holds:
+            self._holds = holds
+            if self._space is not None:
+                holds.enter_context(self._space.hold_snapshot())
+            try:
+                yield
+            finally:
+                self._holds = None
 
     @property
     def _last_write(self) -> Written | None:
@@ -336,6 +354,8 @@ class Context:
     def space(self) -> LocalSpace:
         if self._space is None:
             self._space = self.open_space()
+            if self._holds is not None:
+                self._holds.enter_context(self._space.hold_snapshot())
         return self._space
 
     @property
@@ -365,9 +385,11 @@ class Context:
 
     def open_space(self, name: str | None = None, *, copy: bool = False) -> LocalSpace:
         """Open a space, for another thread or under another name. The caller must close it."""
-        from waggle.interfaces.registry import FOLDS
+        from waggle.interfaces.registry import REGISTRY
 
-        space = LocalSpace(self.repository, name or self.space_name, FOLDS, self.runtime, copy=copy)
+        space = LocalSpace(
+            self.repository, name or self.space_name, REGISTRY, self.runtime, copy=copy
+        )
         space.on_notice = self._announce
         return space
 
@@ -424,7 +446,7 @@ class Context:
             return find_task(db, normalize_id_prefix(requested))
         from waggle.core.state.default_task import select_default_task
 
-        return select_default_task(db, self.space.replica, with_candidates=with_candidates)
+        return select_default_task(self.space.read_snapshot(), with_candidates=with_candidates)
 
     def resolve_task_or_candidate(
         self, name: str | None, *, newest: bool = False
@@ -468,9 +490,7 @@ class Context:
             if error.code == "ambiguous":
                 raise
             task_id = task or self.resolve_task(None, with_candidates=True).id
-            candidate_id = find_candidate_by_agent(
-                self.space.refresh_view(), task_id, name, self.space.replica
-            )
+            candidate_id = find_candidate_by_agent(self.space.read_snapshot(), task_id, name)
             if candidate_id is None and error.code == "invalid":
                 raise WaggleError(
                     "invalid",

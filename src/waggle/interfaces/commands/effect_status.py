@@ -36,7 +36,7 @@ class EffectTask(Model, frozen=True, kw_only=True):
 def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
     """Return the open tasks that an offering device has seen, without contacting the ledger."""
     db = space.refresh_view()
-    reports = effect_tasks.list_current_reports(db, space.replica)
+    reports = effect_tasks.list_current_reports(space.read_snapshot())
     rows = []
     for report in {report.body.task: report for report in reports}.values():
         task = find_task(db, report.body.task)

@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line, shorten_prose
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.workqueue.records import forge
 from waggle.workqueue.records.forge_entries import (
@@ -72,16 +71,15 @@ class LinkedTask(ForgeLinks, frozen=True, kw_only=True):
 
 def read_forge_links(space: LocalSpace) -> dict[str, ForgeLinks]:
     """Return the links of every task that has an issue or a pull request, by task id."""
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
+    view = space.read_snapshot()
     issues = {
         task: LinkedIssue(number=link.number, url=_filter_web_url(link.url), hold=link.hold)
-        for task, link in forge.read_issue_links(db, trusted).items()
+        for task, link in forge.read_issue_links(view).items()
         if link.duplicate_of is None
     }
     pulls = {
         task: _build_pull_request_model(pull)
-        for task, pull in forge.read_current_pulls(db, trusted).items()
+        for task, pull in forge.read_current_pulls(view).items()
     }
     return {
         task: ForgeLinks(issue=issues.get(task), pull_request=pulls.get(task))

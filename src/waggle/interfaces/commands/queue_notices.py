@@ -97,7 +97,7 @@ def _explain_unreported_effects(space: LocalSpace) -> dict[str, str]:
     from waggle.workqueue.effects import dependency_holds
 
     offered = list_offered_names(space)
-    reported = {report.body.task for report in list_current_reports(db, space.replica)}
+    reported = {report.body.task for report in list_current_reports(space.read_snapshot())}
     reasons = {}
     for task in assigned:
         if task.body.assignee not in offered or task.id in reported:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
 
@@ -22,7 +21,7 @@ def _involves_other_devices(context: Context, task: Task) -> bool:
 
 
 def _trusts_other_devices(context: Context) -> bool:
-    return len(get_trusted_replicas(context.space.refresh_view(), context.space.replica)) > 1
+    return context.space.read_snapshot().has_peers
 
 
 def _prepare_sync(context: Context) -> GitSync:
@@ -38,11 +37,11 @@ def send_task(context: Context, task: Task) -> None:
     """Send a new task with several attempts, so that any device's worker can be the first."""
     if not _involves_other_devices(context, task):
         return
-    from waggle.isolation.worktree.lfs_upload import upload_candidate_content  # slow to load
+    from waggle.core.sync.upkeep import upload_content  # slow to load
 
     remotes = context.space.list_log_remotes()
     try:
-        upload_candidate_content(context.space, remotes, TIMEOUT_S)  # before the log points to it
+        upload_content(context.space, remotes, TIMEOUT_S)  # before the log points to it
         report = _prepare_sync(context).send(remotes)
         reasons = [remote.trouble.text for remote in report.remotes if remote.trouble]
     except WaggleError as error:
@@ -63,7 +62,8 @@ def fetch_logs(context: Context) -> list[str]:
     if not _trusts_other_devices(context):
         return []
     try:
-        report = _prepare_sync(context).receive(context.space.list_log_remotes())
+        with context.space.snapshots.suspend():
+            report = _prepare_sync(context).receive(context.space.list_log_remotes())
     except WaggleError as error:
         if error.code == "interrupted":
             raise

@@ -61,7 +61,8 @@ def refresh_rewritten_targets(context: Context) -> None:
 
 def _rebuild_or_warn(context: Context, name: str) -> Snapshot | None:
     try:
-        return rebuild_queue_snapshot(context, name)
+        with context.space.snapshots.suspend():  # it fetches the target
+            return rebuild_queue_snapshot(context, name)
     except WaggleError as error:
         context.emit("warning", f"`waggle status` may be out of date: {error.message}")
         return None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache, lru_cache
 from hashlib import blake2b
 
@@ -14,10 +14,9 @@ from waggle.agents.records.runs import Run, list_runs
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_size
-from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.question_terms import read_terms
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes import candidates, checks
@@ -269,31 +268,30 @@ def _read_logged_pass_counts(
     context: Context, task: Task
 ) -> Mapping[str, tuple[PassCount | None, PassCount | None]]:
     """Return the visible and hidden pass counts that the log records for each candidate."""
-    db = context.space.refresh_view()
-    trusted = get_trusted_replicas(db, context.space.replica)
-    task_candidates = candidates.list_for_task(db, task.id, trusted)
+    view = context.space.read_snapshot()
+    task_candidates = candidates.list_for_task(view, task.id)
     ids = {candidate.number: candidate.fields[0] for candidate in task_candidates}
     checks_by_number = checks.read_non_author_checks(
-        db, {candidate.number: candidate.author for candidate in task_candidates}
+        view.db, {candidate.number: candidate.author for candidate in task_candidates}
     )
     return {
         ids[number]: (
-            _sum_pass_counts(check_results, trusted, hidden=False),
-            _sum_pass_counts(check_results, trusted, hidden=True),
+            _sum_pass_counts(check_results, view, hidden=False),
+            _sum_pass_counts(check_results, view, hidden=True),
         )
         for number, check_results in checks_by_number.items()
     }
 
 
 def _sum_pass_counts(
-    check_results: Iterable[CheckResult], trusted: Collection[str], *, hidden: bool
+    check_results: Iterable[CheckResult], view: ViewSnapshot, *, hidden: bool
 ) -> PassCount | None:
     """Count as `waggle show` does. The matrix lacks the tests that a candidate adds."""
     test_runs = [
         check
         for check in check_results
         if check.is_test_run
-        and get_writer_replica(check.checker) in trusted
+        and view.trusts(check.checker)
         and check.command.startswith(HIDDEN_TEST_PREFIX) == hidden
     ]
     summary = summarize_checks(test_runs, frozenset(), None)

@@ -16,8 +16,8 @@ from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.text import format_count, format_local_time, truncate_at_word
 from waggle.core.log.format.entry import format_writer
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state import task_lists
+from waggle.core.votes.candidates import RECENT_CANDIDATES
 from waggle.core.votes.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.answer_status import list_latest_answers, update_cached_tasks
@@ -30,7 +30,6 @@ from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfi
 from waggle.interfaces.commands.log.log import format_entry_fields, hide_counter, log
 from waggle.interfaces.commands.members.trust import members
 from waggle.interfaces.commands.status.attention import Needs
-from waggle.interfaces.commands.status.overview import RECENT_CANDIDATES
 from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
 from waggle.interfaces.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
 from waggle.interfaces.web.activity_chart import summarize_activity
@@ -349,9 +348,9 @@ class AgentRecord(Struct, frozen=True, kw_only=True):
 
 def build_agents_page(context: Context, _request: PageRequest) -> PageView:
     """Build the page of devices and agents, comparing stated confidence with accuracy."""
-    db = context.space.refresh_view()
+    view = context.space.read_snapshot()
     groups = group_by(
-        list_recent_candidate_outcomes(db, get_trusted_replicas(db, context.space.replica)),
+        list_recent_candidate_outcomes(view),
         lambda item: format_writer(item.author, context.space.replica).partition(".")[0],
     )
     records = [_summarize_track_record(name, judged) for name, judged in groups.items()]

@@ -14,7 +14,6 @@ from waggle.agents.races.transcripts import hide_earlier_end, read_new_passages
 from waggle.agents.records import steering
 from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.runs.checkpointer import find_unfinished_work
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.web.race_page import find_requested_run
@@ -44,9 +43,7 @@ def add_running_agents(
         "wants_answer": task.body.wants_answer,
         "running_details": _describe_agents(agents),
         "read_news": lambda slot: _read_news(context, task, runs[slot], 0, ""),
-        "is_stopped": steering.list_stops(
-            db, task.id, get_trusted_replicas(db, context.space.replica)
-        ),
+        "is_stopped": steering.list_stops(context.space.read_snapshot(), task.id),
     }
     live = f"?race={task.id}" if agents else view.live
     return replace(view, values={**view.values, **values}, live=live)

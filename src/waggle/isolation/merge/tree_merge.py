@@ -16,6 +16,7 @@ from hashlib import sha256
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.fsck import (
     GITLINK,
     find_missing_blobs,
@@ -32,7 +33,6 @@ from waggle.base.git.scratch import has_merge_tree, open_scratch_repository
 from waggle.base.git.small_packs import consolidate_small_packs
 from waggle.base.git.subprocess_git import ZERO_OID, MissingObjectError, TooLargeError
 from waggle.base.git.trees import TreeBuilder
-from waggle.core.log.format.segment import encode_commit
 from waggle.isolation.merge.authorship import Authorship
 from waggle.isolation.merge.three_way import (
     MERGED_BYTES_MAX,

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.commit_objects import NEUTRAL_AUTHOR
 from waggle.base.git.locate import Repository
 from waggle.base.git.repo import TREE_MODE, parse_tree
 from waggle.base.git.subprocess_git import EMPTY_TREE, Git
@@ -20,13 +21,6 @@ DIFF_OPTIONS = ("-p", "-M", "--text", "--unified=0")
 """Options for a diff from which a candidate's attributes or drivers cannot hide content."""
 DIFFED_BYTES_MAX = 32 << 20
 CACHED_DIFFS_MAX = 8
-NEUTRAL_AUTHOR = {
-    "GIT_AUTHOR_NAME": "candidate",
-    "GIT_AUTHOR_EMAIL": "candidate@waggle.invalid",
-    "GIT_COMMITTER_NAME": "candidate",
-    "GIT_COMMITTER_EMAIL": "candidate@waggle.invalid",
-}
-"""Candidate commits have a neutral author, so that voting is blind."""
 ABSENT = "000000"
 """The mode of a file that does not exist."""
 LINK = "120000"

@@ -11,25 +11,15 @@ import msgspec
 from waggle.base.git.remote import Remote, is_among_remotes, list_project_remotes
 from waggle.base.git.subprocess_git import MissingObjectError
 from waggle.base.utils.files import read_cache_file, read_file, read_first_bytes, write_cache_file
-from waggle.base.utils.model import Model
 from waggle.core.log.journal.unpushed import list_withheld_commits
 from waggle.core.log.space import LocalSpace
+from waggle.core.sync.upkeep import LargeContent
 from waggle.core.votes import candidates
 
 SCANNED_BYTES_MAX = 1024 * 1024
 """LFS files up to this size are scanned for secrets if they are text."""
 STALL_TIMEOUT_S = 120.0
 _UPLOADED_DIR = "lfs-uploaded"
-
-
-class LargeContent(Model, frozen=True, kw_only=True):
-    """LFS files in this device's candidates that could not be uploaded, so others lack them."""
-
-    files: list[str]
-    command: str
-    """The command that pushes them."""
-    reason: str = ""
-    """Why waggle did not push them."""
 
 
 def upload_candidate_content(

@@ -13,10 +13,11 @@ import tempfile
 import zlib
 from collections.abc import Iterator
 
+from waggle.base.git.commit_objects import NEUTRAL_AUTHOR
 from waggle.base.git.locate import Repository
 from waggle.base.utils.files import write_file
 from waggle.isolation.worktree import agent_home
-from waggle.isolation.worktree.commits import NEUTRAL_AUTHOR, open_common_git
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.isolation.worktree.run_dirs import Worktree
 
 COMMITS_MAX = 100

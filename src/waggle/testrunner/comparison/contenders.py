@@ -8,7 +8,6 @@ from itertools import combinations
 from msgspec import Struct
 
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import find_task
 from waggle.core.votes import ballot, candidates, comparisons
 from waggle.core.votes.verdicts import Verdict
@@ -34,15 +33,19 @@ def list_uncompared_pairs(
 
     `among` limits them to the candidates with these ids.
     """
-    db = space.refresh_view()
-    trusted, task_base = get_trusted_replicas(db, space.replica), find_task(db, task_id).body.base
-    task_ballot = ballot.read_ballot(db, task_id, trusted, space.replica, with_track_records=False)
+    view = space.read_snapshot()
+    task_base = find_task(view.db, task_id).body.base
+    task_ballot = ballot.read_ballot(view, task_id, with_track_records=False)
     contenders = []
     for entry in task_ballot.current:
         if entry.rejected is not None or not (among is None or entry.id in among):
             continue
         # Only a worker's candidate has a base of its own, because it builds on other tasks.
-        base = entry.base if candidates.get_origin(db, entry.id).worked else task_base or entry.base
+        base = (
+            entry.base
+            if candidates.get_origin(view.db, entry.id).worked
+            else task_base or entry.base
+        )
         verdict, commit = entry.verdict, entry.commit
         if not (base and commit and verdict) or verdict.kind == "failed":
             continue
@@ -50,7 +53,7 @@ def list_uncompared_pairs(
             contenders.append(
                 Contender(id=entry.id, name=entry.name, base=base, commit=commit, verdict=verdict)
             )
-    compared = comparisons.read_comparisons(db, [entry.id for entry in contenders], trusted)
+    compared = comparisons.read_comparisons(view, [entry.id for entry in contenders])
     return [
         (first, second)
         for first, second in combinations(contenders[:COMPARED_MAX], 2)

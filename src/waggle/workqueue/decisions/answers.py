@@ -6,7 +6,6 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.answers import list_relying_tasks
 from waggle.core.state.task_lists import list_dependents
 from waggle.core.state.tasks import Task, list_tasks_by_id
@@ -71,17 +70,16 @@ def require_well_formed(space: LocalSpace, candidate: str, refusal: str) -> None
 
 def find_consequences(space: LocalSpace, task: Task) -> AnswerConsequences:
     """Return the chosen answer of `task`, and the dependents that were made with another."""
-    db = space.refresh_view()
+    view = space.read_snapshot()
     reader = AnswerReader(space)
     chosen = reader.read_decision(task).chosen
-    trusted = get_trusted_replicas(db, space.replica)
     relying: set[str] = set()
     for answer in leaderboard.load_ballot(space, task.id).candidates:
         if chosen is None or answer.result != chosen.result:
-            relying.update(list_relying_tasks(db, answer.id, trusted))
+            relying.update(list_relying_tasks(view, answer.id))
     outdated, landed, started = {}, {}, {}
     for dependent in _list_all_dependents(space, task):
-        count = candidates.count_for_task(db, dependent.id)
+        count = candidates.count_for_task(view.db, dependent.id)
         stale = reader.read_text_version(dependent).find_outdated_candidates()
         on_target = status_cache.find_accepted_candidate(space.store_dir, dependent.id, landed=True)
         if dependent.id in relying and not count:

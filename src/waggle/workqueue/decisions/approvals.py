@@ -20,6 +20,7 @@ from waggle.workqueue.decisions.answers import (
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.records.branch import ResultReoffered
 from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.queue_findings import require_current_text
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -51,7 +52,7 @@ def select_candidates_to_approve(
             snapshots[task.id] = rebuild(find_task_target(space, task.id))
         snapshot = snapshots.get(task.id)
         candidate = candidate or _find_candidate_in_review(space, task.id, snapshot)
-        leaderboard.require_current_text(space, task.id, candidate, "nothing was approved")
+        require_current_text(space, task.id, candidate, "nothing was approved")
         if snapshot is not None:
             _require_up_to_date_candidate(snapshot, candidate)
         if chosen.setdefault(task.id, candidate) != candidate:
@@ -96,7 +97,7 @@ def _find_candidate_in_review(space: LocalSpace, task: str, snapshot: Snapshot |
                 return max(waiting, key=lambda candidate: candidate.at).id
     for leader in leaderboard.rank_candidates(space, task).places[:1]:
         refusal = "nothing was approved"
-        leaderboard.require_current_text(space, task, leader.candidate.id, refusal)
+        require_current_text(space, task, leader.candidate.id, refusal)
     in_review = [
         candidate.id
         for candidate in ballot.current

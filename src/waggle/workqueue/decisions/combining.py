@@ -25,13 +25,14 @@ from waggle.isolation.merge.tree_merge import (
 )
 from waggle.isolation.worktree import commits
 from waggle.workqueue.decisions.selection import refuse_text
+from waggle.workqueue.scheduling.queue_findings import require_current_text
 
 
 def require_combinable(space: LocalSpace, task: Task, parts: Sequence[BallotCandidate]) -> None:
     """Raise `invalid` or `not_found` unless all `parts` are current commits in this clone."""
     for candidate in parts:
         refuse_text(candidate, "nothing was merged")
-        leaderboard.require_current_text(space, task.id, candidate.id, "nothing was merged")
+        require_current_text(space, task.id, candidate.id, "nothing was merged")
         if candidate.commit is None or candidate.base is None:
             raise WaggleError(
                 "invalid",

@@ -15,7 +15,6 @@ from waggle.core.state.edit_rules import format_depends_command
 from waggle.core.state.effect_tasks import (
     build_effect_key,
     list_all_dependencies,
-    list_ordering_devices,
 )
 from waggle.core.state.task_entries import DEPENDS_MAX, SUPERSEDED_MAX, TaskEdit
 from waggle.core.state.task_lists import list_tasks_with_file_id
@@ -88,7 +87,7 @@ def build_dependency_link(space: LocalSpace, task: Task) -> TaskEdit | None:
 def _list_named_tasks(space: LocalSpace, name: str) -> list[Task]:
     """Return the tasks that were imported as `name` by a device that may order effects."""
     db = space.refresh_view()
-    devices = list_ordering_devices(db, space.replica)
+    devices = space.read_snapshot().deciders
     named = [
         task for task in list_tasks_with_file_id(db, name) if get_writer_replica(task.by) in devices
     ]

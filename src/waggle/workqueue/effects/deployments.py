@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.effect_tasks import list_ordering_devices
 from waggle.core.state.effects import EffectReport, list_reports
 from waggle.core.votes.candidates import get_origin
 from waggle.isolation.merge.tree_merge import MergeCache
@@ -43,7 +42,7 @@ def describe_deployments(space: LocalSpace, candidate: str) -> Iterator[str]:
 def _list_started_effects(space: LocalSpace) -> list[tuple[EffectReport, bool]]:
     """Return the last start of each task's effect, and whether it is known to have succeeded."""
     db = space.refresh_view()
-    devices = list_ordering_devices(db, space.replica)
+    devices = space.read_snapshot().deciders
     reports = [report.body for report in list_reports(db) if report.replica in devices]
     starts = {report.task: report for report in reports if report.starts}
     done = {report.task for report in reports if report.state == "done"}

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
-from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.ledger import requests
 from waggle.core.ledger.effects import Effect
 from waggle.core.ledger.once import compute_command_digest
 from waggle.core.ledger.requests import OfferedEffect
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import effect_tasks, fields
 from waggle.core.state.answers import list_used_answers
 from waggle.core.state.effects import RecordedRequest, iter_unexpired_requests
@@ -44,37 +43,37 @@ _CONFIRMING_OPTIONS: dict[Field, str] = {
 
 def explain_invalid_order(space: LocalSpace, task: Task) -> str:
     """Return why `task` may not cause an effect and how to allow it, or "" if it may."""
-    db = space.refresh_view()
-    devices = effect_tasks.list_ordering_devices(db, space.replica)
+    view = space.read_snapshot()
+    db = view.db
     registers = read_task_fields(db, task.id)
     edit = f"waggle task edit {shorten_id(task.id)} --supersedes all"
     order = f"`{edit} --assignee {shlex.quote(task.body.assignee)}` orders it"
-    if _is_foreign(registers["assignee"].latest_head, task, devices):
+    if _is_foreign(registers["assignee"].latest_head, task, view.may_decide):
         return f"it was assigned by {FOREIGN_WRITER}. {order}"
     if not effect_tasks.is_ordered(db, task):
         return f"it was assigned by an agent or with an older version of waggle. {order}"
     if registers["assignee"].has_conflict:
         return f"it has conflicting assignees. {order}"
     restoring = fields.find_edits_surviving_removal(db, task.id, registers)
-    if restoring and all(_is_foreign(write, task, devices) for write in restoring):
+    if restoring and all(_is_foreign(write, task, view.may_decide) for write in restoring):
         return f"it was removed, and then restored by {FOREIGN_WRITER}. {order}"
-    return _explain_unsettled_field(task, registers, devices)
+    return _explain_unsettled_field(task, registers, view)
 
 
-def _explain_unsettled_field(task: Task, registers: fields.Fields, devices: Collection[str]) -> str:
+def _explain_unsettled_field(task: Task, registers: fields.Fields, view: ViewSnapshot) -> str:
     edit = f"waggle task edit {shorten_id(task.id)} --supersedes all"
     for name, options in _CONFIRMING_OPTIONS.items():
         advice = f"`{edit}` with {options} settles that"
-        if _is_foreign(registers[name].latest_head, task, devices):
+        if _is_foreign(registers[name].latest_head, task, view.may_decide):
             return f"its field `{name}` was set by {FOREIGN_WRITER}. {advice}"
         if registers[name].has_conflict:
             return f"its field `{name}` has conflicting values. {advice}"
     return ""
 
 
-def _is_foreign(write: fields.FieldWrite, task: Task, devices: Collection[str]) -> bool:
-    """Return whether `write` is an agent's edit of `task`, or comes from none of `devices`."""
-    if get_writer_replica(write.by) not in devices or write.mark == "sandbox":
+def _is_foreign(write: fields.FieldWrite, task: Task, allows: Callable[[str], bool]) -> bool:
+    """Return whether `write` is an agent's edit of `task`, or `allows` refuses its author."""
+    if not allows(write.by) or write.mark == "sandbox":
         return True
     # Older versions do not mark an agent's edits, but let it edit only the tasks that it added.
     return task.body.parent is not None and write.by == task.by and write.id != task.id
@@ -97,11 +96,10 @@ class FactReader:
     ) -> None:
         """Store the dependencies. `pending` are the tasks whose effects have yet to run."""
         self._space = space
-        self._db = space.refresh_view()
+        self._view = space.read_snapshot()
+        self._db = self._view.db
         self._snapshot = snapshot
         self._pending = pending
-        self._devices = effect_tasks.list_ordering_devices(self._db, space.replica)
-        self._trusted = get_trusted_replicas(self._db, space.replica)
         self._finder = ChangeFinder(space.repository, merge_cache, snapshot.target.commit)
 
     def read_facts(
@@ -154,7 +152,8 @@ class FactReader:
         registers = read_task_fields(self._db, task_id)
         depends = registers["depends"].latest_head
         # An invited worker may add a task for an issue, but not take its dependencies away.
-        if _is_foreign(depends, task, self._trusted if depends.id == task_id else self._devices):
+        allows = self._view.trusts if depends.id == task_id else self._view.may_decide
+        if _is_foreign(depends, task, allows):
             return Dependency(task_id, "foreign_depends")
         if answer := queue.tasks[task_id].answer:
             return Dependency(task_id, "met", answer=answer)
@@ -175,7 +174,7 @@ class FactReader:
             return self._locate_changes(task_id, self._list_viable_changes(task_id), results)
         if task.body.wants_answer and fields.is_bookkeeping("state", state):
             return Dependency(task_id, "unfinished")  # its answer is no longer chosen
-        if _is_foreign(state, task, self._devices):
+        if _is_foreign(state, task, self._view.may_decide):
             return Dependency(task_id, "foreign_state")
         if named := fields.get_task_state_candidate(registers):
             return self._locate_changes(task_id, [named], results)
@@ -231,7 +230,7 @@ class FactReader:
 
     def _lost_its_answer(self, task_id: str, change: str) -> bool:
         """Return whether `change` was made with answers, and a question now has another one."""
-        used = set(list_used_answers(self._db, task_id, change, self._trusted))
+        used = set(list_used_answers(self._view, task_id, change))
         tasks = self._snapshot.queue.tasks
         questions = {get_task_id(self._db, answer) for answer in used} & tasks.keys()
         return any(tasks[question].answer not in used for question in questions)
@@ -245,7 +244,7 @@ class FactReader:
         parts = [f"{item.task} {item.change} {item.answer}" for item in dependencies]
         # An older commit would undo a later run, or bring back a change that was rejected since.
         parts += [other for other in records if other != key and records[other].state != "open"]
-        landed = read_landing_records(self._db, self._trusted)
+        landed = read_landing_records(self._view)
         candidates = self._snapshot.queue.candidates.values()
         parts += [item.id for item in candidates if item.rejected and item.id in landed]
         return compute_command_digest(self._snapshot.target.name, *sorted(parts))[:16]
@@ -257,7 +256,7 @@ class FactReader:
             for request in iter_unexpired_requests(self._db, 0)
             if request.body.effect == key
             and effect_tasks.is_effect_writer(request.by)
-            and get_writer_replica(request.by) in self._devices
+            and self._view.may_decide(request.by)
         ]
 
     def _find_current_request(

@@ -34,6 +34,7 @@ from waggle.core.state.effects import (
 )
 from waggle.core.state.task_lists import list_assigned_tasks, list_open_assigned_tasks
 from waggle.core.state.tasks import Task, read_task_fields
+from waggle.core.votes.candidate_entries import split_candidates
 from waggle.core.votes.candidates import get_origin
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.effects.dependency_holds import build_dependency_link
@@ -43,7 +44,6 @@ from waggle.workqueue.effects.rule import EffectDecision, EffectFacts, decide_ef
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
-from waggle.workqueue.records.branch import split_candidates
 from waggle.workqueue.scheduling.snapshot import take_snapshot
 
 RETRY_DELAYS_MS = (10_000, 60_000, 300_000, 1_800_000)
@@ -349,7 +349,7 @@ class EffectService:
     def _is_contradicted(self, report: EffectReport) -> bool:
         """Return whether the latest report of any device, which `status` shows, differs."""
         space = self._space
-        current = effect_tasks.list_current_reports(space.refresh_view(), space.replica)
+        current = effect_tasks.list_current_reports(space.read_snapshot())
         latest = {item.body.task: item.body for item in current}
         return latest.get(report.task, report) != report
 

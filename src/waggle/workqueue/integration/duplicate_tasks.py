@@ -10,7 +10,6 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.core.ledger.requests import list_offered_names
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state import tasks
 from waggle.core.state.effects import list_reports
 from waggle.core.state.fields import list_current_writes
@@ -32,34 +31,38 @@ def find_duplicate_tasks(space: LocalSpace, *, for_removal: bool = False) -> dic
     Nor is an effect a duplicate if it waits for other work. This device may not know that an
     assignee is an effect, so `for_removal` treats every assignee as one.
     """
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
-    if len(trusted) < 2:
+    view = space.read_snapshot()
+    if not view.has_peers:
         return {}
-    if len({*map(get_writer_replica, tasks.list_task_authors(db))} & trusted) < 2:
+    if len({*map(get_writer_replica, tasks.list_task_authors(view.db))} & view.trusted) < 2:
         return {}  # as in a fleet of invited workers, which add no tasks
     trusted_tasks = [
-        item for item in list_tasks_with_open_title(db) if _get_author_device(item) in trusted
+        item
+        for item in list_tasks_with_open_title(view.db)
+        if view.trusts(_get_author_device(item))
     ]
     similar = _filter_shared_across_devices(trusted_tasks, lambda item: item.body.title)
-    contents = {item.id: _serialize_task_content(db, item) for item in similar}
+    contents = {item.id: _serialize_task_content(view.db, item) for item in similar}
     similar = _filter_shared_across_devices(similar, lambda item: contents[item.id])
     import_keys = read_import_keys(space, set(map(_get_author_device, similar)))
     effects = {item.body.assignee for item in similar if item.body.assignee}
     if effects and not for_removal:
-        effects &= {*list_offered_names(space), *(item.body.offer for item in list_reports(db))}
+        effects &= {
+            *list_offered_names(space),
+            *(item.body.offer for item in list_reports(view.db)),
+        }
     originals: dict[tuple[str, str], Task] = {}
     duplicates: dict[str, str] = {}
     for item in sorted(similar, key=lambda item: (item.at, item.id)):
         original = originals.setdefault(
             (import_keys.get(item.id, item.id), contents[item.id]), item
         )
-        is_untouched = item.state == "open" and not candidates.exist_for_task(db, item.id)
+        is_untouched = item.state == "open" and not candidates.exist_for_task(view.db, item.id)
         if _get_author_device(original) == _get_author_device(item) or not is_untouched:
             continue
-        if item.body.assignee not in effects or has_same_prerequisites(db, original, item):
+        if item.body.assignee not in effects or has_same_prerequisites(view.db, original, item):
             duplicates[item.id] = _get_author_device(item)
-    dependents = {item: _list_wanted_dependents(db, item) for item in duplicates}
+    dependents = {item: _list_wanted_dependents(view.db, item) for item in duplicates}
     depended_on = {""}
     while depended_on:
         depended_on = {item for item in duplicates if not duplicates.keys() >= dependents[item]}

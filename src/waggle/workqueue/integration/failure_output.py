@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
+from waggle.agents.runs.prompt_parts import fence_as_data
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import WITHHELD_TEXT
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.prompts import fence_as_data
 from waggle.testrunner.suites.suite_run import format_command_as_test_name
 from waggle.testrunner.suites.suite_runner import TestedTree
 

@@ -7,7 +7,7 @@ import sqlite3
 from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.dependency_gaps import DependencyGaps
-from waggle.core.state.effect_tasks import list_all_dependencies, list_ordering_devices
+from waggle.core.state.effect_tasks import list_all_dependencies
 from waggle.core.state.task_lists import list_assigned_tasks
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_dependency_gaps
 from waggle.workqueue.taskfile.import_keys import read_import_keys
@@ -24,7 +24,7 @@ def list_other_copies(space: LocalSpace, task: Task) -> list[Task]:
         return []
     db = space.refresh_view()
     own_device = get_writer_replica(task.by)
-    other_devices = list_ordering_devices(db, space.replica) - {own_device}
+    other_devices = space.read_snapshot().deciders - {own_device}
     imported = [
         other
         for other in list_assigned_tasks(db, [task.body.assignee])

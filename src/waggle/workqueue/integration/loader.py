@@ -19,16 +19,18 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import format_count
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.pools import filter_enrolled, is_enrolled
-from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import claims, pauses, task_lists
 from waggle.core.state.effect_tasks import is_effect_writer
 from waggle.core.state.fields import WORKER_NAME_PREFIX, FieldWrite
 from waggle.core.state.tasks import Task, read_latest_edits
 from waggle.core.votes import candidates, rulings
+from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.briefings import read_highest_risks
 from waggle.core.votes.candidates import LandableCandidate
+from waggle.core.votes.choices import read_race_winners
 from waggle.core.votes.verdicts import Verdict, read_verdicts
-from waggle.core.winners.chosen_answers import AnswerDecision, AnswerReader
+from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.integration.answer_tasks import apply_answer_outcome, apply_chosen_answers
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
 from waggle.workqueue.integration.effect_holds import hold_effect_tasks
@@ -78,9 +80,8 @@ def read_tree_test_results(
     space: LocalSpace, digest: str, failures_since_ms: int, trees: Iterable[str] | None = None
 ) -> list[TreeTestResult]:
     """Return the trusted results that count, without failures before `failures_since_ms`."""
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
-    checks = branch.list_tree_test_results(db, digest, trusted, trees)
+    view = space.read_snapshot()
+    checks = branch.list_tree_test_results(view, digest, trees)
     current = [
         check
         for check in checks
@@ -113,43 +114,49 @@ def load_queue_state(
 
     With `only`, load those tasks, and leave the results of trees to `add_test_results`.
     """
-    db, now_ms = space.refresh_view(), space.runtime.now_ms()
-    trusted = get_trusted_replicas(db, space.replica)
-    listed = task_lists.list_tasks(db, -1, removed=True, ids=only)
+    with space.hold_snapshot():
+        return _load_queue_state(space, tests, only)
+
+
+def _load_queue_state(
+    space: LocalSpace, tests: Sequence[str], only: Collection[str] | None
+) -> QueueState:
+    view = space.read_snapshot()
+    now_ms = space.runtime.now_ms()
+    listed = task_lists.list_tasks(view.db, -1, removed=True, ids=only)
     reader = AnswerReader(space)
     answers = {task.id: reader.read_decision(task) for task in listed if task.body.wants_answer}
-    queued_candidates = _load_candidates(db, trusted, compute_tests_digest(tests), answers, only)
-    queued_candidates |= _mark_outdated_candidates(db, reader, listed, queued_candidates)
-    records = _load_forge_records(db, trusted)
-    planned = [run for run in runs.list_worker_runs(db, only) if run.replica in trusted]
+    queued_candidates = _load_candidates(view, compute_tests_digest(tests), answers, only)
+    queued_candidates |= _mark_outdated_candidates(view.db, reader, listed, queued_candidates)
+    records = _load_forge_records(view)
+    planned = runs.list_trusted_worker_runs(view, only)
     revised = _map_revisions_to_originals(planned, records, queued_candidates)
     queued_candidates = apply_pull_requests(queued_candidates, records.pulls, revised)
     overruled = (
         candidate for candidate in queued_candidates.values() if candidate.is_approved_after_blame
     )
     failures_since_ms = max((candidate.approved_at for candidate in overruled), default=0)
-    attempts = _load_attempts(db, trusted, planned, queued_candidates, records, answers)
+    attempts = _load_attempts(view, planned, queued_candidates, records, answers)
     tasks = _load_tasks(
-        db,
+        view,
         listed,
-        trusted,
         queued_candidates,
         {item.task for item in attempts},
         find_duplicate_tasks(space),
     )
     tasks = apply_chosen_answers(tasks, answers)
-    failed_reviews = query_costs.list_failed_reviews(db, trusted, only)
+    failed_reviews = query_costs.list_failed_reviews(view, only)
     queue = QueueState(
         tasks=hold_effect_tasks(space, apply_issue_links(tasks, records)),
         answers=answers,
         candidates=queued_candidates,
         attempts=attempts,
-        holders=_load_holders(db, now_ms),
+        holders=_load_holders(view.db, now_ms),
         failures_since_ms=failures_since_ms,
         revisions=compute_revisions(records, queued_candidates, attempts),
-        paused=_get_pause_reason(db),
+        paused=_get_pause_reason(view.db),
         failed_reviews=group_by(failed_reviews, lambda failure: failure.task),
-        outages=query_costs.list_outages(db, now_ms - OUTAGE_AGE_MS_MAX),
+        outages=query_costs.list_outages(view.db, now_ms - OUTAGE_AGE_MS_MAX),
     )
     return add_test_results(space, queue, tests) if only is None else queue
 
@@ -238,26 +245,23 @@ def _get_pause_reason(db: sqlite3.Connection) -> str | None:
 
 
 def _load_candidates(
-    db: sqlite3.Connection,
-    trusted: Collection[str],
+    view: ViewSnapshot,
     digest: str,
     questions: Collection[str],
     only: Collection[str] | None,
 ) -> dict[str, QueuedCandidate]:
     """Load the landable candidates. An older worker's change for one of `questions` is none."""
-    landable = [
-        row for row in candidates.list_landable(db, trusted, only) if row.task not in questions
-    ]
+    landable = [row for row in candidates.list_landable(view, only) if row.task not in questions]
     chosen, blamed = (
-        branch.read_race_winners(db, trusted, [row.id for row in landable]),
-        branch.read_latest_blame_by_candidate(db, GATE_VERSION, trusted),
+        read_race_winners(view, [row.id for row in landable]),
+        branch.read_latest_blame_by_candidate(view, GATE_VERSION),
     )
     # A choice decides only the races before it, and not one that retries or rebases the task.
     decided_at = dict(sorted((row.task, chosen[row.id]) for row in landable if row.id in chosen))
-    decisions = _OperatorDecisions(db, {row.task for row in landable})
-    verdicts = read_verdicts(db, [row.id for row in landable], trusted)
-    risks = read_highest_risks(db, [row.id for row in landable], trusted)
-    enrolled = filter_enrolled(db, {get_writer_replica(row.author) for row in landable})
+    decisions = _OperatorDecisions(view.db, {row.task for row in landable})
+    verdicts = read_verdicts(view, [row.id for row in landable])
+    risks = read_highest_risks(view, [row.id for row in landable])
+    enrolled = filter_enrolled(view.db, {get_writer_replica(row.author) for row in landable})
     loaded = {}
     for row in landable:
         approved_at, rejected_at = decisions.get_decision_times(row)
@@ -366,8 +370,8 @@ class _OperatorDecisions:
 # --- the forge -----------------------------------------------------------------------------------
 
 
-def _load_forge_records(db: sqlite3.Connection, trusted: Collection[str]) -> ForgeRecords:
-    links = forge.read_issue_links(db, trusted)
+def _load_forge_records(view: ViewSnapshot) -> ForgeRecords:
+    links = forge.read_issue_links(view)
     if not links:
         return ForgeRecords()
     return ForgeRecords(
@@ -375,11 +379,11 @@ def _load_forge_records(db: sqlite3.Connection, trusted: Collection[str]) -> For
         # Any other task could land without a pull request, so no record may change its contents.
         pulls=[
             pull
-            for pull in forge.list_pulls(db, trusted)
+            for pull in forge.list_pulls(view)
             if pull.body.task in links or pull.body.commit is None
         ],
-        feedback=forge.list_feedback(db, trusted),
-        revision_runs=forge.read_revision_runs(db, trusted),
+        feedback=forge.list_feedback(view),
+        revision_runs=forge.read_revision_runs(view),
     )
 
 
@@ -411,21 +415,22 @@ def _find_revision_candidate(
 
 
 def _load_tasks(
-    db: sqlite3.Connection,
+    view: ViewSnapshot,
     listed: Sequence[Task],
-    trusted: Collection[str],
     queued_candidates: Mapping[str, QueuedCandidate],
     attempted: Collection[str],
     duplicates: Collection[str],
 ) -> dict[str, QueuedTask]:
     ids = [task.id for task in listed]
-    loaded, edits = {}, read_latest_edits(db, ("title", "prompt", "note", "state"), ids)
+    loaded, edits = {}, read_latest_edits(view.db, ("title", "prompt", "note", "state"), ids)
     for task in listed:
         title, prompt, note, state = (
             edits.get((task.id, name)) for name in ("title", "prompt", "note", "state")
         )
         writers = [task.by, *(edit.by for edit in (title, prompt) if edit)]
-        untrusted = [device for device in map(get_writer_replica, writers) if device not in trusted]
+        untrusted = [
+            device for device in map(get_writer_replica, writers) if not view.trusts(device)
+        ]
         loaded[intern(task.id)] = QueuedTask(
             id=intern(task.id),
             at=task.at,
@@ -442,20 +447,20 @@ def _load_tasks(
             dropped=task.state == "dropped" or not task.visible or task.id in duplicates,
             done_manually=task.state == "done"
             and state is not None
-            and _is_done_manually(db, task, state, queued_candidates),
+            and _is_done_manually(view.db, task, state, queued_candidates),
             edited_at=max((edit.at for edit in (title, prompt, note) if edit), default=0)
             if task.id in attempted
             else 0,
             is_trusted=not untrusted,
             untrusted_device=untrusted[0] if untrusted else "",
         )
-    for task_id in loaded.keys() & steering.list_steered_tasks(db):
+    for task_id in loaded.keys() & steering.list_steered_tasks(view.db):
         # Like an edit, a message allows new attempts.
-        sent = (message.at for message in steering.list_task_messages(db, task_id, trusted))
+        sent = (message.at for message in steering.list_task_messages(view, task_id))
         loaded[task_id] = msgspec.structs.replace(
             loaded[task_id],
             edited_at=max((loaded[task_id].edited_at, *sent)),
-            is_stopped=bool(steering.list_stops(db, task_id, trusted)),
+            is_stopped=bool(steering.list_stops(view, task_id)),
         )
     return loaded
 
@@ -488,8 +493,7 @@ def _is_done_manually(
 
 
 def _load_attempts(
-    db: sqlite3.Connection,
-    trusted: Collection[str],
+    view: ViewSnapshot,
     planned: Sequence[PlannedRun],
     queued_candidates: Mapping[str, QueuedCandidate],
     records: ForgeRecords,
@@ -497,10 +501,12 @@ def _load_attempts(
 ) -> tuple[Attempt, ...]:
     checkpoints = {
         (task, get_writer_replica(checkpoint.writer), checkpoint.run): checkpoint
-        for task, checkpoint in runs.iter_all_latest_checkpoints(db, {run.task for run in planned})
+        for task, checkpoint in runs.iter_all_latest_checkpoints(
+            view.db, {run.task for run in planned}
+        )
     }
     vendors = {command: get_vendor(command) for command in {run.command for run in planned}}
-    questions = {(item.task, item.replica, item.slot): item for item in list_questions(db, trusted)}
+    questions = {(item.task, item.replica, item.slot): item for item in list_questions(view)}
     attempts = []
     for run in planned:
         question = questions.get((run.task, run.replica, run.slot))
@@ -544,7 +550,9 @@ def _load_attempts(
             )
         )
         if run.candidate and run.task in answers and outcome == "spent":
-            attempts[-1] = apply_answer_outcome(db, attempts[-1], run.candidate, answers[run.task])
+            attempts[-1] = apply_answer_outcome(
+                view.db, attempts[-1], run.candidate, answers[run.task]
+            )
     return tuple(attempts)
 
 

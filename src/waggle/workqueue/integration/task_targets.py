@@ -7,7 +7,6 @@ from collections.abc import Collection
 
 from waggle.base.utils.text import sanitize_line
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes.candidates import list_landable
 from waggle.workqueue.records.branch import read_landing_records
@@ -16,8 +15,8 @@ from waggle.workqueue.records.targets import Targets, read_targets
 
 def load_targets(space: LocalSpace, tasks: Collection[str] | None = None) -> Targets:
     """Return what trusted devices have recorded about the targets of `tasks`, or of all tasks."""
-    db = space.refresh_view()
-    return read_targets(db, get_trusted_replicas(db, space.replica), tasks)
+    view = space.read_snapshot()
+    return read_targets(view, tasks)
 
 
 def find_task_target(space: LocalSpace, task: str) -> str:
@@ -27,11 +26,10 @@ def find_task_target(space: LocalSpace, task: str) -> str:
 
 def map_tasks_to_landings(space: LocalSpace) -> dict[str, set[str]]:
     """Return, for each task with a candidate, the branches that it has landed on or may have."""
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
-    records = read_landing_records(db, trusted)
+    view = space.read_snapshot()
+    records = read_landing_records(view)
     branches: dict[str, set[str]] = {}
-    for candidate in list_landable(db, trusted):
+    for candidate in list_landable(view):
         names = branches.setdefault(candidate.task, set())
         names.update(record.onto for record in records.get(candidate.id, ()) if record.onto)
     return branches

@@ -39,6 +39,7 @@ from waggle.core.votes.verdicts import (
 from waggle.core.winners import leaderboard
 from waggle.workqueue.integration.commit_message import clean_message
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
+from waggle.workqueue.scheduling.queue_findings import load_finding
 
 FAILURES_SHOWN = 3
 """A table has at most this many candidates, and this many failing tests of each."""
@@ -93,7 +94,7 @@ def load_changes_by_risk(
     return sort_riskiest_first(
         DescribedChange(
             item,
-            queue.findings.get(item.task) or leaderboard.load_finding(space, item.task, item.id),
+            queue.findings.get(item.task) or load_finding(space, item.task, item.id),
             leaderboard.load_briefing(space, item.id),
         )
         for item in map(queue.candidates.__getitem__, candidates)

@@ -11,7 +11,6 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import is_forge_task
 from waggle.core.state.tasks import Task
-from waggle.core.winners import leaderboard
 from waggle.isolation.worktree import commits
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.baselines import load_current_baseline
@@ -25,6 +24,7 @@ from waggle.workqueue.integration.task_targets import find_task_target, map_task
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan
 from waggle.workqueue.records.branch import TreeCheck
+from waggle.workqueue.scheduling.queue_findings import require_current_text
 
 
 def plan_race_landing(
@@ -40,7 +40,7 @@ def plan_race_landing(
 
     The slow tests always run. The others run again if the branch has moved since the race began.
     """
-    leaderboard.require_current_text(space, task.id, candidate_id, "nothing landed")
+    require_current_text(space, task.id, candidate_id, "nothing landed")
     if is_forge_task(space.refresh_view(), task.id):
         raise WaggleError(
             "not_allowed",

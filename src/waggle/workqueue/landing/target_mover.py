@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.votes.candidate_entries import split_candidates
 from waggle.isolation.worktree import lfs
 from waggle.workqueue.integration.remote_branches import fetch_branch
 from waggle.workqueue.integration.target import Target, move_target
@@ -23,7 +24,6 @@ from waggle.workqueue.records.branch import (
     LandingRefused,
     LandingStarted,
     ResultLanded,
-    split_candidates,
 )
 
 _REFUSAL_CODES = frozenset({"busy", "not_allowed", "would_lose"})

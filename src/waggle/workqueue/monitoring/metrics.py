@@ -7,8 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from typing import get_args
 
-from waggle.agents.records.runs import EndStatus
-from waggle.core.events import Event
+from waggle.core.events import EndStatus, Event
 from waggle.workqueue.scheduling.scheduler import TaskState
 
 

@@ -6,7 +6,7 @@ Any device can write these entries, so each reader uses only those of the device
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import starmap
 from typing import Annotated, ClassVar, Literal
 
@@ -23,6 +23,7 @@ from waggle.core.log.format.entry import (
     LeaseSeconds,
     Oid,
 )
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import (
     Tables,
     build_filter_sql,
@@ -30,11 +31,11 @@ from waggle.core.log.view.view import (
     decode_json_strings,
     encode_json_array,
 )
+from waggle.core.votes.candidate_entries import CANDIDATES_PER_ENTRY_MAX
+from waggle.core.votes.choices import ResultChosen  # noqa: F401 - older pickles look for it here
 
 FAILING_MAX = 20
 OUTPUT_CHARS_MAX = 2048
-LANDED_MAX = 256
-"""The number of candidates that one entry can name."""
 QUEUE_RULES = 1
 """The version of the rules for what may land. Version 1 added targets and final landings."""
 RECORDING_AGENT = Agent(name="waggle-branch")
@@ -97,14 +98,6 @@ class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):
     """
 
 
-class ResultChosen(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """A race ended with this candidate as winner. It is accepted and ranks before the others."""
-
-    KIND: ClassVar[str] = "result.chosen"
-    REFS: ClassVar[tuple[str, ...]] = ("candidate",)
-    candidate: Id
-
-
 LandingStep = Literal["started", "refused", "landed", "reoffered"]
 
 
@@ -113,7 +106,7 @@ class LandingEntry(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     STEP: ClassVar[LandingStep]
     REFS: ClassVar[tuple[str, ...]] = ("candidates",)
-    candidates: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=LANDED_MAX)]
+    candidates: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=CANDIDATES_PER_ENTRY_MAX)]
     commit: Oid
     onto: BranchName = ""
     """Empty in the entries of earlier versions."""
@@ -149,12 +142,6 @@ class ResultReoffered(LandingEntry, frozen=True, kw_only=True, omit_defaults=Tru
     STEP: ClassVar[LandingStep] = "reoffered"
 
 
-def split_candidates(candidates: Sequence[str]) -> list[tuple[str, ...]]:
-    """Split `candidates` into groups that each fit into one entry."""
-    starts = range(0, len(candidates), LANDED_MAX)
-    return [tuple(candidates[start : start + LANDED_MAX]) for start in starts]
-
-
 SCHEMA = """
 CREATE TABLE tree_claim(tree TEXT, tests TEXT, writer TEXT, at INTEGER NOT NULL,
   ends_ms INTEGER NOT NULL, PRIMARY KEY(tree, tests, writer)) WITHOUT ROWID;
@@ -165,8 +152,6 @@ CREATE INDEX tree_check_at ON tree_check(tests, at);
 CREATE INDEX tree_check_flaky ON tree_check(at) WHERE flaky <> '[]';
 CREATE TABLE result_breaks(candidate TEXT, replica TEXT, without TEXT NOT NULL, tree TEXT NOT NULL,
   failing TEXT NOT NULL, gate INTEGER NOT NULL, onto TEXT, at INTEGER NOT NULL,
-  PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
-CREATE TABLE result_chosen(candidate TEXT, replica TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
 CREATE TABLE landing(at INTEGER, replica TEXT, candidate TEXT, step TEXT, commit_id TEXT, onto TEXT,
   is_local INTEGER, PRIMARY KEY(at, replica, candidate, step, commit_id, onto, is_local))
@@ -186,17 +171,15 @@ _UPSERT_BREAKS = build_upsert_sql(
     "result_breaks", "candidate, replica", "without, tree, failing, gate, onto, at"
 )
 _UPSERT_RULES = build_upsert_sql("queue_rules", "replica", "rules, at")
-_UPSERT_CHOSEN = """INSERT INTO result_chosen VALUES(?,?,?)
-  ON CONFLICT DO UPDATE SET at = min(at, excluded.at)"""
 
 
 class BranchFold:
     """Keeps each device's latest record of a tree or a candidate. See view/view.py."""
 
     name = "branch"
-    version = 5
+    version = 6
     kinds: tuple[type[Body], ...] = (
-        TreeClaim, TreeCheck, ResultBreaks, ResultChosen,
+        TreeClaim, TreeCheck, ResultBreaks,
         LandingStarted, LandingRefused, ResultLanded, ResultReoffered,
     )  # fmt: skip
     schema = SCHEMA
@@ -204,7 +187,6 @@ class BranchFold:
         "tree_claim": "SELECT * FROM tree_claim ORDER BY tree, tests, writer",
         "tree_check": "SELECT * FROM tree_check ORDER BY tree, tests, replica",
         "result_breaks": "SELECT * FROM result_breaks ORDER BY candidate, replica",
-        "result_chosen": "SELECT * FROM result_chosen ORDER BY candidate, replica",
         "landing": "SELECT * FROM landing ORDER BY 1, 2, 3, 4, 5, 6, 7",
         "queue_rules": "SELECT * FROM queue_rules ORDER BY replica",
     }
@@ -243,8 +225,6 @@ def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
             body.onto,
         )
         db.execute(_UPSERT_BREAKS, (body.candidate, replica, *blame_columns, entry.at))
-    elif isinstance(body, ResultChosen):
-        db.execute(_UPSERT_CHOSEN, (body.candidate, replica, entry.at))
     elif isinstance(body, LandingEntry):
         step = (body.STEP, body.commit, body.onto, body.local)
         rows = [(entry.at, replica, candidate, *step) for candidate in body.candidates]
@@ -269,18 +249,17 @@ class TreeTestResult(Struct, frozen=True):
 
 
 def list_tree_test_results(
-    db: sqlite3.Connection,
+    view: ViewSnapshot,
     tests_digest: str,
-    trusted: Iterable[str],
     trees: Iterable[str] | None = None,
 ) -> list[TreeTestResult]:
-    """Return the `trusted` devices' results of the given test commands for `trees`, or all."""
+    """Return the trusted devices' results of the given test commands for `trees`, or all."""
     condition, ids = build_filter_sql("tree", trees)
-    rows = db.execute(
+    rows = view.db.execute(
         "SELECT tree, replica, exit, ran, fails, failing, flaky, duration_ms, at FROM tree_check"
         f" WHERE +tests = ? AND replica IN (SELECT value FROM json_each(?)) AND {condition}"
         " ORDER BY at, replica",
-        (tests_digest, encode_json_array(trusted), ids),
+        (tests_digest, view.trusted_json, ids),
     )
     decode = decode_json_strings
     return [
@@ -301,14 +280,12 @@ def list_recent_trees(
     return [tree for (tree,) in rows]
 
 
-def read_breaking_candidates(
-    db: sqlite3.Connection, trusted: Iterable[str]
-) -> dict[str, tuple[str, ...]]:
-    """Return the candidates that break the tests on `trusted` devices, with the failing tests."""
-    rows = db.execute(
+def read_breaking_candidates(view: ViewSnapshot) -> dict[str, tuple[str, ...]]:
+    """Return the candidates that break the tests on trusted devices, with the failing tests."""
+    rows = view.db.execute(
         "SELECT candidate, failing FROM result_breaks"
         " WHERE replica IN (SELECT value FROM json_each(?)) ORDER BY candidate, at, replica",
-        (encode_json_array(trusted),),
+        (view.trusted_json,),
     )
     return {candidate: decode_json_strings(failing) for candidate, failing in rows}
 
@@ -323,47 +300,19 @@ class Blame(Struct, frozen=True):
     """What the failing tests printed."""
 
 
-def read_latest_blame_by_candidate(
-    db: sqlite3.Connection, gate: int, trusted: Iterable[str]
-) -> dict[str, Blame]:
-    """Return each candidate's latest blame by a `trusted` device whose rules are version `gate`."""
-    rows = db.execute(
+def read_latest_blame_by_candidate(view: ViewSnapshot, gate: int) -> dict[str, Blame]:
+    """Return each candidate's latest blame by a trusted device whose rules are version `gate`."""
+    rows = view.db.execute(
         "SELECT candidate, at, onto, failing, (SELECT output FROM tree_check AS run"
         " WHERE run.tree = blame.tree AND run.replica = blame.replica ORDER BY run.at DESC)"
         " FROM result_breaks AS blame WHERE gate = ?"
         " AND replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
-        (gate, encode_json_array(trusted)),
+        (gate, view.trusted_json),
     )
     return {
         candidate: Blame(at, onto, decode_json_strings(failing), output or "")
         for candidate, at, onto, failing, output in rows
     }
-
-
-def read_race_winners(
-    db: sqlite3.Connection, trusted: Iterable[str], candidates: Iterable[str] | None = None
-) -> dict[str, int]:
-    """Return the candidates that won races on `trusted` devices, each with the time of that."""
-    condition, ids = build_filter_sql("candidate", candidates)
-    rows = db.execute(
-        "SELECT candidate, max(at) FROM result_chosen"
-        f" WHERE +replica IN (SELECT value FROM json_each(?)) AND {condition} GROUP BY candidate",
-        (encode_json_array(trusted), ids),
-    )
-    return dict(rows.fetchall())
-
-
-def read_first_choices(
-    db: sqlite3.Connection, candidates: Iterable[str], trusted: Iterable[str]
-) -> dict[str, int]:
-    """Return when a `trusted` device first chose each of `candidates` that any has chosen."""
-    rows = db.execute(
-        "SELECT candidate, min(at) FROM result_chosen"
-        " WHERE candidate IN (SELECT value FROM json_each(?))"
-        " AND +replica IN (SELECT value FROM json_each(?)) GROUP BY candidate",
-        (encode_json_array(candidates), encode_json_array(trusted)),
-    )
-    return dict(rows.fetchall())
 
 
 class LandingRecord(Struct, frozen=True, order=True, gc=False):
@@ -379,19 +328,18 @@ class LandingRecord(Struct, frozen=True, order=True, gc=False):
 
 
 def read_landing_records(
-    db: sqlite3.Connection,
-    trusted: Iterable[str],
+    view: ViewSnapshot,
     extra: Iterable[LandingRecord] = (),
     candidates: Iterable[str] | None = None,
 ) -> dict[str, list[LandingRecord]]:
     """Return each candidate's landings, and its started ones without an outcome, oldest first.
 
-    The records are those of `trusted` devices, and `extra`. A new offer cancels all before it.
+    The records are those of trusted devices, and `extra`. A new offer cancels all before it.
     """
     condition, ids = build_filter_sql("candidate", candidates)
-    rows = db.execute(
+    rows = view.db.execute(
         f"SELECT * FROM landing WHERE replica IN (SELECT value FROM json_each(?)) AND {condition}",
-        (encode_json_array(trusted), ids),
+        (view.trusted_json, ids),
     )
     in_force: dict[str, list[LandingRecord]] = {}
     for record in sorted([*starmap(LandingRecord, rows), *extra]):
@@ -408,15 +356,13 @@ def read_landing_records(
     return in_force
 
 
-def list_candidates_landed_since(
-    db: sqlite3.Connection, trusted: Collection[str], since: int
-) -> list[str]:
-    """Return the candidates that `trusted` devices saw land after `since`, latest first."""
+def list_candidates_landed_since(view: ViewSnapshot, since: int) -> list[str]:
+    """Return the candidates that trusted devices saw land after `since`, latest first."""
     query = (
         "SELECT candidate, replica FROM landing WHERE at > ? AND step = 'landed' ORDER BY at DESC"
     )
-    rows = db.execute(query, (since,))
-    return list(dict.fromkeys(candidate for candidate, replica in rows if replica in trusted))
+    rows = view.db.execute(query, (since,))
+    return list(dict.fromkeys(candidate for candidate, replica in rows if view.trusts(replica)))
 
 
 def list_replicas_with_older_rules(db: sqlite3.Connection, since: int) -> list[str]:
@@ -435,17 +381,23 @@ class OpenTreeClaim(Struct, frozen=True):
 
 
 def list_open_tree_claims(
-    db: sqlite3.Connection, tests_digest: str, now_ms: int
+    view: ViewSnapshot, tests_digest: str, now_ms: int
 ) -> list[OpenTreeClaim]:
-    """Return the claims on trees that are in force, oldest first.
+    """Return the trusted claims on trees that are in force, oldest first.
 
     A claim ends as soon as its device has reported the result.
     """
-    rows = db.execute(
+    rows = view.db.execute(
         "SELECT tree, writer, at, ends_ms FROM tree_claim AS claim WHERE tests = ? AND ends_ms > ?"
         " AND NOT EXISTS (SELECT 1 FROM tree_check AS done WHERE done.tree = claim.tree"
         " AND done.tests = claim.tests AND claim.writer LIKE done.replica || '/%'"
         " AND done.at > claim.at) ORDER BY at, writer, tree",
         (tests_digest, now_ms),
     )
-    return [OpenTreeClaim(*row) for row in rows]
+    return [claim for claim in starmap(OpenTreeClaim, rows) if view.trusts(claim.writer)]
+
+
+def filter_landed_or_landing(view: ViewSnapshot, candidates: Iterable[str]) -> set[str]:
+    """Return those of `candidates` that have landed, or whose landing has no outcome yet."""
+    records = read_landing_records(view, candidates=candidates)
+    return {candidate for candidate, in_force in records.items() if in_force}

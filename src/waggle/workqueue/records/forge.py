@@ -5,26 +5,27 @@ Any device can write these entries, so each query uses only those of the devices
 
 from __future__ import annotations
 
-import sqlite3
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import get_args
 
 import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.records.runs import list_worker_runs
+from waggle.agents.records.runs import list_trusted_worker_runs
 from waggle.base.utils.parsing import decode_json
 from waggle.core.log.format.entry import Body, Entry
 from waggle.core.log.view.pools import is_enrolled
-from waggle.core.log.view.view import Tables, encode_json_array
-from waggle.core.state.task_lists import list_forge_tasks
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.log.view.view import Tables
+from waggle.core.state.task_lists import list_issue_tasks
 from waggle.workqueue.records.forge_entries import (
     ForgeAccount,
     ForgeFeedback,
     ForgeLink,
     ForgePull,
     ForgeRevision,
+    ForgeTask,
     ReviewState,
 )
 
@@ -39,7 +40,8 @@ class ForgeFold:
 
     name = "forge"
     version = 2
-    kinds: tuple[type[Body], ...] = get_args(_FoldedBody)
+    kinds: tuple[type[Body], ...] = (*get_args(_FoldedBody), ForgeTask)
+    """The core stores a `ForgeTask`, as it does any task."""
     schema = """
 CREATE TABLE forge_entry(id TEXT PRIMARY KEY, kind TEXT NOT NULL, task TEXT NOT NULL,
   replica TEXT NOT NULL, at INTEGER NOT NULL, body TEXT NOT NULL);
@@ -67,19 +69,15 @@ CREATE TEMP VIEW forge_entry AS SELECT * FROM main.forge_entry WHERE kind = 'for
 """An agent in a race sees nothing about other agents' candidates."""
 
 
-def _list_rows(
-    db: sqlite3.Connection, kind: type[Body], trusted: Iterable[str]
-) -> list[tuple[str, int, str]]:
-    """Return the device, time and body of the `trusted` devices' entries, oldest first."""
+def _list_rows(view: ViewSnapshot, kind: type[Body]) -> list[tuple[str, int, str]]:
+    """Return the device, time and body of the trusted devices' entries, oldest first."""
     query = f"SELECT replica, at, body FROM forge_entry WHERE kind = ?2 AND {_TRUSTED}"
-    return db.execute(
-        f"{query} ORDER BY at, id", (encode_json_array(trusted), kind.KIND)
-    ).fetchall()
+    return view.db.execute(f"{query} ORDER BY at, id", (view.trusted_json, kind.KIND)).fetchall()
 
 
-def list_accounts(db: sqlite3.Connection, trusted: Iterable[str]) -> list[ForgeAccount]:
-    """Return the accounts as which the `trusted` devices post, oldest first."""
-    rows = _list_rows(db, ForgeAccount, trusted)
+def list_accounts(view: ViewSnapshot) -> list[ForgeAccount]:
+    """Return the accounts as which the trusted devices post, oldest first."""
+    rows = _list_rows(view, ForgeAccount)
     return [decode_json(body, ForgeAccount) for _, _, body in rows]
 
 
@@ -103,24 +101,23 @@ class TaskIssueLink(Struct, frozen=True, kw_only=True):
     """The task that represents the issue instead, if there are several."""
 
 
-def read_issue_links(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str, TaskIssueLink]:
-    """Return the link of each task that a `trusted` device made from an issue, oldest first.
+def read_issue_links(view: ViewSnapshot) -> dict[str, TaskIssueLink]:
+    """Return the link of each task that a trusted device made from an issue, oldest first.
 
     Of several tasks for one issue, the one that has come furthest represents it, so that no work is
     lost: one that was merged, else the first with a pull request, with a candidate or with a run,
     else the oldest. A reopened issue has one such task for each generation, and the latest is last.
     """
-    trusted = tuple(trusted)
-    rows = list_forge_tasks(db, trusted)
+    rows = list_issue_tasks(view, ForgeTask)
     if not rows:
         return {}
-    history = [decode_json(body, ForgeLink) for _, _, body in _list_rows(db, ForgeLink, trusted)]
+    history = [decode_json(body, ForgeLink) for _, _, body in _list_rows(view, ForgeLink)]
     updates = {update.task: update for update in history}
     later_ids = {update.task: update.repository_id for update in history if update.repository_id}
-    pulls = list_pulls(db, trusted)
+    pulls = list_pulls(view)
     merged = {pull.body.task for pull in pulls if pull.body.state == "merged"}
     first_pull = {pull.body.task: pull.body.number for pull in reversed(pulls)}
-    runs = [run for run in reversed(list_worker_runs(db)) if run.replica in trusted]
+    runs = list_trusted_worker_runs(view)[::-1]
     first_run = {run.task: run.at for run in runs}
     first_candidate = {run.task: run.at for run in runs if run.candidate}
     links, ranks = {}, {}
@@ -174,10 +171,10 @@ def format_review_label(review: ReviewState, *, is_answered: bool) -> str:
     return "approved" if review == "approved" else ""
 
 
-def list_pulls(db: sqlite3.Connection, trusted: Iterable[str]) -> list[StoredPull]:
+def list_pulls(view: ViewSnapshot) -> list[StoredPull]:
     """Return the current state of every pull request of every task, by ascending number."""
     pulls: dict[tuple[int, str], StoredPull] = {}
-    for replica, at, text in _list_rows(db, ForgePull, trusted):
+    for replica, at, text in _list_rows(view, ForgePull):
         body = decode_json(text, ForgePull)
         key = body.number, body.task
         previous = pulls.get(key) or StoredPull(replace(body, commit=None), at)
@@ -185,37 +182,35 @@ def list_pulls(db: sqlite3.Connection, trusted: Iterable[str]) -> list[StoredPul
             pulls[key] = StoredPull(
                 body,
                 previous.at if previous.body.state == body.state else at,
-                is_enrolled(db, replica),
+                is_enrolled(view.db, replica),
                 previous.changed_at if previous.body.commit == body.commit else at,
             )
     return [pulls[key] for key in sorted(pulls)]
 
 
-def read_current_pulls(db: sqlite3.Connection, trusted: Iterable[str]) -> dict[str, ForgePull]:
+def read_current_pulls(view: ViewSnapshot) -> dict[str, ForgePull]:
     """Return each task's pull request: the merged one, else an open one, else the newest."""
     order = {"closed": 0, "open": 1, "merged": 2}
-    pulls = sorted(list_pulls(db, trusted), key=lambda pull: order[pull.body.state])
+    pulls = sorted(list_pulls(view), key=lambda pull: order[pull.body.state])
     return {pull.body.task: pull.body for pull in pulls}
 
 
 # --- Feedback ------------------------------------------------------------------------------------
 
 
-def list_feedback(db: sqlite3.Connection, trusted: Iterable[str]) -> list[ForgeFeedback]:
+def list_feedback(view: ViewSnapshot) -> list[ForgeFeedback]:
     """Return the feedback on all tasks, oldest first, with one entry for each task and key."""
     feedback: dict[tuple[str, str], ForgeFeedback] = {}
-    for _, _, text in _list_rows(db, ForgeFeedback, trusted):
+    for _, _, text in _list_rows(view, ForgeFeedback):
         body = decode_json(text, ForgeFeedback)
         feedback.setdefault((body.task, body.feedback_key), body)
     return list(feedback.values())
 
 
-def read_revision_runs(
-    db: sqlite3.Connection, trusted: Iterable[str]
-) -> dict[tuple[str, str, int], ForgeRevision]:
+def read_revision_runs(view: ViewSnapshot) -> dict[tuple[str, str, int], ForgeRevision]:
     """Return what each run that responds to feedback revises, by task, device and slot."""
     revisions: dict[tuple[str, str, int], ForgeRevision] = {}
-    for replica, _, text in _list_rows(db, ForgeRevision, trusted):
+    for replica, _, text in _list_rows(view, ForgeRevision):
         body = decode_json(text, ForgeRevision)
         revisions.setdefault((body.task, replica, body.slot), body)
     return revisions

@@ -40,6 +40,7 @@ class ForgeTask(TaskAdd, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     KIND: ClassVar[str] = "forge.task"
+    IS_FROM_ISSUE: ClassVar[bool] = True
     TEXTS: ClassVar[tuple[str, ...]] = (*TaskAdd.TEXTS, "url", "hold")
     forge: Name
     """The kind of forge, such as `github`."""

@@ -6,13 +6,13 @@ else the first that a worker recorded. Each reader uses only the entries of devi
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Collection, Mapping, Sequence
 from typing import ClassVar
 
 from msgspec import Struct
 
 from waggle.core.log.format.entry import Body, BranchName, Entry, Id, Oid
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, encode_json_array
 from waggle.core.state.task_lists import list_added_targets
 
@@ -98,26 +98,24 @@ class Targets(Struct, frozen=True, kw_only=True):
         return name
 
 
-def read_targets(
-    db: sqlite3.Connection, trusted: Collection[str], tasks: Collection[str] | None = None
-) -> Targets:
-    """Return the targets that the `trusted` devices have recorded for `tasks`, or for all."""
+def read_targets(view: ViewSnapshot, tasks: Collection[str] | None = None) -> Targets:
+    """Return the targets that the trusted devices have recorded for `tasks`, or for all."""
     targets = Targets()
     condition = "replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica"
-    parameters = [encode_json_array(trusted)]
-    seen = db.execute(
+    parameters = [view.trusted_json]
+    seen = view.db.execute(
         f"SELECT at, onto, default_at, renamed_from FROM target_seen WHERE {condition}", parameters
     )
     for at, onto, default_at, renamed_from in seen:
         targets.default_commits[onto] = default_at
         if renamed_from:
             targets.renames.append((at, renamed_from, onto))
-    for task, at, onto in list_added_targets(db):
+    for task, at, onto in list_added_targets(view.db):
         targets.by_task[task] = targets.follow_renames(onto, at)
     if tasks is not None:
         condition = f"task IN (SELECT value FROM json_each(?)) AND {condition}"
         parameters.insert(0, encode_json_array(tasks))
-    assigned = db.execute(
+    assigned = view.db.execute(
         f"SELECT at, task, onto, is_move FROM target_task WHERE {condition}", parameters
     )
     for at, task, onto, is_move in assigned:

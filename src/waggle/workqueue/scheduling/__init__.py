@@ -23,4 +23,5 @@ checkpoint_sync    shares unfinished work with other devices
 checkpoint_refs    records which remotes may have that work
 budget             what the agents have spent, with estimates for runs that were cut short
 contention         how rival claims on a task or a tree take turns
+queue_findings     a task's finding after rebases, and what to do about outdated work
 """

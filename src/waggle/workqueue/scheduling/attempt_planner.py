@@ -11,9 +11,8 @@ from msgspec.structs import replace
 from waggle.agents import command_lines
 from waggle.agents.records.costs import rank_agents_by_price
 from waggle.agents.runs.author_reports import quote_reports
+from waggle.agents.runs.prompt_parts import format_answers
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
-from waggle.core.state.prompts import format_answers
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import format_diff_for_prompt
 from waggle.testrunner.runs.runner import TestEnvironment
@@ -292,10 +291,8 @@ class AttemptPlanner:
         """Return `agents` as the user listed them, or by their known prices if the user asked."""
         if not self._prefers_cheapest:
             return agents
-        db = self._space.refresh_view()
-        priced = rank_agents_by_price(
-            db, task.labels, get_trusted_replicas(db, self._space.replica)
-        )
+        view = self._space.read_snapshot()
+        priced = rank_agents_by_price(view, task.labels)
         prices = {item.agent: item.microusd for item in priced if item.microusd is not None}
         return sorted(
             agents, key=lambda agent: prices.get(command_lines.abbreviate_home(agent), math.inf)

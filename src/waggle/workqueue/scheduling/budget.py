@@ -7,25 +7,26 @@ The estimate is never stored or shown as a cost.
 
 from __future__ import annotations
 
-import sqlite3
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
 from waggle.agents import command_lines
 from waggle.agents.records.query_costs import list_query_usage
 from waggle.agents.records.runs import Usage, list_run_usage
 from waggle.base.errors import WaggleError
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.isolation.clients import get_client
 
 
-def compute_budget_use(
-    db: sqlite3.Connection, replicas: Collection[str], *, since_ms: int = 0, task: str | None = None
-) -> int:
-    """Return what `replicas` have spent since `since_ms` or on `task`, in microdollars."""
+def compute_budget_use(view: ViewSnapshot, *, since_ms: int = 0, task: str | None = None) -> int:
+    """Return what trusted devices spent since `since_ms` or on `task`, in microdollars."""
 
     def list_usage(since_ms: int, task: str | None) -> list[Usage]:
-        usages = [*list_run_usage(db, since_ms, task), *list_query_usage(db, since_ms, task)]
-        return [usage for usage in usages if usage.replica in replicas]
+        usages = [
+            *list_run_usage(view.db, since_ms, task),
+            *list_query_usage(view.db, since_ms, task),
+        ]
+        return [usage for usage in usages if view.trusts(usage.replica)]
 
     usages = list_usage(since_ms, task)
     unpriced = [usage for usage in usages if _count_unpriced_tokens(usage)]

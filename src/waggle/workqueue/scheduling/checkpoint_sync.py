@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from waggle.agents.records.runs import Checkpoint
 from waggle.base.errors import WaggleError
+from waggle.base.git.commit_objects import NEUTRAL_AUTHOR
 from waggle.base.git.remote import Remote, is_among_remotes, list_project_remotes
 from waggle.base.git.remote_errors import RemoteProblem
 from waggle.base.git.subprocess_git import EMPTY_TREE, Git
@@ -28,7 +29,6 @@ from waggle.base.git.transport import (
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.isolation.worktree import commits
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import Attempt, QueueState
@@ -108,7 +108,7 @@ def delete_spent_checkpoint_refs(
         return
     queue = _load_unlanded_queue(space)
     # The queue does not show an untrusted device's attempts, which others may want to continue.
-    known = get_trusted_replicas(space.view.db, space.replica).intersection(retired)
+    known = space.read_snapshot().trusted.intersection(retired)
     spent = [
         name
         for name in listed
@@ -224,7 +224,7 @@ class _RefUpdater:
         for checkpoint in ref.checkpoints.values():
             arguments += ["-p", checkpoint]
         git = commits.open_common_git(self._space.repository)
-        commit = git.run_text(*arguments, env=commits.NEUTRAL_AUTHOR)
+        commit = git.run_text(*arguments, env=NEUTRAL_AUTHOR)
         self._save(replace(ref, is_confirmed=False))
         if failure := self._set_remote_ref(ref, f"+{commit}"):
             self._outcome.push_error = f"{ref.remote.name}: {sanitize_line(failure.text)}"

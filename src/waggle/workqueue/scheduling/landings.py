@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from waggle.base.utils.clock import make_timestamp
 from waggle.base.utils.grouping import group_pairs
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.votes.candidate_entries import split_candidates
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.integration.history import History
 from waggle.workqueue.integration.landing_states import Landing, assess_landing
@@ -22,7 +22,6 @@ from waggle.workqueue.records.branch import (
     LandingRecord,
     ResultLanded,
     read_landing_records,
-    split_candidates,
 )
 from waggle.workqueue.records.targets import Targets
 from waggle.workqueue.scheduling import status_cache
@@ -46,15 +45,13 @@ class TargetLandings(Struct, frozen=True, kw_only=True):
 
 def load_landing_records(space: LocalSpace, queue: QueueState) -> Records:
     """Return the trusted records of landings. A merged pull request is one without a device."""
-    db = space.refresh_view()
+    view = space.read_snapshot()
     merges = [
         LandingRecord(make_timestamp(item.merged_at), "", item.id, "landed", item.merged_as)
         for item in queue.candidates.values()
         if item.merged_as is not None
     ]
-    return read_landing_records(
-        db, get_trusted_replicas(db, space.replica), merges, queue.candidates
-    )
+    return read_landing_records(view, merges, queue.candidates)
 
 
 def record_earlier_landings(space: LocalSpace) -> None:

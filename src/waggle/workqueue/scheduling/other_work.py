@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import PurePosixPath
 
+from waggle.agents.runs.prompt_parts import fence_as_data
 from waggle.agents.runs.rebases import AppliedChange
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.text import sanitize_line, truncate_text
-from waggle.core.state.prompts import fence_as_data
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import build_patch, format_diff_for_prompt, split_patch_by_file
 from waggle.workqueue.integration.failure_output import format_output_for_prompt

@@ -7,32 +7,22 @@ known only once a rebase has been planned.
 
 from __future__ import annotations
 
-from msgspec import Struct
-
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.votes import candidates
 from waggle.core.votes.ballot import Ballot
+from waggle.core.winners.representatives import Representative
 from waggle.workqueue.records.branch import read_landing_records
 
 
-class Representative(Struct, frozen=True):
-    """The candidate that other work is based on."""
-
-    candidate: str
-    has_landed: bool
-
-
-def find_representative(space: LocalSpace, ballot: Ballot) -> Representative | None:
+def find_queue_representative(space: LocalSpace, ballot: Ballot) -> Representative | None:
     """Return the candidate of `ballot` that has landed, or else the one that is merged first."""
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
+    view = space.read_snapshot()
     contenders = [item.id for item in ballot.candidates if item.rejected is None]
-    records = read_landing_records(db, trusted, candidates=contenders).values()
+    records = read_landing_records(view, candidates=contenders).values()
     landings = [record for items in records for record in items if record.step == "landed"]
     if landings:
         return Representative(max(landings).candidate, has_landed=True)
-    landable = candidates.list_landable(db, trusted, [ballot.task])
+    landable = candidates.list_landable(view, [ballot.task])
     if not any(row.worked for row in landable) and not ballot.rulings:
         return None  # the queue takes only the candidates of workers, and approved ones
     return _find_queued_candidate(space, ballot.task)

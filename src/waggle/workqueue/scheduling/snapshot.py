@@ -180,7 +180,8 @@ def take_snapshot(
         queue_state = mark_blamed_candidates(
             queue_state, refs.find_latest_non_queue_commit(repository, target_branch.commit)
         )
-    queue_state = hold_disputed_candidates(space, queue_state, on_target)
+    with space.hold_snapshot():
+        queue_state = hold_disputed_candidates(space, queue_state, on_target)
     snapshot = _build_snapshot(
         space, merge_cache, queue_state, target_branch, on_target, unread_tests
     )

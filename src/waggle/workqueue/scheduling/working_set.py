@@ -19,8 +19,6 @@ from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.mentions import get_mention_cursor, read_mentions_since
-from waggle.core.log.view.pools import filter_enrolled
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state import task_lists
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
@@ -105,12 +103,10 @@ class WorkingSet:
 
 def _hash_premises(space: LocalSpace) -> str:
     """Return a hash of what can change a settled task without naming it."""
-    db = space.view.db
-    trusted = get_trusted_replicas(db, space.replica)
+    view = space.read_snapshot()
     premises = (
         space.replica,
-        sorted(trusted),
-        sorted(filter_enrolled(db, trusted)),
+        view.trust_digest,
         sorted(load_removed_commits(space.store_dir)),
         load_targets(space, ()).renames,
     )

@@ -21,7 +21,6 @@ owed_reviews        gives the reviews and comparisons that are still owed
 question_retries    when a failed judge or check is tried again
 idle_refresh        skips a rebuild of the branches that would change nothing
 background_sync     syncs quietly beside a worker, a race or a landing
-auto_archive        archives the logs of retired workers after a sync
 untrusted_tasks     the restrictions on work for tasks from a forge
 branch_gate         keeps the branch tested
 target_pace         notices a target that moves faster than its tests run
@@ -29,4 +28,5 @@ claim_order         which worker gets a task that several have claimed
 reservations        reserves its tasks in the ledger
 tree_claims         lets only one device test each of its trees
 sync_upkeep         what `waggle sync` does for the queue in place of a worker
+revision_prompts    the prompt of a run that answers a pull request's feedback
 """

@@ -18,6 +18,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.state.start_gate import has_authority
+from waggle.core.sync.auto_archive import archive_when_due
 from waggle.core.sync.git_sync import Exchanged, GitSync, Report
 from waggle.core.sync.rate_limit import compute_worker_delay_s
 from waggle.core.sync.send_check import get_hidden_replicas
@@ -27,7 +28,6 @@ from waggle.workqueue.integration.duplicate_tasks import (
     describe_removed_duplicates,
     remove_duplicate_tasks,
 )
-from waggle.workqueue.workers.auto_archive import archive_when_due
 
 if TYPE_CHECKING:
     from waggle.core.events import EventName

@@ -21,7 +21,6 @@ from waggle.base.utils.text import (
 )
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict
 from waggle.testrunner.verdicts.gate import record_verdict
 from waggle.testrunner.verdicts.verdict import format_failing
@@ -408,10 +407,8 @@ class BranchTester:
 
     def _has_new_blame(self, snapshot: Snapshot, index: int) -> bool:
         """Return whether a candidate in this prefix has been blamed since the snapshot."""
-        db = self.space.refresh_view()
-        blamed = read_latest_blame_by_candidate(
-            db, GATE_VERSION, get_trusted_replicas(db, self.space.replica)
-        )
+        view = self.space.read_snapshot()
+        blamed = read_latest_blame_by_candidate(view, GATE_VERSION)
         candidates = (
             commit.candidate for commit in snapshot.branch.commits[:index] if commit.candidate
         )

@@ -16,8 +16,6 @@ from waggle.agents.runs.author_reports import add_report
 from waggle.agents.runs.submission import Submission
 from waggle.core.log.format.entry import DEVICE_CHARS
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.pools import filter_enrolled
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.workqueue.integration.model import AttemptPlan
 
 SAME_SIGNAL_WINDOW_S = 1.0
@@ -82,11 +80,11 @@ def adopt_finished_work(
     if not (plan.initial_change and attempt.start_commit) or plan.is_race:
         return None, plan
     space, steering = attempt.space, attempt.steering
-    db, wanted = space.refresh_view(), (plan.initial_change[1], steering.text_hash)
-    others = get_trusted_replicas(db, space.replica) - {space.replica}
-    for replica, command, work in list_finished_work(db, plan.task):
+    view = space.read_snapshot()
+    wanted = (plan.initial_change[1], steering.text_hash)
+    for replica, command, work in list_finished_work(view.db, plan.task):
         # An invited worker's change must not pass as this device's, which is checked less.
-        is_usable = replica in others and not filter_enrolled(db, {replica})
+        is_usable = replica != space.replica and view.may_decide(replica)
         if is_usable and (work.checkpoint, work.text_hash) == wanted and not steering.has_news():
             os.makedirs(space.get_run_path(plan.task), exist_ok=True)
             attempt.save_process_end()

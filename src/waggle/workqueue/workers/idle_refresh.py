@@ -17,7 +17,6 @@ from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.core.ledger.requests import list_offered_names
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.accepted_vector import join_accepted_head_ids
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.claims import group_active_claims_by_task
 from waggle.workqueue.integration import refs, target
 from waggle.workqueue.integration.target_files import get_target_file
@@ -134,12 +133,12 @@ class QueueRefresher:
 
 def _hash_inputs(space: LocalSpace) -> str:
     """Return a hash of the accepted entries, trusted devices, settings and removed commits."""
-    db = space.refresh_view()
+    view = space.read_snapshot()
     inputs = (
         space.name,
         space.view.version,
-        join_accepted_head_ids(db),
-        sorted(get_trusted_replicas(db, space.replica)),
+        join_accepted_head_ids(view.db),
+        view.trust_digest,
         load_settings(space.store_dir),
         list_offered_names(space),
         sorted(load_removed_commits(space.store_dir)),

@@ -12,7 +12,6 @@ from waggle.agents.records.runs import list_race_tasks
 from waggle.agents.runs.submission import NOTE_CHARS_MAX
 from waggle.base.utils.text import format_count, format_local_time, sanitize_line
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.assignees import find_start_obstacle
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.model import QueuedTask, QueueState
@@ -169,9 +168,8 @@ class StartConditions(Struct, frozen=True):
         return limit is not None and self._compute_budget_use(self.options.since_ms) >= limit
 
     def _compute_budget_use(self, since_ms: int = 0, task: str | None = None) -> int:
-        db = self.space.refresh_view()
-        trusted = get_trusted_replicas(db, self.space.replica)
-        return compute_budget_use(db, trusted, since_ms=since_ms, task=task)
+        view = self.space.read_snapshot()
+        return compute_budget_use(view, since_ms=since_ms, task=task)
 
     def list_available_agents(self, queue_state: QueueState) -> list[str]:
         """Return the agents that are not at a usage limit on this device."""

@@ -5,15 +5,15 @@ Most syncs have nothing to do here, so the queue's modules are loaded only on de
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.transport import Transport
 from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.accepted_vector import get_accepted_seqs
 from waggle.core.sync.git_sync import Report
-from waggle.core.votes.candidates import has_worker_candidates
+from waggle.core.sync.upkeep import FinishedSync, SyncUpkeep
 from waggle.workqueue.scheduling.checkpoint_refs import lock_record
 
 if TYPE_CHECKING:
@@ -26,10 +26,7 @@ def refresh_integration_branch(
     refresh: Callable[[], Snapshot],
     warn: Callable[[str], None],
 ) -> None:
-    """Rebuild `waggle/next` with the new entries, if any device has run the queue."""
-    has_settings = os.path.exists(os.path.join(space.store_dir, "work.json"))
-    if not (has_settings or has_worker_candidates(space.refresh_view())):
-        return
+    """Rebuild `waggle/next` with the new entries."""
     from waggle.workqueue.integration.work_settings import load_settings
     from waggle.workqueue.workers.idle_refresh import QueueRefresher
 
@@ -42,6 +39,18 @@ def refresh_integration_branch(
             refresher.refresh(refresh)
     except WaggleError as error:
         warn(f"waggle/next was not updated: {error.message}. {error.next_step}")
+
+
+def clean_up_after_sync(sync: FinishedSync) -> SyncUpkeep:
+    """Remove the tasks that another device imported first, and the checkpoints that are spent."""
+    space = sync.space
+    duplicates = []
+    if len(get_accepted_seqs(space.refresh_view())) > 1:
+        from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
+
+        duplicates = remove_duplicate_tasks(space, sync.by)
+    warnings = update_leftover_checkpoint_refs(space, sync.transport, sync.report)
+    return SyncUpkeep(removed_duplicates=duplicates, warnings=warnings)
 
 
 def update_leftover_checkpoint_refs(

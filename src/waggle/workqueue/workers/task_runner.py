@@ -14,7 +14,6 @@ from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
-from waggle.agents.races.feedback import build_revision_prompt_and_work
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
 from waggle.agents.records.remarks import list_comments_for_run
@@ -36,6 +35,7 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.task_lists import add_dependencies_and_parents, is_forge_task
 from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.verdicts import Verdict, format_verdict
 from waggle.core.winners import leaderboard
 from waggle.isolation.merge.tree_merge import MergeCache
@@ -44,8 +44,7 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.loader import load_queue_state, read_tree_test_results
 from waggle.workqueue.integration.model import LEASE_S, AttemptPlan, QueueState
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
-from waggle.workqueue.records.branch import ResultChosen
-from waggle.workqueue.records.forge import read_revision_runs
+from waggle.workqueue.records.forge import read_issue_links, read_revision_runs
 from waggle.workqueue.records.forge_entries import ForgeRevision
 from waggle.workqueue.scheduling.other_work import describe_rebase_start
 from waggle.workqueue.scheduling.rivals import (
@@ -57,6 +56,7 @@ from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, run_owed_review
+from waggle.workqueue.workers.revision_prompts import build_revision_prompt_and_work
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
 
 TASK_DIR_CHARS = 16
@@ -274,7 +274,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         """Return the agent's prompt, and the conversation that it resumes, if any."""
         commands = tuple(dict.fromkeys((*self.delivery.tests.commands, *task.body.tests)))
         commit_rules = build_commit_hook_prompt_hint(self.space.repository)
-        instructions = describe_pull_request(self.space, task.id, plan.agent, plan.base)
+        instructions = ""
+        if task.id in read_issue_links(self.space.read_snapshot()):
+            instructions = describe_pull_request(self.space, plan.agent, plan.base)
         if not task.body.wants_answer:
             instructions += build_instructions(plan.agent, commands, commit_rules)
         if plan.revises:
@@ -470,7 +472,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             return None
         command = command_lines.abbreviate_home(plan.agent)
         db, local_replica = self.space.refresh_view(), self.space.replica
-        revisions = read_revision_runs(db, [local_replica])
+        revisions = read_revision_runs(self.space.read_snapshot().own)
         rebased = {
             run.slot: run.refits
             for run in list_worker_runs(db, [task.id])

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from waggle.agents.command_lines import expand_home
 from waggle.agents.reviews.answer_jury import may_decide
 from waggle.core.log.space import Draft
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import find_task
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, QueuedTask
@@ -481,7 +480,7 @@ class TaskStarter:
             waited_ms = self._now_ms() - since_ms
             snapshot, _ = await self._worker.sync_and_refresh()
         space = self._worker.attempts.space
-        if turn == "go" and len(get_trusted_replicas(space.refresh_view(), space.replica)) > 1:
+        if turn == "go" and space.read_snapshot().has_peers:
             self._worker.attempts.renew_claim(claim, LEASE_S + 1)  # a later end confirms the claim
             self._worker.wakeup.set()
         return snapshot, turn == "go"

@@ -6,10 +6,8 @@ import asyncio
 
 from msgspec import Struct
 
-from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.workqueue.records.branch import OpenTreeClaim, TreeClaim, list_open_tree_claims
 from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
 from waggle.workqueue.workers.worker_setup import WorkerContext
@@ -67,14 +65,12 @@ class TreeClaims(Struct, frozen=True):
         return f"{self.space.replica}/{self.by.name}"
 
     def _has_peers(self) -> bool:
-        return len(get_trusted_replicas(self.space.refresh_view(), self.space.replica)) > 1
+        return self.space.read_snapshot().has_peers
 
     def _list_claims(self) -> list[OpenTreeClaim]:
         """Return the claims in force, except those of devices whose result would not count."""
-        db = self.space.refresh_view()
-        trusted = get_trusted_replicas(db, self.space.replica)
-        claims = list_open_tree_claims(db, self.tests, self.space.runtime.now_ms())
-        return [claim for claim in claims if get_writer_replica(claim.writer) in trusted]
+        view = self.space.read_snapshot()
+        return list_open_tree_claims(view, self.tests, self.space.runtime.now_ms())
 
     def _append_claim(self, tree: str, lease_s: int) -> None:
         body = TreeClaim(tree=tree, tests=self.tests, lease_s=lease_s)

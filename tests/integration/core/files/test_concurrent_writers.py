@@ -15,7 +15,7 @@ from waggle.base.git.locate import find_repository
 from waggle.core.files.merged_text import UnreadableTextError, read_blob_text
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.file_saves import list_file_saves
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import create_runtime
 
 __all__ = ["clones"]
@@ -40,7 +40,9 @@ def wait_until_equal(files: Sequence[Path], get_required: Callable[[], set[str]]
 
 def read_saved_lines(directory: Path) -> set[str]:
     """Return all lines that appear in any save."""
-    with LocalSpace(find_repository(str(directory), {}), "main", FOLDS, create_runtime()) as space:
+    with LocalSpace(
+        find_repository(str(directory), {}), "main", REGISTRY, create_runtime()
+    ) as space:
         file_saves = list_file_saves(space.refresh_view(), "MEMORY.md")
         return {
             line

@@ -29,7 +29,7 @@ from waggle.core.state import claims, tasks
 from waggle.core.state.task_entries import FIELDS, KINDS, TaskAdd, TaskEdit
 from waggle.core.sync.git_sync import GitSync
 from waggle.interfaces import system
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 PROCESSES = 20 if IS_SOAK else 8
 OPERATIONS = 20
@@ -57,7 +57,7 @@ class Clones:
             git(directory, "init", "-q", name)
             repository = find_repository(str(directory / name), {})
             initialize_store(repository, system.create_runtime())
-            self.spaces.append(LocalSpace(repository, "main", FOLDS, system.create_runtime()))
+            self.spaces.append(LocalSpace(repository, "main", REGISTRY, system.create_runtime()))
 
     def sync(self) -> None:
         """Sync each store with the remote once."""
@@ -72,7 +72,7 @@ class Clones:
     def keep_syncing(self, number: int, stop: threading.Event) -> int:
         """Sync one store repeatedly until `stop` is set; return the number of rounds."""
         with LocalSpace(
-            self.spaces[number].repository, "main", FOLDS, system.create_runtime()
+            self.spaces[number].repository, "main", REGISTRY, system.create_runtime()
         ) as space:
             rounds = 0
             while not stop.wait(0.05):

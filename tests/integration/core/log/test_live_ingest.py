@@ -612,10 +612,10 @@ from tests.support.logstore.live_writers import LiveWriter, make_segment_reader
 from waggle.base.git.locate import find_repository
 from waggle.core.log.storage.live_ingest import LiveIngester
 from waggle.core.log.space import LocalSpace
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import create_runtime
 
-space = LocalSpace(find_repository(sys.argv[1], {}), "main", FOLDS, create_runtime())
+space = LocalSpace(find_repository(sys.argv[1], {}), "main", REGISTRY, create_runtime())
 ingester = LiveIngester(space.store_dir, "main", space.journal, make_segment_reader(space))
 writer = LiveWriter(1).append_lines(3000)
 ids = writer.compute_ids()

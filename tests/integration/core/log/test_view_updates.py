@@ -16,12 +16,13 @@ from waggle.core.log.format.entry import Agent, Body
 from waggle.core.log.journal import config, identity
 from waggle.core.log.space import Draft, LocalSpace, Runtime
 from waggle.core.log.storage.segments import Segment, SegmentReader
+from waggle.core.log.view.registry import Registry
 from waggle.core.state.tasks import TASK_FOLD, TaskAdd, TaskFold, list_visible_tasks
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.checks import Check
 from waggle.core.votes.votes import Vote
 from waggle.interfaces.diagnostics.device import run_checks
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -129,7 +130,7 @@ def test_new_fold_version_rebuilds_view(world: World, space: LocalSpace) -> None
     world.add_task(space, "x")
     old = space.compute_digest()
     world.close()
-    folds = tuple(NewerTaskFold() if fold.name == "tasks" else fold for fold in FOLDS)
+    folds = Registry([NewerTaskFold() if fold.name == "tasks" else fold for fold in REGISTRY])
     with LocalSpace(space.repository, "main", folds, world.runtime) as newer:
         assert newer.refresh_view().execute("SELECT more FROM task").fetchall() == [("new",)]
         assert newer.compute_digest()[0] != old[0]
@@ -146,7 +147,7 @@ def test_changing_operators_changes_view_version(world: World, space: LocalSpace
 
 def read_and_write(path: str, name: str, start: int, answers: multiprocessing.Queue[str]) -> None:
     runtime = Runtime(now_ms=lambda: start, entropy=lambda n: b"\0" * n)
-    with LocalSpace(find_repository(path, {}), "main", FOLDS, runtime) as space:
+    with LocalSpace(find_repository(path, {}), "main", REGISTRY, runtime) as space:
         for n in range(15):
             space.append(Draft(body=TaskAdd(title=f"{name} {n}")), Agent(name=name))
             seen = {task.body.title for task in list_visible_tasks(space.refresh_view())}
@@ -195,7 +196,7 @@ class FaultyFold(TaskFold):
 
 def test_entries_that_break_a_fold_are_skipped(world: World) -> None:
     """Every device accepts the same entries, however they are batched."""
-    folds = tuple(FaultyFold() if fold.name == "tasks" else fold for fold in FOLDS)
+    folds = Registry([FaultyFold() if fold.name == "tasks" else fold for fold in REGISTRY])
     source = world.open_space()
     for n in range(20):
         world.add_task(source, f"bad {n}" if n in {0, 7, 8, 19} else f"good {n}")
@@ -230,7 +231,7 @@ def test_storage_error_during_fold_leaves_view_unchanged(world: World, space: Lo
             if any(entry.body.title == "second" for entry in entries):
                 raise MemoryError
 
-    folds = tuple(Broken() if fold.name == "tasks" else fold for fold in FOLDS)
+    folds = Registry([Broken() if fold.name == "tasks" else fold for fold in REGISTRY])
     with LocalSpace(space.repository, "main", folds, world.runtime) as broken:
         assert broken.compute_digest() == digest
         world.add_task(space, "second")

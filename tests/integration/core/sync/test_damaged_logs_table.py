@@ -17,7 +17,7 @@ from tests.support.sync.hostile import User
 from waggle.base.git.locate import find_repository
 from waggle.core.log.space import Draft, LocalSpace, Runtime
 from waggle.core.state.tasks import TaskAdd
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 PAGE = Path(__file__).parents[4] / "examples/walkthroughs/damaged-logs.md"
 HOUR_MS = 3_600_000
@@ -113,7 +113,7 @@ def write_with_fast_clock(setup: Setup) -> None:
         now_ms=lambda: int(time.time() * 1000) + HOUR_MS, entropy=lambda n: b"\1" * n
     )
     with LocalSpace(
-        find_repository(str(setup.user.directory), {}), "main", FOLDS, fast_runtime
+        find_repository(str(setup.user.directory), {}), "main", REGISTRY, fast_runtime
     ) as space:
         space.append(Draft(body=TaskAdd(title="three")), ANN)
     setup.titles.append("three")

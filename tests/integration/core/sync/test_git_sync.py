@@ -23,7 +23,7 @@ from waggle.core.log.storage.commit import format_log_ref
 from waggle.core.log.storage.tips import REFUSED_TIPS_PER_LOG_MAX
 from waggle.core.sync.git_sync import Exchanged, GitSync, Report
 from waggle.core.votes.candidates import Candidate
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 
 @pytest.fixture
@@ -137,7 +137,7 @@ def test_concurrent_syncs_of_one_store_both_succeed(world: World, hub: Path) -> 
 
 def _reopen_and_sync(space: LocalSpace, hub: Path) -> Report:
     """Sync a store that is also open elsewhere, as another process would."""
-    with LocalSpace(space.repository, space.name, FOLDS, space.runtime) as reopened:
+    with LocalSpace(space.repository, space.name, REGISTRY, space.runtime) as reopened:
         return sync(reopened, make_remote(hub))
 
 

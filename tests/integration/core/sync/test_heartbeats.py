@@ -9,12 +9,13 @@ from collections.abc import Callable, Mapping
 import pytest
 from tests.conftest import World
 
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.locate import Repository
 from waggle.base.git.remote import Remote
 from waggle.base.git.transport import Transport
 from waggle.base.utils.clock import DRIFT_MS_MAX
 from waggle.core.log.format.heartbeat import Heartbeat, encode_record_file, sign_heartbeats
-from waggle.core.log.format.segment import encode_commit, format_commit_identity
+from waggle.core.log.format.segment import format_commit_identity
 from waggle.core.log.journal.heartbeats import HeartbeatStore
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.presence import compute_presences

@@ -10,7 +10,7 @@ from tests.support.queue.team import Team
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
 from waggle.core.state.answers import AnswersUsed
-from waggle.workqueue.records.branch import ResultChosen
+from waggle.core.votes.choices import ResultChosen
 
 ABOUT_CODE = re.compile(r"\b(tests?|tested|changes?|apply|land|waggle/next)\b")
 

@@ -7,6 +7,7 @@ from itertools import count
 import pytest
 from tests.conftest import World
 from tests.support.race.workspace import Workspace
+from tests.support.snapshots import trusting
 
 from waggle.agents.records.costs import rank_agents_by_price
 from waggle.agents.records.runs import RunEnd, RunPlan, RunUsage
@@ -48,7 +49,7 @@ def record_run(
 
 
 def get_budget_use(space: LocalSpace, since_ms: int) -> int:
-    return compute_budget_use(space.refresh_view(), [space.replica], since_ms=since_ms)
+    return compute_budget_use(space.read_snapshot(), since_ms=since_ms)
 
 
 def test_run_that_is_cut_short_counts_once_against_the_budget(world: World) -> None:
@@ -88,7 +89,7 @@ def test_spent_filters_by_time_and_replica(world: World) -> None:
     assert get_budget_use(space, 0) == 1_750_000
     assert get_budget_use(space, now - HOUR_MS) == 250_000
     assert get_budget_use(space, now + 1) == 0
-    assert compute_budget_use(space.refresh_view(), ["f" * 32]) == 0
+    assert compute_budget_use(trusting(space.refresh_view(), ["f" * 32])) == 0
     # A run that was paused and resumed is billed once.
     for dollars in (1, 3):
         end = RunEnd(task=task, slot=9, status="paused", cost_microusd=dollars * 1_000_000)
@@ -121,7 +122,7 @@ def test_agents_are_ordered_by_cost_per_accepted_candidate(world: World) -> None
     def list_cheapest(*labels: str) -> list[tuple[str, int | None]]:
         return [
             (entry.agent, entry.microusd)
-            for entry in rank_agents_by_price(space.refresh_view(), labels)
+            for entry in rank_agents_by_price(space.read_snapshot(), labels)
         ]
 
     assert list_cheapest("parser") == [

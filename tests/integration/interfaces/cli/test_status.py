@@ -35,13 +35,12 @@ from waggle.core.sync.replication_status import (
     read_raw_remote_statuses,
     save_remote_statuses,
 )
-from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.candidates import RECENT_CANDIDATES, Candidate
 from waggle.core.votes.votes import Vote
 from waggle.interfaces.cli import click_app
 from waggle.interfaces.commands import operation
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import AnyOperation
-from waggle.interfaces.commands.status.overview import RECENT_CANDIDATES
 from waggle.interfaces.commands.status.prime import prime
 from waggle.interfaces.commands.status.status import (
     COLUMNS,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.support.snapshots import trusting
 
 from waggle.agents.records.steering import AgentMessage, AgentStop, StoredMessage, list_stops
 from waggle.core.log.format.entry import Agent
@@ -36,7 +37,7 @@ def test_stop_of_a_trusted_device_holds_until_a_message(space: LocalSpace) -> No
     me = Agent(name="me")
     task = space.append(Draft(body=TaskAdd(title="paint")), me).id
     space.append(Draft(body=AgentStop(task=task)), me)
-    assert list_stops(space.refresh_view(), task, [space.replica])
-    assert not list_stops(space.refresh_view(), task, [])
+    assert list_stops(trusting(space.refresh_view(), [space.replica]), task)
+    assert not list_stops(trusting(space.refresh_view(), []), task)
     space.append(Draft(body=AgentMessage(task=task, text="go on")), me)
-    assert not list_stops(space.refresh_view(), task, [space.replica])
+    assert not list_stops(trusting(space.refresh_view(), [space.replica]), task)

@@ -18,8 +18,9 @@ from waggle.agents.runs.samples import build_sample
 from waggle.core.log.format.entry import Agent
 from waggle.core.state.question_terms import apply_terms
 from waggle.core.state.task_entries import TaskAdd
+from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
-from waggle.core.winners.chosen_answers import AnswerDecision, AnswerReader
+from waggle.core.winners.chosen_answers import AnswerReader
 
 
 class SplitQuestion:

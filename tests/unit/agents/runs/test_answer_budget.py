@@ -21,7 +21,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task, find_task
-from waggle.workqueue.records.branch import ResultChosen
+from waggle.core.votes.choices import ResultChosen
 
 ME = Agent(name="me")
 

@@ -13,10 +13,10 @@ import pytest
 from tests.support.git.memory import MemoryRepo
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.libgit2 import Objects
 from waggle.base.git.repo import ObjectType, Repo, parse_plain_tree
 from waggle.base.git.subprocess_git import GitFailedError, MissingObjectError, TooLargeError
-from waggle.core.log.format.segment import encode_commit
 
 if TYPE_CHECKING:
     from tests.conftest import World

@@ -20,7 +20,7 @@ from waggle.core.state.duplicate_titles import (
     hash_title_stems,
 )
 from waggle.core.state.task_entries import TaskAdd, TaskEdit
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 TITLES = st.text(max_size=40)
 NOW = (2**62, "")
@@ -28,7 +28,7 @@ NOW = (2**62, "")
 
 @pytest.fixture
 def view(tmp_path: Path) -> Iterator[View]:
-    opened = View(str(tmp_path), "main", FOLDS, frozenset())
+    opened = View(str(tmp_path), "main", REGISTRY, frozenset())
     yield opened
     opened.close()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from tests.conftest import World
+from tests.support.snapshots import trusting
 
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Agent
@@ -133,11 +134,11 @@ def test_remote_agent_is_not_confused_with_a_local_one_of_the_same_name(world: W
     with pytest.raises(
         WaggleError, match="agent ann has no candidate for this task on this device"
     ):
-        ballot.find_candidate_by_agent(here.refresh_view(), task, "ann", here.replica)
-    assert ballot.find_candidate_by_agent(here.refresh_view(), task, name, here.replica) == foreign
+        ballot.find_candidate_by_agent(here.read_snapshot(), task, "ann")
+    assert ballot.find_candidate_by_agent(here.read_snapshot(), task, name) == foreign
     assert get_candidate(there, foreign).name == "ann"
     own = publish_candidate(here, task, ann, "a")
-    assert ballot.find_candidate_by_agent(here.refresh_view(), task, "ann", here.replica) == own
+    assert ballot.find_candidate_by_agent(here.read_snapshot(), task, "ann") == own
 
 
 def test_untrusted_device_cannot_change_the_default_task(world: World) -> None:
@@ -151,11 +152,11 @@ def test_untrusted_device_cannot_change_the_default_task(world: World) -> None:
     (left,) = tasks.list_visible_tasks(here.refresh_view())
     assert left.id == older, "precondition: the task is hidden"
     for trusted, expected in (((here.replica,), newest), ((here.replica, there.replica), older)):
-        default = tasks.find_default_task(here.refresh_view(), trusted)
+        default = tasks.find_default_task(trusting(here.refresh_view(), trusted))
         assert default is not None
         assert default.id == expected
     here.append(Draft(body=TaskRemove(task=newest)), RACE)
-    default = tasks.find_default_task(here.refresh_view(), [here.replica])
+    default = tasks.find_default_task(trusting(here.refresh_view(), [here.replica]))
     assert default is not None
     assert default.id == older, "a local removal applies"
 

@@ -6,8 +6,8 @@ from tests.support.properties.question_simulation import OPERATOR, trust_each_ot
 
 from waggle.agents.runs.samples import build_sample
 from waggle.core.state.task_entries import TaskAdd
+from waggle.core.votes.choices import ResultChosen
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.workqueue.records.branch import ResultChosen
 
 
 def test_trusting_a_device_outdates_the_stored_digests(world: World) -> None:

@@ -9,8 +9,8 @@ from waggle.agents.runs.samples import build_sample
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.task_entries import TaskAdd, TaskEdit
 from waggle.core.state.tasks import find_task
+from waggle.core.votes.choices import ResultChosen
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.workqueue.records.branch import ResultChosen
 
 
 def _add_answered_question(space: LocalSpace, *depends: str) -> str:

@@ -70,14 +70,6 @@ def format_commit_identity(replica: str, at_seconds: int) -> bytes:
     return f"waggle {replica[:12]} <{replica}@waggle.invalid> {at_seconds} +0000".encode()
 
 
-def encode_commit(*, tree: str, parents: Sequence[str], author: bytes, text: str) -> bytes:
-    """Encode an unsigned commit object. All ids are hexadecimal."""
-    rows = [b"tree " + tree.encode()]
-    rows += [b"parent " + parent.encode() for parent in parents]
-    rows += [b"author " + author, b"committer " + author]
-    return b"\n".join(rows) + b"\n\n" + text.encode()
-
-
 def add_commit_signature(unsigned: bytes, signature: str) -> bytes:
     """Insert an armored signature into a raw commit as its `gpgsig` header."""
     header, _, text = unsigned.partition(b"\n\n")

@@ -12,11 +12,12 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.private_refs import delete_private_ref, format_private_ref, list_private_refs
 from waggle.base.secretscan.scanner import SecretFinding
 from waggle.base.utils.ids import require_unique_match
 from waggle.base.utils.parsing import decode_json
-from waggle.core.log.format.segment import CONTENT_DIR, encode_commit, format_commit_identity
+from waggle.core.log.format.segment import CONTENT_DIR, format_commit_identity
 from waggle.core.log.journal.journal import PendingLine
 
 if TYPE_CHECKING:

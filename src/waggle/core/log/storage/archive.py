@@ -18,6 +18,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from itertools import islice
 
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.locate import ARCHIVE_DIR, LOG_REF_PREFIX
 from waggle.base.git.repo import Repo
 from waggle.base.git.subprocess_git import (
@@ -26,7 +27,6 @@ from waggle.base.git.subprocess_git import (
     TooLargeError,
 )
 from waggle.base.utils.ids import is_replica_id
-from waggle.core.log.format.segment import encode_commit
 from waggle.core.log.storage.segments import (
     InvalidSegmentError,
     SegmentReader,

@@ -26,6 +26,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import DamagedError, WaggleError
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.locate import LOG_REF_PREFIX
 from waggle.base.git.private_refs import format_private_ref
 from waggle.base.git.repo import Repo
@@ -42,7 +43,6 @@ from waggle.core.log.format.segment import (
     ENTRIES_FILE,
     SegmentStatement,
     add_commit_signature,
-    encode_commit,
     format_commit_identity,
     format_segment_message,
 )

@@ -4,6 +4,8 @@ view             the tables, and the interface of the folds that fill them
 accepted_vector  how far each log is folded
 mentions         which ids the latest entries refer to
 digest_cache     the digests of chosen answers, as readers have last computed them
+registry         how the packages above the core add their folds and extensions
+snapshot         one state of the tables, with the reader's trust applied
 updater          bring the tables up to date
 trust            which logs are accepted and how far, according to the operator's decisions
 pools            invited workers: their certificates, revocations and restrictions

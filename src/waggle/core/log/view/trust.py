@@ -17,7 +17,7 @@ from msgspec import Meta, Struct
 
 from waggle.base.utils.clock import MILLIS_MAX, is_in_future
 from waggle.base.utils.grouping import group_pairs
-from waggle.base.utils.sqlite import cache_until_write, query_int
+from waggle.base.utils.sqlite import query_int
 from waggle.core.log.format import chain
 from waggle.core.log.format.chain import Head, Link
 from waggle.core.log.format.entry import Count, Id, ShortText, build_decoders
@@ -384,13 +384,8 @@ def get_trusted_replicas(db: sqlite3.Connection, own_replica: str) -> frozenset[
 
     This requires the operator's signed decision or invitation. A log that is accepted only by the
     trust-on-first-use policy still belongs to an untrusted device. A revoked pool's workers stay
-    trusted for the part of their logs that is accepted.
+    trusted for the part of their logs that is accepted. Readers ask their `ViewSnapshot` instead.
     """
-    return _get_trusted_by_decision(db).union((own_replica,))
-
-
-@cache_until_write  # one command asks for it many times
-def _get_trusted_by_decision(db: sqlite3.Connection) -> frozenset[str]:
     effective = _load_device_decisions(db).effective
     trusted = (
         replica for replica, decision in effective.items() if decision.limit == UNLIMITED_SEQ
@@ -398,7 +393,7 @@ def _get_trusted_by_decision(db: sqlite3.Connection) -> frozenset[str]:
     invited = pools.get_invited_replicas(db)
     if effective:
         invited = invited.difference(effective)
-    return invited.union(trusted)
+    return invited.union(trusted, [own_replica])
 
 
 def format_trust_command(replica: str) -> str:

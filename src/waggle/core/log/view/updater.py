@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import is_in_future
-from waggle.base.utils.sqlite import open_transaction
+from waggle.base.utils.sqlite import open_cache_transaction
 from waggle.core.log.format.chain import Head, Link
 from waggle.core.log.format.entry import Entry, map_references_to_original_ids
 from waggle.core.log.storage.reader import HistoryChangedError, LogEnds, LogReader, get_head_after
@@ -233,7 +233,7 @@ class ViewUpdater:
     @contextmanager
     def write_cache_tables(self) -> Iterator[None]:
         """Run the block in a transaction that changes nothing which an update has to look at."""
-        with open_transaction(self.view.db, self.view.path):
+        with open_cache_transaction(self.view.db, self.view.path):
             before = self.view.get_data_version()
             yield
             after = self.view.get_data_version()

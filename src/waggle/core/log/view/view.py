@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from functools import cached_property
 from hashlib import blake2b
 from importlib import import_module
-from typing import Protocol
+from typing import Any, Protocol
 
 import msgspec
 
@@ -40,10 +40,11 @@ FOLD_CACHE_KIB = 64 * 1024
 """The page cache once an update has FOLD_CACHE_ENTRIES_MIN entries, which touch random pages."""
 FOLD_CACHE_ENTRIES_MIN = 500
 CHECKPOINT_PAGES = 16_384
-_VERSION = 9
+_VERSION = 10
 _SCHEMA = """
 CREATE TABLE meta(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE name(n INTEGER PRIMARY KEY, text TEXT NOT NULL UNIQUE);
+CREATE TABLE used_fold(name TEXT PRIMARY KEY) WITHOUT ROWID;
 CREATE TABLE moved(id TEXT PRIMARY KEY, was TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE skipped(replica TEXT, seq INTEGER, kind TEXT, reason TEXT, PRIMARY KEY(replica, seq))
   WITHOUT ROWID;
@@ -122,7 +123,7 @@ class Fold(Protocol):
 
     @property
     def kinds(self) -> tuple[type[Body], ...]:
-        """The entry kinds that it folds."""
+        """The entry kinds that it folds. It also gets those of other folds that extend them."""
 
     @property
     def schema(self) -> str:
@@ -136,27 +137,39 @@ class Fold(Protocol):
         """Fold a batch of entries of this fold's kinds, in any order."""
 
 
+def import_attribute(import_path: str) -> Any:  # noqa: ANN401 - the registry knows the type
+    """Return what `import_path` names. It is `module:attribute`, relative to the waggle package."""
+    module, _, attribute = import_path.partition(":")
+    return getattr(import_module(f"waggle.{module}"), attribute)
+
+
 class LazyFold:
-    """A fold that is imported only when it is needed."""
+    """A fold that is imported only when one of its entries arrives."""
 
     def __init__(
-        self, name: str, version: int, schema_hash: str, kind_prefixes: str, import_path: str
+        self,
+        name: str,
+        version: int,
+        schema_hash: str,
+        kind_names: str,
+        import_path: str,
+        read_schema: Callable[[str], str],
     ) -> None:
         """Describe a fold without importing it.
 
-        `kind_prefixes` lists the first components of its kinds, separated by spaces. `import_path`
-        is `module:attribute`, relative to the waggle package.
+        `kind_names` lists the kinds that it folds, separated by spaces. `read_schema` returns a
+        copy of the schema of the fold with a given name.
         """
         self.name = name
         self.version = version
         self.schema_hash = schema_hash
-        self.kind_prefixes = frozenset(kind_prefixes.split())
-        self._import_path = import_path
+        self.kind_names = frozenset(kind_names.split())
+        self.import_path = import_path
+        self._read_schema = read_schema
 
     @cached_property
     def loaded_fold(self) -> Fold:
-        module, _, attribute = self._import_path.partition(":")
-        fold: Fold = getattr(import_module(f"waggle.{module}"), attribute)
+        fold: Fold = import_attribute(self.import_path)
         return fold
 
     @property
@@ -165,7 +178,7 @@ class LazyFold:
 
     @property
     def schema(self) -> str:
-        return self.loaded_fold.schema
+        return self._read_schema(self.name)
 
     @property
     def digest_queries_by_table(self) -> Mapping[str, str]:
@@ -184,13 +197,13 @@ def hash_fold_schema(fold: Fold) -> str:
 
 def _may_handle_kind(fold: Fold, kind: str) -> bool:
     """Return whether `fold` might handle `kind`, without importing it."""
-    return not isinstance(fold, LazyFold) or kind.partition(".")[0] in fold.kind_prefixes
+    return not isinstance(fold, LazyFold) or kind in fold.kind_names
 
 
 class Decoders:
     """The decoders for all entry kinds, by name."""
 
-    def __init__(self, folds: Sequence[Fold]) -> None:
+    def __init__(self, folds: Iterable[Fold]) -> None:
         self._unloaded_folds = list(folds)
         self._decoders = build_decoders((*trust.DECISION_KINDS, *POOL_KINDS))
 
@@ -215,7 +228,7 @@ class View:
         self,
         store_dir: str,
         space: str,
-        folds: Sequence[Fold],
+        folds: Iterable[Fold],
         operators: frozenset[str],
         policy: TrustPolicy = TRUST_ON_FIRST_USE,
         *,
@@ -225,7 +238,7 @@ class View:
         self.path = get_view_path(store_dir, space)
         self.folds = tuple(folds)
         self.policy = policy
-        names = [[fold.name, fold.version, hash_fold_schema(fold)] for fold in folds]
+        names = [[fold.name, fold.version, hash_fold_schema(fold)] for fold in self.folds]
         self.version = json.dumps([_VERSION, names, sorted(operators), policy.version])
         self.db = DisposableDatabase(
             self.path,
@@ -392,9 +405,13 @@ class View:
         for fold in self.folds:
             if not any(_may_handle_kind(fold, kind.KIND) for kind in by_kind):
                 continue
-            batch = [entry for kind in fold.kinds for entry in by_kind.get(kind, ())]
+            batch = []
+            for kind, entries_of_kind in by_kind.items():
+                if issubclass(kind, fold.kinds):
+                    batch += entries_of_kind
             if batch:
                 fold.apply(self.tables, batch)
+                self.db.execute("INSERT OR IGNORE INTO used_fold VALUES(?)", (fold.name,))
         mentions.record_mentions(self.db, entries)
 
     def compute_digest(self) -> str:
@@ -469,6 +486,11 @@ def build_upsert_sql(table: str, key: str, values: str, order_columns: str = "at
         f"INSERT INTO {table}({', '.join(columns)}) VALUES({placeholders}) ON CONFLICT({key}) DO "
         f"UPDATE SET {assignments} WHERE ({excluded_order}) > ({order_columns})"
     )
+
+
+def list_used_folds(db: sqlite3.Connection) -> frozenset[str]:
+    """Return the names of the folds that have had any entry."""
+    return frozenset(name for (name,) in db.execute("SELECT name FROM used_fold"))
 
 
 def get_folded_seq_and_faulty_count(db: sqlite3.Connection, replica: str) -> tuple[int, int]:

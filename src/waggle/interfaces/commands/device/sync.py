@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from functools import partial
@@ -21,11 +22,14 @@ from waggle.core.log.journal.unpushed import (
     summarize_withheld,
 )
 from waggle.core.log.space import LocalSpace
+from waggle.core.sync.auto_archive import archive_when_due
 from waggle.core.sync.first_push import FirstPush, announce_first_push, describe_first_push
 from waggle.core.sync.git_sync import Exchanged, GitSync, Report
 from waggle.core.sync.reachability import drop_unreachable_remotes
 from waggle.core.sync.send_check import get_hidden_replicas
+from waggle.core.sync.upkeep import FinishedSync, LargeContent, run_upkeep, upload_content
 from waggle.core.sync.withheld_commits import publish_withheld_commits
+from waggle.core.votes.candidates import has_worker_candidates
 from waggle.core.votes.question_records import has_counted_choices
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.skip_refused import (
@@ -35,12 +39,6 @@ from waggle.interfaces.commands.device.skip_refused import (
 )
 from waggle.interfaces.commands.operation import Tool, arg, operation, opt
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
-from waggle.isolation.worktree.lfs_upload import LargeContent, upload_candidate_content
-from waggle.workqueue.workers.auto_archive import archive_when_due
-from waggle.workqueue.workers.sync_upkeep import (
-    refresh_integration_branch,
-    update_leftover_checkpoint_refs,
-)
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -143,12 +141,7 @@ def sync(
     skipped = skip_refused_content(context, reachable, reports, timeout) if skip_refused else None
     if skipped is not None:
         results = _sync_all_spaces(context, reachable, timeout, unpushed=unpushed)
-    refresh_integration_branch(
-        context.space,
-        context.environ,
-        partial(_refresh_snapshot, context),
-        partial(context.emit, "warning"),
-    )
+    _refresh_queue_if_used(context)
     sync_shared_files(context, wait_until_stable=True)
     return Synced(spaces=results, skipped=skipped)
 
@@ -176,6 +169,18 @@ def _sync_all_spaces(
         results.append(synced)
         reachable = drop_unreachable_remotes(reachable, synced.report, send=send)
     return results
+
+
+def _refresh_queue_if_used(context: Context) -> None:
+    """Rebuild `waggle/next` with the new entries, if any device has run the queue."""
+    space = context.space
+    has_settings = os.path.exists(os.path.join(space.store_dir, "work.json"))
+    if not (has_settings or has_worker_candidates(space.refresh_view())):
+        return
+    from waggle.workqueue.workers.sync_upkeep import refresh_integration_branch
+
+    refresh = partial(_refresh_snapshot, context)
+    refresh_integration_branch(space, context.environ, refresh, partial(context.emit, "warning"))
 
 
 def _refresh_snapshot(context: Context) -> Snapshot:
@@ -219,7 +224,7 @@ def _sync_space(
         context.emit("remote", f"{space.name}: {exchanged.remote}: {summary}")
 
     # The content must arrive before others see its pointers.
-    unsent_content = upload_candidate_content(space, remotes, timeout_s)
+    unsent_content = upload_content(space, remotes, timeout_s)
     sent = SpaceSynced(
         report=(exchange.send if send else exchange.sync)(remotes, report_exchange),
         admitted={},
@@ -236,18 +241,20 @@ def _sync_space(
     for message in archive_when_due(space, transport, remotes, sent.report):
         context.emit("remote", f"{space.name}: {message}")
     admitted, held_back = space.count_accepted_and_unaccepted()
-    duplicates = []
-    conflicts = {}
-    if len(admitted) > 1:
-        from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
-
-        duplicates = remove_duplicate_tasks(space, context.agent)
-        if any(exchanged.received for exchanged in sent.report.remotes):
-            conflicts = _list_answer_conflicts(space)
-    for warning in update_leftover_checkpoint_refs(space, transport, sent.report):
+    upkeep = run_upkeep(
+        FinishedSync(space=space, transport=transport, report=sent.report, by=context.agent)
+    )
+    for warning in upkeep.warnings:
         context.emit("warning", warning)
+    conflicts = {}
+    if len(admitted) > 1 and any(exchanged.received for exchanged in sent.report.remotes):
+        conflicts = _list_answer_conflicts(space)
     return msgspec.structs.replace(
-        sent, admitted=admitted, held_back=held_back, doubles=duplicates, conflicts=conflicts
+        sent,
+        admitted=admitted,
+        held_back=held_back,
+        doubles=upkeep.removed_duplicates,
+        conflicts=conflicts,
     )
 
 
@@ -255,7 +262,7 @@ def _list_answer_conflicts(space: LocalSpace) -> dict[str, str]:
     """Return how devices have answered the same question differently, by task."""
     if not has_counted_choices(space.refresh_view()):
         return {}
-    from waggle.agents.runs.steps import find_counting_conflicts  # slow to load
+    from waggle.core.winners.steps import find_counting_conflicts  # slow to load
 
     return find_counting_conflicts(space)
 

@@ -49,6 +49,7 @@ from waggle.workqueue.integration.task_targets import (
     count_tasks_of_other_targets,
     format_onto_option,
 )
+from waggle.workqueue.scheduling.queue_findings import load_finding
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.status_cache import select_races_outside_queue
 
@@ -244,8 +245,7 @@ def _build_task_status_model(
         waits_for=scheduled.waits_for,
         forge=links.get(task),
         briefing=leaderboard.load_briefing(space, scheduled.candidate),
-        finding=queue.findings.get(task)
-        or leaderboard.load_finding(space, task, scheduled.candidate)
+        finding=queue.findings.get(task) or load_finding(space, task, scheduled.candidate)
         if candidate or scheduled.state == "failed"
         else RankingFinding(),
     )

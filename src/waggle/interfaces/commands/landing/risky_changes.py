@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import shorten_id, shorten_prose
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.briefings import read_highest_risks
 from waggle.core.votes.candidates import list_tasks_of
@@ -25,13 +24,13 @@ class RiskyChange(Model, frozen=True, kw_only=True):
 
 def list_risky_changes(space: LocalSpace, candidates: Sequence[str]) -> tuple[RiskyChange, ...]:
     """Return those of `candidates` whose risk a reviewer graded as high."""
-    db = space.refresh_view()
-    risks = read_highest_risks(db, candidates, get_trusted_replicas(db, space.replica))
+    view = space.read_snapshot()
+    risks = read_highest_risks(view, candidates)
     changes = []
     for candidate in candidates:
         if risks.get(candidate) == "high":
-            (task,) = list_tasks_of(db, [candidate])
-            title = find_task(db, task).body.title
+            (task,) = list_tasks_of(view.db, [candidate])
+            title = find_task(view.db, task).body.title
             changes.append(RiskyChange(result=candidate, task=task, title=title))
     return tuple(changes)
 

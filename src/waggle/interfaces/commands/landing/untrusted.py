@@ -6,8 +6,6 @@ from collections.abc import Iterator, Mapping
 
 from waggle.base.utils.text import format_count
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.accepted_vector import get_accepted_seqs
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.votes.candidates import count_untrusted_worker_candidates
 
 DEVICES_MAX = 3
@@ -16,9 +14,9 @@ DEVICES_MAX = 3
 
 def count_untrusted_candidates(space: LocalSpace) -> dict[str, int]:
     """Count, by device, the passing candidates that are ignored because it is not trusted."""
-    db = space.refresh_view()
-    untrusted = get_accepted_seqs(db).keys() - get_trusted_replicas(db, space.replica)
-    return count_untrusted_worker_candidates(db, untrusted) if untrusted else {}
+    view = space.read_snapshot()
+    untrusted = frozenset(view.list_untrusted())
+    return count_untrusted_worker_candidates(view.db, untrusted) if untrusted else {}
 
 
 def format_untrusted_candidates(counts: Mapping[str, int]) -> Iterator[str]:

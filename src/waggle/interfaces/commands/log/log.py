@@ -185,7 +185,8 @@ def verify(context: Context) -> Verified:
     Checks signatures, hashes, order and content, starting at each log's first entry.
     """
     context.space.discover_logs()
-    report = verify_logs(context.space)
+    with context.space.snapshots.suspend():  # it can take minutes
+        report = verify_logs(context.space)
     resolved: tuple[str, ...] = ()
     if report.forks and report.whole:  # A damaged log cannot be folded to find out.
         resolved = tuple(

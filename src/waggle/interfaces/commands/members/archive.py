@@ -9,12 +9,12 @@ from waggle.base.errors import EXIT_PARTIAL
 from waggle.base.git.transport import Transport
 from waggle.base.utils.model import Model
 from waggle.core.sync.archiving import RemoteArchived
-from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.operation import arg, operation
-from waggle.workqueue.workers.auto_archive import (
+from waggle.core.sync.auto_archive import (
     describe_archiving,
     sync_and_archive,
 )
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import arg, operation
 
 _TIMEOUT_S = 120.0
 

@@ -9,7 +9,6 @@ from waggle.agents.races.running import list_running_agents
 from waggle.agents.records.steering import AgentMessage, AgentStop
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import shorten_id
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 
@@ -46,7 +45,7 @@ def append_and_send(context: Context, body: AgentMessage | AgentStop) -> tuple[s
     space = context.space
     written, _ = context.append(body)
     space.commit_journal()
-    is_alone = len(get_trusted_replicas(space.refresh_view(), space.replica)) == 1
+    is_alone = not space.read_snapshot().has_peers
     is_sent = is_alone or build_background_sync(context).send_own_log(SEND_TIMEOUT_S)
     running = list_running_agents(space, body.task)
     if all(item.is_local for item in running if body.to in {None, item.agent}):

@@ -43,6 +43,7 @@ from waggle.workqueue.decisions.rulings import (
     find_other_landed_candidate,
     sign_ruling,
 )
+from waggle.workqueue.scheduling.queue_findings import require_current_text
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -132,7 +133,8 @@ def choose(
     resolved_task = context.resolve_task(resolved_task.id)
     outcome = leaderboard.rank_candidates(context.space, resolved_task.id, rule)
     if final:
-        _record_final_ruling(context, resolved_task, outcome.winner)
+        with context.space.snapshots.suspend():  # it waits for the ledger
+            _record_final_ruling(context, resolved_task, outcome.winner)
         outcome = leaderboard.rank_candidates(context.space, resolved_task.id)
     choice = build_ranking_model(context, resolved_task, outcome, what_if=rule is not None, top=top)
     if not resolved_task.visible and task is None:
@@ -222,7 +224,7 @@ def record_ruling(
     context: Context, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
 ) -> Ruled:
     """Sign and append a ruling for `candidate`, or for none if it is None."""
-    leaderboard.require_current_text(context.space, task, candidate or "", "no ruling was made")
+    require_current_text(context.space, task, candidate or "", "no ruling was made")
     if candidate:
         require_well_formed(context.space, candidate, "No ruling was made.")
     written, body = context.append(sign_ruling(context.space, key, task, candidate, reason))

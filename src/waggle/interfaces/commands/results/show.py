@@ -21,7 +21,6 @@ from waggle.base.utils.text import (
 )
 from waggle.core.events import format_run_status
 from waggle.core.log.format.entry import format_writer
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import Task
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.winners import leaderboard
@@ -50,6 +49,7 @@ from waggle.interfaces.commands.verdict_text import format_finding
 from waggle.isolation.worktree.diff import SensitiveFile
 from waggle.workqueue.decisions.review_diffs import ReviewDiff, list_review_diffs
 from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.queue_findings import load_finding
 
 MAX_CANDIDATES_SCANNED = 20
 """How many candidates are scanned for sensitive files. Each scan runs git."""
@@ -312,7 +312,7 @@ def _build_task_details(
         if in_review and queue_task and queue_task.state == "review"
         else "",
         forge=None if blind else read_forge_links(context.space).get(task.id),
-        finding=RankingFinding() if blind else leaderboard.load_finding(context.space, task.id),
+        finding=RankingFinding() if blind else load_finding(context.space, task.id),
         answers=task_answers,
         texts={} if task_answers else read_texts(context.space, selected),
     )
@@ -337,11 +337,11 @@ def _list_review_comments(
 
 
 def _find_answers_by_run(context: Context, task: str) -> dict[Run, str | None]:
-    db = context.space.refresh_view()
+    view = context.space.read_snapshot()
     return {
         run: question.answer
-        for question in list_questions(db, get_trusted_replicas(db, context.space.replica), task)
-        for run in list_runs(db, task, question.replica)
+        for question in list_questions(view, task)
+        for run in list_runs(view.db, task, question.replica)
         if run.slot == question.slot
     }
 

@@ -49,4 +49,5 @@ def scan_shared_files(
         sharer.sync_files(context.runtime.now_ms() / 1000)
         if not (wait_until_stable and sharer.is_unsettled):
             return
-        time.sleep(_POLL_INTERVAL_S)
+        with context.space.snapshots.suspend():
+            time.sleep(_POLL_INTERVAL_S)

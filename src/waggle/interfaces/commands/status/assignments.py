@@ -35,7 +35,7 @@ def list_assignments(space: LocalSpace) -> tuple[Assignment, ...]:
         for task, cached in status_cache.load_tasks(space.store_dir).items()
         if cached.notice or cached.state in _STATES_THAT_NEED_A_PERSON
     }
-    effect_reports = list_current_reports(space.refresh_view(), space.replica)
+    effect_reports = list_current_reports(space.read_snapshot())
     reported_elsewhere.update(report.body.task for report in effect_reports)
     return tuple(
         Assignment(

@@ -10,9 +10,7 @@ from waggle.agents.records.runs import LatestCheckpoint, list_latest_checkpoints
 from waggle.core.state import claims, task_lists
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes import candidates, rulings, votes
-
-RECENT_CANDIDATES = 200
-"""How many of the most recently received candidates are considered."""
+from waggle.core.votes.candidates import RECENT_CANDIDATES
 
 
 class OpenCandidate(Struct, frozen=True):

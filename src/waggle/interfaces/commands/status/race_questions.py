@@ -12,10 +12,9 @@ from waggle.interfaces.commands.worker.summary import WaitingTask
 
 def list_tasks_awaiting_answer(context: Context) -> list[WaitingTask]:
     """Return the open tasks whose local race waits for an answer; `why` is the question."""
-    db = context.space.refresh_view()
-    unanswered = [
-        entry for entry in list_questions(db, [context.space.replica]) if entry.answer is None
-    ]
+    view = context.space.read_snapshot()
+    db = view.db
+    unanswered = [entry for entry in list_questions(view.own) if entry.answer is None]
     raced = filter_race_questions(context.space, unanswered)
     texts = group_pairs((question.task, question.text) for question in raced)
     return [

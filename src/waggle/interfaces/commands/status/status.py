@@ -42,7 +42,7 @@ from waggle.core.sync.replication_status import (
     load_remote_statuses,
 )
 from waggle.core.votes.briefing_text import sort_riskiest_first
-from waggle.core.votes.candidates import exist_for_task, get_origin
+from waggle.core.votes.candidates import RECENT_CANDIDATES, exist_for_task, get_origin
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.answer_status import list_latest_answers
@@ -88,7 +88,6 @@ from waggle.interfaces.commands.status.assignments import (
     list_assignments,
 )
 from waggle.interfaces.commands.status.overview import (
-    RECENT_CANDIDATES,
     count_open_candidates_and_tasks,
     count_race_tasks,
     list_unvoted_candidates,
@@ -108,6 +107,7 @@ from waggle.interfaces.commands.worker.summary import (
 )
 from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice, load_host_notices
+from waggle.workqueue.scheduling.queue_findings import load_finding
 
 LINES = 24
 ITEMS_PER_SCREEN = 9
@@ -397,7 +397,7 @@ def status(context: Context) -> StatusShape:
 def _list_races_with_findings(context: Context) -> tuple[WaitingTask, ...]:
     races = []
     for task, title in list_open_races(context.space, frozenset()).items():
-        finding = leaderboard.load_finding(context.space, task)
+        finding = load_finding(context.space, task)
         if finding.line:
             briefing = leaderboard.load_briefing(
                 context.space, next(iter(finding.candidates), None)

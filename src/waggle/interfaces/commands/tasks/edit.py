@@ -291,8 +291,8 @@ def _append_text_edit(
     context: Context, body: TaskEdit, settings: Sequence[Body], prompt: str, *, keep: bool
 ) -> TaskWritten:
     """Append an edit whose full prompt is `prompt`, and report what a new text leads to."""
-    from waggle.agents.runs import task_text
     from waggle.core.state import prompts
+    from waggle.core.winners.chosen_answers import hash_task_text
     from waggle.interfaces.commands.tasks import text_edits
     from waggle.workqueue.text_changes import keep_results
 
@@ -300,7 +300,7 @@ def _append_text_edit(
     if body.title or body.prompt is not None:
         new_prompt = task.body.prompt if body.prompt is None else prompt
         require_task_text(body.title or task.body.title, new_prompt)
-    before = task_text.hash_task_text(space, task)
+    before = hash_task_text(space, task)
     if context.earlier_write_with_same_key and (body.title or body.prompt or body.note):
         before = ""  # the first call has changed the text already
     body = keep_results(space, task, body, prompt) if keep else body
@@ -315,7 +315,7 @@ def _append_text_edit(
         text_edits.refresh_task_states(context, task.id)
         effect = "its runs and candidates count for this text"
     else:
-        changed = [] if before == task_text.hash_task_text(space, task) else [task]
+        changed = [] if before == hash_task_text(space, task) else [task]
         effect = "".join(text_edits.explain_text_changes(context, changed))
     row = output.build_task_row(context, context.resolve_task(task.id))
     return replace(outcome, task=row, effect=effect)

@@ -10,7 +10,6 @@ import msgspec
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
 from waggle.core.log.format.entry import format_writer
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state import claims, cycles, task_lists, tasks
 from waggle.core.state.duplicate_titles import Similar, find_similar_tasks
 from waggle.core.state.fields import get_task_state_candidate
@@ -333,8 +332,8 @@ def _find_best_candidate(
         return None
     from waggle.core.votes import ballot, outcome, rules  # imported lazily: slow, unused by lists
 
-    db, replica = context.space.refresh_view(), context.space.replica
-    task_ballot = ballot.read_ballot(db, task, get_trusted_replicas(db, replica), replica)
+    view = context.space.read_snapshot()
+    task_ballot = ballot.read_ballot(view, task)
     ranks = outcome.rank_candidates(
         task_ballot, outcome.parse_rule_expression(rules.DEFAULT_RULE)
     ).places

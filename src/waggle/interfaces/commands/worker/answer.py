@@ -191,7 +191,7 @@ def _list_runs(context: Context, task: Task, slots: Sequence[int]) -> list[Run]:
 
 def _build_resumed_run_model(context: Context, run: Run) -> ResumedRun:
     space = context.space
-    question = find_question(space.refresh_view(), run.task, space.replica, run.slot)
+    question = find_question(space.read_snapshot(), run.task, space.replica, run.slot)
     candidate = (
         leaderboard.load_ballot(space, run.task).get_candidate(run.candidate)
         if run.candidate

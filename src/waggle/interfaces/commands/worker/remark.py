@@ -214,8 +214,9 @@ def _revise_best_candidate(
     sent: str | None = None,
 ) -> RevisionResult:
     """Revise the candidate of `agent` in a finished race, or else its first-ranked one."""
-    db, replica = context.space.refresh_view(), context.space.replica
-    named = find_candidate_by_agent(db, task.id, agent, replica) if agent else None
+    named = (
+        find_candidate_by_agent(context.space.read_snapshot(), task.id, agent) if agent else None
+    )
     candidate_id = named or find_leading_candidate(context.space, task).id
     return _revise_candidate(context, candidate_id, text, at, None if named else agent, sent)
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 import msgspec
@@ -25,7 +25,7 @@ from waggle.base.utils.text import (
 )
 from waggle.core.log.format.entry import DEVICE_CHARS, format_writer
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import claims
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes.briefing_text import sort_riskiest_first
@@ -52,6 +52,7 @@ from waggle.interfaces.commands.worker.unreviewed import (
 )
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.queue_findings import load_finding
 from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 
 DAY_MS = 24 * 3600 * 1000
@@ -154,8 +155,9 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
     cached = _load_primary_status(context.space)
     if cached is None or not cached.tasks:
         return None
-    db, now_ms = context.space.refresh_view(), context.runtime.now_ms()
-    claimed = claims.group_active_claims_by_task(db, now_ms)
+    view = context.space.read_snapshot()
+    now_ms = context.runtime.now_ms()
+    claimed = claims.group_active_claims_by_task(view.db, now_ms)
     # A worker that was stopped has released its tasks since it cached their states.
     states = {
         task_id: "ready" if item.state == "running" and task_id not in claimed else item.state
@@ -168,14 +170,14 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         for task_id, item in cached.tasks.items()
         if item.state != "done" or item.result in to_land
     }
-    titles = {item.id: item.body.title for item in list_tasks_by_id(db, shown)}
+    titles = {item.id: item.body.title for item in list_tasks_by_id(view.db, shown)}
     candidates = [task.result for task in shown.values() if task.result]
-    verdicts = read_verdicts(db, candidates, get_trusted_replicas(db, context.space.replica))
+    verdicts = read_verdicts(view, candidates)
     tasks = _build_waiting_task_models(context.space, cached, shown, titles, verdicts)
     by_candidate = {task.result: task for task in tasks}
     results = [by_candidate[candidate] for candidate in cached.results if candidate in by_candidate]
     races = status_cache.select_races_outside_queue(
-        runs.list_race_tasks(db), states, {task.task for task in results}
+        runs.list_race_tasks(view.db), states, {task.task for task in results}
     )
 
     ready = [task for task, state in states.items() if state == "ready"]
@@ -197,14 +199,14 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
             for task, item in shown.items()
             if item.progress
         ],
-        unjudged=tuple(sorted(runs.filter_unjudged_tasks(db, ready))),
+        unjudged=tuple(sorted(runs.filter_unjudged_tasks(view.db, ready))),
         counts=dict(Counter(states.values())),
         race_counts=dict(Counter(states[task] for task in races)),
         failed=select_by_state("failed"),
         for_you=select_by_state("review"),
-        resting=_list_paused_agents(context, db, now_ms),
+        resting=_list_paused_agents(context, view.db, now_ms),
         unreviewed=list_unreviewed_changes(context.space, cached.results, now_ms - DAY_MS),
-        cost_microusd=_sum_recent_costs(db, now_ms),
+        cost_microusd=_sum_recent_costs(view.db, now_ms),
         results=results,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
         already_failing=cached.already_failing,
@@ -265,7 +267,7 @@ def _build_waiting_task_models(
             verdict=verdicts.get(cached_task.result or ""),
             waits_for=cached_task.waits_for,
             briefing=leaderboard.load_briefing(space, cached_task.result),
-            finding=leaderboard.load_finding(space, task, cached_task.result)
+            finding=load_finding(space, task, cached_task.result)
             if cached_task.result or cached_task.state == "failed"
             else RankingFinding(),
         )
@@ -281,40 +283,40 @@ def _list_paused_agents(
 
     An agent with no known end time is listed for a day, or until it has run again.
     """
-    trusted = get_trusted_replicas(db, context.space.replica)
-    paused = _list_paused_reviewers(context.space, trusted, now_ms)
+    view = context.space.read_snapshot()
+    paused = _list_paused_reviewers(view, now_ms)
     if runs.has_paused_run(db):
-        paused |= _list_paused_authors(context, db, trusted, now_ms)
+        paused |= _list_paused_authors(context, view, now_ms)
     return list(paused.values())
 
 
-def _list_paused_reviewers(
-    space: LocalSpace, trusted: Collection[str], now_ms: int
-) -> dict[str, ClientBackoff]:
+def _list_paused_reviewers(view: ViewSnapshot, now_ms: int) -> dict[str, ClientBackoff]:
     """Return the agents that have answered a query with the time at which their limit ends."""
     from waggle.agents.records import query_costs
 
-    db, paused = space.refresh_view(), {}
-    for outage in query_costs.list_outages(db, now_ms):
-        is_current = outage.until_ms > now_ms and not query_costs.has_answered_since(db, outage)
-        if outage.replica in trusted and is_current:
+    paused = {}
+    for outage in query_costs.list_outages(view.db, now_ms):
+        is_current = outage.until_ms > now_ms and not query_costs.has_answered_since(
+            view.db, outage
+        )
+        if view.trusts(outage.replica) and is_current:
             # These are slow to import, and an outage is rare.
             from waggle.agents.command_lines import resolve_logged_spec
             from waggle.isolation.clients.output.client_errors import describe_outage
 
             agent = resolve_logged_spec(outage.command).name
-            name = format_writer(f"{outage.replica}/{agent}", space.replica)
+            name = format_writer(f"{outage.replica}/{agent}", view.replica)
             until = format_local_time(outage.until_ms)
             paused[name] = ClientBackoff(name=name, why=describe_outage(outage.kind), until=until)
     return paused
 
 
 def _list_paused_authors(
-    context: Context, db: sqlite3.Connection, trusted: Collection[str], now_ms: int
+    context: Context, view: ViewSnapshot, now_ms: int
 ) -> dict[str, ClientBackoff]:
     paused: dict[str, ClientBackoff] = {}
-    for run in sorted(runs.list_worker_runs(db), key=lambda run: run.ended_at):
-        if run.replica not in trusted or run.status in {None, "stopped"}:
+    for run in sorted(runs.list_trusted_worker_runs(view), key=lambda run: run.ended_at):
+        if run.status in {None, "stopped"}:
             continue
         name = format_writer(f"{run.replica}/{run.name.partition('.')[0]}", context.space.replica)
         if run.status != "paused":

@@ -8,7 +8,6 @@ from waggle.base.utils.clock import make_timestamp
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_truncated_list, shorten_prose
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.briefings import read_briefings
 from waggle.core.votes.candidates import list_tasks_of
@@ -32,23 +31,22 @@ def list_unreviewed_changes(
     space: LocalSpace, to_land: Sequence[str], since_ms: int
 ) -> tuple[UnreviewedChange, ...]:
     """Return the candidates without a review that are `to_land`, or landed after `since_ms`."""
-    db = space.refresh_view()
-    trusted = get_trusted_replicas(db, space.replica)
-    landed = list_candidates_landed_since(db, trusted, make_timestamp(max(0, since_ms)))
+    view = space.read_snapshot()
+    landed = list_candidates_landed_since(view, make_timestamp(max(0, since_ms)))
     candidates = list(dict.fromkeys([*to_land, *landed]))
-    briefings = read_briefings(db, candidates, trusted)
-    verdicts = read_verdicts(db, candidates, trusted)
+    briefings = read_briefings(view, candidates)
+    verdicts = read_verdicts(view, candidates)
     changes = []
     for candidate in candidates:
         # Early versions recorded a reviewer's approval only in the verdict.
         approver = verdicts[candidate].approved_by if candidate in verdicts else ""
         if briefings[candidate].review or approver not in {"", OPENED_BY_TASK}:
             continue
-        for task in list_tasks_of(db, [candidate]):
+        for task in list_tasks_of(view.db, [candidate]):
             change = UnreviewedChange(
                 result=candidate,
                 task=task,
-                title=find_task(db, task).body.title,
+                title=find_task(view.db, task).body.title,
                 landed=candidate not in to_land,
             )
             changes.append(change)

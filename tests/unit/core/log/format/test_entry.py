@@ -23,9 +23,9 @@ from waggle.core.log.format.entry import (
 )
 from waggle.core.log.format.line import encode_body, prepend_timestamp
 from waggle.core.votes.votes import Vote
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
-DECODERS = build_decoders(kind for fold in FOLDS for kind in fold.kinds)
+DECODERS = build_decoders(kind for fold in REGISTRY for kind in fold.kinds)
 OLD, NEW, OTHER = "aa" * 32, "bb" * 32, "cc" * 32
 
 

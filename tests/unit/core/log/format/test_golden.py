@@ -13,6 +13,7 @@ import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.utils.clock import make_timestamp
 from waggle.base.utils.ids import compute_genesis_hash, derive_replica_id
 from waggle.core.log.format.chain import Refusal, make_initial_head, parse_lines_until_invalid
@@ -22,7 +23,6 @@ from waggle.core.log.format.segment import (
     ENTRIES_FILE,
     SegmentStatement,
     add_commit_signature,
-    encode_commit,
     format_commit_identity,
     format_segment_message,
     parse_segment_message,
@@ -34,7 +34,7 @@ from waggle.core.state.tasks import TaskAdd
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.checks import Check
 from waggle.core.votes.votes import Vote
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 GOLDEN = Path(__file__).parent / "golden"
 KEY = Ed25519PrivateKey.from_private_bytes(bytes(range(32)))
@@ -145,7 +145,7 @@ def test_version_1_data_can_be_read() -> None:
     )
     assert not isinstance(links, Refusal)
     assert [link.id for link in links] == (GOLDEN / "ids").read_text().split()[1:]
-    decoders = build_decoders(kind for fold in FOLDS for kind in fold.kinds)
+    decoders = build_decoders(kind for fold in REGISTRY for kind in fold.kinds)
     for (at, by, value, key, was), link in zip(WRITTEN, links, strict=False):
         envelope = link.envelope
         assert (envelope.at, envelope.by, envelope.key, envelope.was) == (at, by, key, was)

@@ -7,13 +7,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from waggle.base.git.commit_objects import encode_commit
 from waggle.base.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
 from waggle.core.log.format.chain import Refusal, make_initial_head, parse_lines_until_invalid
 from waggle.core.log.format.line import encode_body, prepend_timestamp
 from waggle.core.log.format.segment import (
     SegmentStatement,
     add_commit_signature,
-    encode_commit,
     format_commit_identity,
     format_segment_message,
     parse_segment_message,

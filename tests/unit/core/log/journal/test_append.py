@@ -147,13 +147,13 @@ def test_init_is_idempotent(world: World) -> None:
 
 WRITER_SCRIPT = """
 import os, sys
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.core.state.tasks import TaskAdd
 from waggle.interfaces.system import create_runtime
 from waggle.core.log.format.entry import Agent
 from waggle.base.git.locate import find_repository
 from waggle.core.log.space import Draft, LocalSpace
-with LocalSpace(find_repository(sys.argv[1], {}), "main", FOLDS, create_runtime()) as space:
+with LocalSpace(find_repository(sys.argv[1], {}), "main", REGISTRY, create_runtime()) as space:
     for n in range(40):
         space.append(Draft(body=TaskAdd(title=f"{sys.argv[2]} {n}")), Agent(name=sys.argv[2]))
         if n % 8 == int(sys.argv[2]):
@@ -178,9 +178,9 @@ def test_concurrent_processes_write_one_log_and_one_view(world: World) -> None:
     for writer in writers:
         _, stderr = writer.communicate(timeout=60)
         assert writer.returncode == 0, stderr.decode()
-    from waggle.interfaces.registry import FOLDS
+    from waggle.interfaces.registry import REGISTRY
 
-    with LocalSpace(find_repository(path, {}), "main", FOLDS, create_runtime()) as space:
+    with LocalSpace(find_repository(path, {}), "main", REGISTRY, create_runtime()) as space:
         version, admitted, digest = space.compute_digest()
         assert [head.seq for head in admitted.values()] == [120]
         assert len(list_visible_tasks(space.refresh_view())) == 120

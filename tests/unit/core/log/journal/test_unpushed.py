@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from unittest import mock
 
+from waggle.base.git.commit_objects import NEUTRAL_AUTHOR
 from waggle.base.git.subprocess_git import EMPTY_TREE
 from waggle.core.log.journal.unpushed import list_withheld_commits, withhold_commits
 from waggle.core.log.space import LocalSpace
-from waggle.isolation.worktree.commits import NEUTRAL_AUTHOR
 
 
 def test_ref_is_durable_before_the_pin_is_removed(space: LocalSpace) -> None:

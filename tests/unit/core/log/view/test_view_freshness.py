@@ -9,8 +9,9 @@ import pytest
 
 from waggle.core.log.journal import config
 from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.registry import Registry
 from waggle.core.state.tasks import TASK_FOLD, TaskFold, list_visible_tasks
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -62,7 +63,7 @@ def test_rolled_back_fold_is_retried(world: World, space: LocalSpace) -> None:
                 raise MemoryError
 
     failing = Failing()
-    folds = tuple(failing if fold.name == "tasks" else fold for fold in FOLDS)
+    folds = Registry([failing if fold.name == "tasks" else fold for fold in REGISTRY])
     with LocalSpace(space.repository, "main", folds, world.runtime) as reader:
         assert list_titles(reader) == set()
         world.add_task(reader)
@@ -107,7 +108,7 @@ def test_view_from_another_version_is_detected(world: World, space: LocalSpace) 
 
     world.add_task(space)
     assert list_titles(space) == {"x"}
-    folds = tuple(Newer() if fold.name == "tasks" else fold for fold in FOLDS)
+    folds = Registry([Newer() if fold.name == "tasks" else fold for fold in REGISTRY])
     with LocalSpace(space.repository, "main", folds, world.runtime) as newer:
         for _ in range(2):
             assert list_titles(newer) == set()

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
-from waggle.core.log.view.trust import get_trusted_replicas
 from waggle.core.state import task_lists
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes import candidates
@@ -20,10 +18,9 @@ if TYPE_CHECKING:
 
 def list_step_tasks(space: LocalSpace, step: str) -> list[Task]:
     """Return the tasks that trusted devices have added for `step`, oldest first."""
-    db = space.refresh_view()
-    tasks = task_lists.list_tasks_of_step(db, step)
-    trusted = get_trusted_replicas(db, space.replica) if tasks else ()
-    return [task for task in tasks if get_writer_replica(task.by) in trusted]
+    view = space.read_snapshot()
+    tasks = task_lists.list_tasks_of_step(view.db, step)
+    return [task for task in tasks if view.trusts(task.by)]
 
 
 def find_standing_task(reader: AnswerReader, tasks: Sequence[Task]) -> Task:

@@ -13,6 +13,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.sync.archiving import RemoteArchived, archive_logs, find_logs_to_archive
 from waggle.core.sync.git_sync import GitSync, Report
+from waggle.core.sync.upkeep import AFTER_ARCHIVING
 
 ARCHIVE_BATCH_LOGS = 50
 """A sync archives the logs of retired devices once this many have their own refs on a remote."""
@@ -33,14 +34,12 @@ def describe_archiving(outcome: RemoteArchived) -> str:
 def archive_and_clean_up(
     space: LocalSpace, transport: Transport, remote: Remote, logs: Mapping[str, str]
 ) -> RemoteArchived:
-    """Archive `logs`, and delete the checkpoint refs that retired devices have left behind."""
-    # Most syncs archive nothing, and need not load the queue's modules.
-    from waggle.workqueue.scheduling.checkpoint_sync import delete_spent_checkpoint_refs
-
+    """Archive `logs`, and remove what else retired devices have left behind."""
     outcome = archive_logs(space, transport, remote, logs)
     if outcome.trouble is None:
         retired = get_retired_replicas(space.refresh_view())
-        delete_spent_checkpoint_refs(space, transport, remote, retired)
+        for clean_up in space.registry.load_extensions(AFTER_ARCHIVING):
+            clean_up(space, transport, remote, retired)
     return outcome
 
 

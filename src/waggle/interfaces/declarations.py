@@ -1,0 +1,109 @@
+"""Written by `make generate` from the packages' declarations; do not edit.
+
+Describes all folds and extensions without importing them. See registry.py.
+"""
+
+FOLDS = (
+    ("choices", 1, "1a30fbe6", "result.chosen", "core.votes.choices:CHOICE_FOLD"),
+    (
+        "choice",
+        23,
+        "6385cdb0",
+        (
+            "ballot.announce ballot.request candidate.bring candidate.compare candidate.publish "
+            "candidate.verdict check.record question.answer question.value ruling.make "
+            "ruling.reject vote.cast"
+        ),
+        "core.votes.projection:RANKING_FOLD",
+    ),
+    ("answer_uses", 1, "c2965ce7", "answers.used", "core.state.answers:ANSWER_USE_FOLD"),
+    ("claims", 4, "49141a4a", "task.claim task.release task.renew", "core.state.claims:CLAIM_FOLD"),
+    (
+        "effects",
+        3,
+        "b5bc72c8",
+        "effect.approval effect.end effect.report effect.request",
+        "core.state.effects:EFFECT_FOLD",
+    ),
+    ("facts", 2, "48b55f29", "fact.assert fact.retract", "core.state.facts:FACT_FOLD"),
+    ("files", 2, "7307c89e", "file.offer file.save", "core.state.file_saves:FILE_FOLD"),
+    ("members", 2, "28e7236e", "agent.join agent.leave", "core.state.members:MEMBER_FOLD"),
+    ("pauses", 1, "518ceb9b", "work.pause", "core.state.pauses:PAUSE_FOLD"),
+    (
+        "retirements",
+        1,
+        "3f5a6a75",
+        "device.finish device.retire",
+        "core.state.retirement:RETIREMENT_FOLD",
+    ),
+    (
+        "tasks",
+        15,
+        "57e79816",
+        "forge.task task.add task.bound task.edit task.remove",
+        "core.state.tasks:TASK_FOLD",
+    ),
+    (
+        "agent_questions",
+        1,
+        "2ddfdcc6",
+        "run.answer run.question",
+        "agents.records.agent_questions:AGENT_QUESTION_FOLD",
+    ),
+    (
+        "asks",
+        2,
+        "e2c126c2",
+        "ask.end ask.review_failed",
+        "agents.records.query_costs:QUERY_COST_FOLD",
+    ),
+    ("remarks", 1, "d308316c", "remark.make", "agents.records.remarks:REMARK_FOLD"),
+    ("runs", 8, "7c4f6662", "run.end run.phase run.plan run.usage", "agents.records.runs:RUN_FOLD"),
+    ("checkpoints", 1, "6c7b038b", "checkpoint.save", "agents.records.runs:CHECKPOINT_FOLD"),
+    (
+        "steering",
+        1,
+        "d33e8fcc",
+        "steer.message steer.receipt steer.stop",
+        "agents.records.steering:STEERING_FOLD",
+    ),
+    (
+        "branch",
+        6,
+        "63a140d3",
+        (
+            "result.breaks result.landed result.landing result.not_landed result.reoffered "
+            "tree.check tree.claim"
+        ),
+        "workqueue.records.branch:BRANCH_FOLD",
+    ),
+    (
+        "forge",
+        2,
+        "76325c03",
+        "forge.account forge.feedback forge.link forge.pull forge.revision forge.task",
+        "workqueue.records.forge:FORGE_FOLD",
+    ),
+    (
+        "targets",
+        1,
+        "adb1aa06",
+        "target.assign target.move target.seen",
+        "workqueue.records.targets:TARGET_FOLD",
+    ),
+)
+"""The name, version, schema hash, kinds and location of each fold."""
+EXTENSIONS = (
+    ("task_in_progress", "agents.records.runs:find_task_writer_was_racing_on", "runs"),
+    ("missed_messages", "agents.records.steering:find_missed_messages", "steering"),
+    ("upload_content", "isolation.worktree.lfs_upload:upload_candidate_content", ""),
+    ("delivered", "workqueue.records.branch:filter_landed_or_landing", "branch"),
+    (
+        "representative",
+        "workqueue.scheduling.representatives:find_queue_representative",
+        "runs branch",
+    ),
+    ("after_sync", "workqueue.workers.sync_upkeep:clean_up_after_sync", ""),
+    ("after_archiving", "workqueue.scheduling.checkpoint_sync:delete_spent_checkpoint_refs", ""),
+)
+"""The extension point, location and folds of each extension."""

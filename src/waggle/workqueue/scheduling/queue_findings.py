@@ -1,0 +1,91 @@
+"""What a task's ranking means once its candidates are rebased, revised or out of date."""
+
+from __future__ import annotations
+
+import msgspec
+
+from waggle.agents.records.runs import list_race_tasks, list_rebases
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import find_task
+from waggle.core.votes import candidates
+from waggle.core.votes.findings import RankingFinding
+from waggle.core.winners.leaderboard import load_ballot, rank_among, rank_candidates
+from waggle.core.winners.text_versions import OUTDATED_REASON
+from waggle.workqueue.records.forge import read_revision_runs
+
+
+def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: str) -> None:
+    """Raise `invalid` if `candidate` is out of date. `refusal` says what did not happen."""
+    if any(
+        item.id == candidate and item.is_outdated for item in load_ballot(space, task).candidates
+    ):
+        raise WaggleError(
+            "invalid",
+            f"{refusal}: {shorten_id(candidate)} is {OUTDATED_REASON}",
+            f"{format_revision_hint(space, task, candidate)}.",
+        )
+
+
+def format_revision_hint(space: LocalSpace, task: str, candidate: str) -> str:
+    """Return what can be done about an out-of-date candidate. Workers leave a race's task alone."""
+    db = space.refresh_view()
+    is_queued = bool(candidates.get_origin(db, candidate).worked)
+    if find_task(db, task).body.wants_answer:
+        is_queued = task not in list_race_tasks(db)
+    command = "work" if is_queued else f"race --resume --task {shorten_id(task)}"
+    return (
+        f"`waggle {command}` has an agent revise it, and `waggle task edit {shorten_id(task)} "
+        "--keep` accepts it for the edited text"
+    )
+
+
+def load_finding(space: LocalSpace, task: str, candidate: str | None = None) -> RankingFinding:
+    """Return the finding of `task`, to be shown with `candidate` if one is given.
+
+    The level describes the candidate that ranks first, so it is left out for any other. So is a
+    line that only explains the ranking. Versions that were revised or rebased are no rivals of it.
+    """
+    view = space.read_snapshot()
+    if candidates.count_for_task(view.db, task) < 2:
+        return RankingFinding()
+    ranked = rank_candidates(space, task)
+    revisions = read_revision_runs(view).values()
+    rebases = list_rebases(view.db, task)
+    originals = {result: original for original, result in rebases if result}
+    replaced = {*(original for original, _ in rebases), *(item.candidate for item in revisions)}
+    ids = {place.candidate.id for place in ranked.places}
+    shown = candidate or (ranked.winner.id if ranked.winner else None)
+    if (candidate or shown in originals) and (among := ids - (replaced - {shown})) != ids:
+        ranked = rank_among(space, task, among)
+        is_compared = any(
+            side.rival == shown for place in ranked.places for side in place.candidate.comparisons
+        )
+        if not is_compared and not ranked.finding.needs_person:
+            return _load_finding_before_rebase(space, task, shown, among, originals)
+    finding = ranked.finding
+    is_other = ranked.places and candidate not in {None, ranked.places[0].candidate.id}
+    return msgspec.structs.replace(
+        finding,
+        line="" if finding.kind == "none" else finding.line,
+        level=None if is_other and finding.kind != "disagree" else finding.level,
+    )
+
+
+def _load_finding_before_rebase(
+    space: LocalSpace, task: str, candidate: str | None, among: set[str], originals: dict[str, str]
+) -> RankingFinding:
+    """Return the finding by which the first version of `candidate` won, or else an empty one.
+
+    `originals` maps the result of each rebase to the version before it.
+    """
+    original = candidate or ""
+    for _ in originals:
+        original = originals.get(original, original)
+    ranked = rank_among(space, task, (among - {candidate}) | {original})
+    finding = ranked.finding
+    has_won = ranked.winner and ranked.winner.id == original and not finding.needs_person
+    if original == candidate or not has_won or finding.kind == "none":
+        return RankingFinding()
+    return msgspec.structs.replace(finding, line=f"{finding.line} (before the rebase)")
