@@ -23,6 +23,7 @@ GENERATORS = {
         "settings_reference:generate_settings_reference"
     ),
     "docs/reference/cli.md": "cli_reference:generate_cli_reference",
+    "docs/reference/entry-kinds.md": "kinds_reference:generate_kinds_reference",
     "docs/reference/errors.md": "error_reference:generate_error_reference",
     "docs/reference/limits.md": "limits_reference:generate_limits_reference",
     "docs/reference/mcp.md": "mcp_reference:generate_mcp_reference",

@@ -7,8 +7,10 @@ shapes_module    `waggle.shapes`
 package_stub     the type stub of the `waggle` package
 cli_reference    docs/reference/cli.md
 error_reference  docs/reference/errors.md
+kinds_reference  docs/reference/entry-kinds.md
 limits_reference docs/reference/limits.md
 mcp_reference    docs/reference/mcp.md
 settings_reference  the excerpts of the manual that `init --draft` gives its agent
+entry_kinds      the list of entry kinds, for `waggle.shapes` and their page
 markdown         tables for those pages
 """

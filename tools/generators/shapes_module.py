@@ -8,12 +8,11 @@ from itertools import groupby
 from typing import Any, get_args, get_type_hints, is_typeddict
 
 from msgspec import Struct
+from tools.generators.entry_kinds import list_entry_kinds
 
-from waggle.core.log.format.entry import Body
 from waggle.interfaces.api.methods import METHODS
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.race.output import RaceResult
-from waggle.interfaces.registry import REGISTRY
 
 _HEADER = '''\
 """Written by `make generate` from the commands and entry kinds; do not edit.
@@ -45,22 +44,12 @@ def _iter_nested_types(hint: Any) -> Iterator[type[Struct]]:  # noqa: ANN401 - a
             yield from _iter_nested_types(field)
 
 
-def _iter_entry_kinds(base: type[Body] = Body) -> Iterator[type[Body]]:
-    """Yield waggle's entry kinds, but not those that tests define."""
-    for kind in base.__subclasses__():
-        if "KIND" in vars(kind) and kind.__module__.startswith("waggle."):
-            yield kind
-        yield from _iter_entry_kinds(kind)
-
-
 def generate_shapes_module() -> str:
     """Return the whole module."""
-    for fold in REGISTRY:
-        _ = fold.kinds  # Import the fold's entry kinds.
     types = {
         kind for name in METHODS for kind in _iter_nested_types(load_command(name).result_type)
     }
-    types |= {*_iter_nested_types(RaceResult), *_iter_entry_kinds()} - {RaceResult}
+    types |= {*_iter_nested_types(RaceResult), *list_entry_kinds()} - {RaceResult}
     locations = sorted(
         (item.__module__, name)
         for item in types
