@@ -29,7 +29,7 @@ its own.
 | `str(1..64)`, `str/PATTERN/` | A string with so many code points, or one that matches the pattern as a whole. |
 | `int(0..100)`, `count` | An integer in that range, or from 0 to 2^53. |
 | `[T](..64)`, `(T, U)` | An array with so many items of one type, or with exactly these items. |
-| `{T: U}`, `Name` | An object with any keys, or one of the [nested objects](#nested-objects). |
+| `Name` | One of the [nested objects](#nested-objects). |
 | `T?` | The type, or `null`. |"""  # noqa: E501 - a row of a table cannot be wrapped
 
 _NAMES_BY_PATTERN = {
@@ -94,10 +94,8 @@ class _FieldFormatter:
         match info:
             case schema.BoolType():
                 text = "bool"
-            case schema.IntType() if (info.ge, info.le) == _COUNT_RANGE:
-                text = "count"
             case schema.IntType(gt=None, lt=None):
-                text = "int" + _format_range(info.ge, info.le)
+                text = _format_integer_type(info)
             case schema.StrType():
                 text = _format_string_type(info)
             case schema.LiteralType():
@@ -107,9 +105,6 @@ class _FieldFormatter:
                 text = f"[{self._format_type(info.item_type)}]{length}"
             case schema.TupleType():
                 text = f"({', '.join(map(self._format_type, info.item_types))})"
-            case schema.DictType():
-                pair = f"{self._format_type(info.key_type)}: {self._format_type(info.value_type)}"
-                text = "{" + pair + "}" + _format_range(info.min_length, info.max_length)
             case schema.UnionType():
                 text = self._format_union(info)
             case schema.StructType():
@@ -128,6 +123,12 @@ class _FieldFormatter:
         if " or " in text:
             return f"{text} or null"
         return f"{text}?"
+
+
+def _format_integer_type(info: schema.IntType) -> str:
+    if (info.ge, info.le) == _COUNT_RANGE:
+        return "count"
+    return "int" + _format_range(info.ge, info.le)
 
 
 def _format_string_type(info: schema.StrType) -> str:
