@@ -1,0 +1,430 @@
+"""The reader in examples/reader agrees with waggle, which shows that the log format page suffices.
+
+The reader shares no code with waggle, so a change to the format or to the count fails here.
+"""
+
+from __future__ import annotations
+
+import ast
+import asyncio
+import random
+import re
+import runpy
+import subprocess
+import sys
+import tarfile
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from tests.conftest import START_MS, Forger, World, git
+from tests.support.race.workspace import CommandOutcome
+from tests.support.sync.hostile import ATTACKS
+
+import waggle
+from waggle.agents.runs.samples import build_sample
+from waggle.base.git.libgit2 import Objects
+from waggle.base.git.locate import find_repository
+from waggle.base.utils.ids import compute_genesis_hash
+from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.format.line import encode_body
+from waggle.core.log.format.segment import add_commit_signature
+from waggle.core.log.format.sshsig import sign_message
+from waggle.core.log.journal.journal import PendingLine
+from waggle.core.log.space import Draft, LocalSpace, Runtime
+from waggle.core.log.store_creation import initialize_store
+from waggle.core.log.view.trust import Trust
+from waggle.core.state.question_terms import apply_terms
+from waggle.core.state.tasks import TaskAdd, find_task
+from waggle.core.votes.votes import Vote
+from waggle.core.winners.text_versions import hash_text
+from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.system import create_runtime
+
+ROOT = Path(__file__).parents[4]
+READER = ROOT / "examples" / "reader" / "read_log.py"
+PAGE = ROOT / "docs" / "reference" / "log-format.md"
+STORES = sorted((ROOT / "tests" / "stores").rglob("*.tar.xz"))
+INVALID, UNSUPPORTED = 1, 3
+SEED = bytes(range(32))
+PROMPT = "What is  6 × 7?\n- [x] Be brief."  # noqa: RUF001 - the text hash must handle any text
+TEXTS = ("42", "**42**.", "ANSWER: 42\n\nSix sevens.", "41", "ANSWER: 41\n\nA guess.", "40")
+
+Read = Callable[..., CommandOutcome]
+
+
+@pytest.fixture(scope="module")
+def reader_main() -> Callable[[list[str]], int]:
+    return runpy.run_path(str(READER))["main"]
+
+
+@pytest.fixture
+def read(reader_main: Callable[[list[str]], int], capfd: pytest.CaptureFixture[str]) -> Read:
+    """Return a function that runs the reader in this process."""
+
+    def run(*arguments: object) -> CommandOutcome:
+        capfd.readouterr()
+        status = reader_main([str(argument) for argument in arguments])
+        return CommandOutcome(status, *capfd.readouterr())
+
+    return run
+
+
+class Team:
+    """Four devices with one operator and one remote. The operator trusts all but `stranger`."""
+
+    def __init__(self, directory: Path, stack: ExitStack) -> None:
+        self.directory = directory
+        self.hub = directory / "hub.git"
+        git(directory, "init", "-q", "--bare", str(self.hub))
+        self.devices: dict[str, waggle.Space] = {}
+        self.replicas: dict[str, str] = {}
+        for name in ("laptop", "desktop", "server", "stranger"):
+            git(directory, "init", "-q", name)
+            git(directory / name, "remote", "add", "origin", str(self.hub))
+            self.devices[name] = stack.enter_context(waggle.open(directory / name, init=True))
+            with self.open_store(name) as store:
+                self.replicas[name] = store.replica
+                (self.operator,) = store.config.operators
+        self.laptop = self.devices["laptop"]
+        for name in ("laptop", "desktop", "server"):
+            self.laptop.members.trust(self.replicas[name], reason="ours")
+
+    def open_store(self, name: str) -> LocalSpace:
+        repository = find_repository(str(self.directory / name), {})
+        return LocalSpace(repository, "main", FOLDS, create_runtime())
+
+    def append(self, name: str, body: Body, agent: str = "eve") -> None:
+        """Write an entry that no command would write."""
+        with self.open_store(name) as store:
+            store.append(Draft(body=body), Agent(name=agent))
+
+    def append_unknown_kind(self, name: str, subject: str) -> None:
+        """Write an entry as a later version might."""
+        encoded = encode_body("future.idea", {"name": "eve"}, {"subject": subject})
+        with self.open_store(name) as store:
+            store.journal.append("main", [PendingLine(encoded)], store.runtime.now_ms())
+
+    def sync(self, *names: str) -> None:
+        for name in names:
+            self.devices[name].sync()
+
+    def ask(self, **options: object) -> str:
+        """Add a question on the laptop, and return its id."""
+        options = {"prompt": PROMPT, "lead": 2, **options}
+        return self.laptop.task.add("Multiply", answer=True, **options).task.id
+
+    def answer(self, name: str, agent: str, question: str, text: str) -> str:
+        return self.devices[name].publish(question, text=text, by=agent).candidate.id
+
+    def count(self, read: Read, question: str) -> CommandOutcome:
+        """Have the reader count `question` from the remote."""
+        return read(self.hub, "--question", question, "--operator", self.operator)
+
+    def compare_winners(self, read: Read, question: str) -> str:
+        """Assert that the reader and the laptop name one winner, and return the reader's output."""
+        choice = self.laptop.choose(question)
+        if choice.answers.chosen:
+            expected = f"chosen: {choice.winner.id}"
+        elif choice.winner:
+            expected = f"leading, but not chosen: {choice.winner.id}"
+        else:
+            expected = "no answer is eligible"
+        outcome = self.count(read, question)
+        assert outcome.status == 0, outcome
+        assert outcome.out.splitlines()[-1] == expected
+        return outcome.out
+
+
+@pytest.fixture
+def team(tmpfs_path: Path) -> Iterator[Team]:
+    with ExitStack() as stack:
+        yield Team(tmpfs_path, stack)
+
+
+# --- counting ------------------------------------------------------------------------------------
+
+
+def test_reader_names_the_winner_that_waggle_chooses(team: Team, read: Read) -> None:
+    seeds = {team.ask(): seed for seed in range(6)}
+    team.sync(*team.devices)
+    team.append_unknown_kind("server", "anything")
+    # A name can occur on several devices, and an author can answer again.
+    for question, seed in seeds.items():
+        rng = random.Random(seed)
+        for _ in range(rng.randint(3, 9)):
+            name = rng.choice(list(team.devices))
+            agent = rng.choice(("ann", "bob", "cay"))
+            team.answer(name, agent, question, rng.choice(TEXTS))
+    team.sync(*team.devices, "laptop")
+    for question in seeds:
+        assert "leading, but not chosen" in team.compare_winners(read, question)
+
+    team.sync("desktop")
+    for question in seeds:
+        for agent in ("dan", "eli"):
+            team.answer("desktop", agent, question, "42")
+            team.devices["desktop"].task.done(question, by=agent)
+    team.sync("desktop", "laptop")
+    outputs = [team.compare_winners(read, question) for question in seeds]
+    assert any("\nchosen: " in output for output in outputs)
+
+
+def test_untrusted_device_neither_answers_nor_chooses(team: Team, read: Read) -> None:
+    question = team.ask()
+    team.sync("laptop", "stranger")
+    for agent in ("ann", "bob"):
+        team.answer("stranger", agent, question, "41")
+    team.devices["stranger"].task.done(question, by="bob")
+    assert team.devices["stranger"].choose(question).answers.chosen, "it trusts itself"
+    forged = Trust(replica=team.replicas["stranger"], made=1, operator=team.operator, signature="")
+    team.append("stranger", forged)
+    team.sync("stranger", "laptop")
+    assert "no answer is eligible" in team.compare_winners(read, question)
+
+    answer = team.answer("laptop", "cay", question, "42")
+    team.append("stranger", Vote(candidate=answer, score=100, raced=True), "waggle-count")
+    team.sync("stranger", "laptop")
+    assert team.compare_winners(read, question).splitlines()[1:] == [
+        "count: 1; a lead of 2 decides",
+        f"leading, but not chosen: {answer}",
+    ]
+    as_stranger = read(team.hub, "--question", question, "--device", team.replicas["stranger"])
+    assert as_stranger.status == UNSUPPORTED, "it chose an answer that it does not trust"
+
+
+def test_earliest_choice_stands_against_a_later_majority(team: Team, read: Read) -> None:
+    question = team.ask(attempts=20)
+    team.sync("laptop", "desktop", "server")
+    oldest = team.answer("laptop", "ann", question, "41")
+    for name, agent in (("laptop", "bob"), ("desktop", "ann"), ("desktop", "bob")):
+        team.answer(name, agent, question, "41")
+    for agent in ("ann", "bob", "cay", "dan", "eli"):
+        team.answer("server", agent, question, "42")
+    # Each chooses apart. The desktop's conclusion stands, and the laptop has its oldest answer.
+    for name in ("desktop", "server", "laptop"):
+        team.devices[name].task.done(question, by="bob")
+    team.answer("laptop", "ann", question, "40")  # This does not replace a chosen answer.
+    team.sync("desktop", "server", "laptop")
+    assert team.compare_winners(read, question).splitlines()[1:] == [
+        "count: 5 to 3 to 1; a lead of 2 decides",
+        f"chosen: {oldest}",
+    ]
+
+
+def test_step_of_decide_is_counted_without_malformed_or_outdated_samples(
+    team: Team, read: Read
+) -> None:
+    replies = ["many", 41, 42, 42, 42]
+
+    async def reply(_prompt: str, sample: int) -> object:
+        return replies[sample]
+
+    step = asyncio.run(team.laptop.decide(PROMPT, agents=[reply], lead=2, type=int))
+    assert step.value == 42
+    with team.open_store("laptop") as store:
+        task = find_task(store.refresh_view(), step.task)
+    team.append("desktop", build_sample(task, "41", hash_text("another text", "")))
+    team.sync("desktop", "laptop")
+    assert "count: 3 to 1; a lead of 2 decides\nchosen: " in team.compare_winners(read, step.task)
+
+
+def test_reader_stops_at_what_it_does_not_implement(team: Team, read: Read) -> None:
+    laptop = team.laptop
+    actions: dict[str, Callable[[str, str], object]] = {
+        "ruling.make": laptop.ruling,
+        "task.edit": lambda question, _: laptop.task.edit(question, prompt="What is 6 + 7?"),
+        "vote.cast": lambda _, answer: laptop.vote(answer, down=True, reason="No.", by="bob"),
+        "future.idea": lambda _, answer: team.append_unknown_kind("laptop", answer),
+    }
+    questions = {
+        "`check`": team.ask(check="true"),
+        "`review`": team.ask(review=True),
+        "no question with a lead": team.ask(lead=None),
+    }
+    questions["`depends`"] = team.ask(depends=questions["`review`"])
+    for name, act in actions.items():
+        questions[name] = team.ask()
+        act(questions[name], team.answer("laptop", "ann", questions[name], "42"))
+    plain = team.ask()
+    team.sync("laptop")
+
+    def assert_stops(question: str, name: str) -> None:
+        outcome = team.count(read, question)
+        assert outcome.status == UNSUPPORTED, outcome
+        assert name in outcome.err
+        assert len(outcome.out.splitlines()) <= 1, "it names no winner"
+
+    for name, question in questions.items():
+        assert_stops(question, name)
+    assert team.count(read, plain).status == 0
+    laptop.members.distrust(team.replicas["server"], reason="lost")
+    team.sync("laptop")
+    assert_stops(plain, "member.distrust")
+    tip = git(team.hub, "rev-parse", f"refs/waggle/main/{team.replicas['laptop']}")
+    for name, ref in (("fork", "waggle-fork,main,a,b"), ("archive", "waggle/_archive/main/logs")):
+        git(team.hub, "update-ref", f"refs/{ref}", tip)
+        assert_stops(plain, name)
+        git(team.hub, "update-ref", "-d", f"refs/{ref}")
+
+
+@pytest.fixture
+def forger(tmp_path: Path) -> Forger:
+    git(tmp_path, "init", "-q", "--bare")
+    return Forger(Objects(str(tmp_path)), SEED)
+
+
+@pytest.mark.parametrize(
+    ("line", "name"),
+    [
+        (b'{"at":1,"by":{"name":"a"},"kind":"member.enroll","proof":""}', "member.enroll"),
+        (b'{"at":1,"by":{"name":"a"},"kind":"a.b","was":"%b"}' % (b"0" * 64), "re-appended"),
+        (b'{"at":%d,"by":{"name":"a"},"kind":"a.b"}' % 2**62, "in the future"),
+    ],
+    ids=["invited", "re-appended", "future"],
+)
+def test_reader_stops_at_a_log_with_other_rules(
+    tmp_path: Path, forger: Forger, read: Read, line: bytes, name: str
+) -> None:
+    forger.set_ref(forger.write_segment([line]))
+    assert read(tmp_path).status == 0
+    outcome = read(tmp_path, "--question", "abcd", "--device", forger.replica)
+    assert outcome.status == UNSUPPORTED
+    assert name in outcome.err
+
+
+# --- verifying -----------------------------------------------------------------------------------
+
+
+def test_tampered_log_is_rejected(team: Team, read: Read) -> None:
+    question = team.ask()
+    team.sync("laptop")
+    for agent in ("ann", "bob"):
+        team.answer("laptop", agent, question, "42")
+        team.sync("laptop")
+    hub, objects = team.hub, Objects(str(team.hub))
+    replica = team.replicas["laptop"]
+    ref = f"refs/waggle/main/{replica}"
+    third, second, first = git(hub, "rev-list", "-3", ref).split()
+    with team.open_store("laptop") as store:
+        own_key = store.owner.get_private_key()
+
+    def rewrite(oid: str, old: str, new: str, key: Ed25519PrivateKey | None = None) -> str:
+        """Replace a part of a segment, and sign it again if there is a `key`."""
+        commit = objects.read_bytes(oid).replace(old.encode(), new.encode())
+        if key:
+            unsigned = re.sub(rb"\ngpgsig .*(\n .*)*", b"", commit)
+            commit = add_commit_signature(unsigned, sign_message(key, unsigned))
+        return objects.write_commit(commit)
+
+    tree = git(hub, "rev-parse", f"{third}^{{tree}}")
+    lines = objects.read_file(third, "entries.jsonl").replace(b'"42"', b'"41"')
+    changed = objects.write_tree({"entries.jsonl": lines})
+    other_key = Ed25519PrivateKey.from_private_bytes(bytes(32))
+    early_third = rewrite(third, second, first, own_key)
+    cases = [
+        (ref, rewrite(third, tree, changed), "the signature does not match"),
+        (ref, rewrite(third, tree, changed, own_key), "do not match its hash"),
+        (ref, rewrite(third, second, first), "the signature does not match"),
+        (ref, early_third, "does not follow"),
+        (ref, rewrite(second, first, early_third, own_key), "does not follow"),
+        (ref, rewrite(third, "", "", other_key), "foreign signature"),
+        (ref, rewrite(third, "\n -----END", "\n \n -----END"), "not canonical"),
+        (f"refs/waggle/main/{team.replicas['server']}", third, "another replica"),
+        (f"refs/waggle/side/{replica}", third, "another space"),
+    ]
+    assert read(hub).status == 0
+    for name, oid, problem in cases:
+        git(hub, "update-ref", name, oid)
+        outcome = read(
+            hub, "--space", name.split("/")[2], "--question", question, "--device", replica
+        )
+        assert (outcome.status, outcome.out) == (INVALID, ""), problem
+        assert outcome.err.startswith(f"invalid: {name}: ")
+        assert problem in outcome.err
+        git(hub, "update-ref", ref, third)
+
+
+def test_logs_that_waggle_refuses_are_rejected(tmp_path: Path, forger: Forger, read: Read) -> None:
+    forger.set_ref(forger.write_segment(forger.make_lines(2)))
+    assert read(tmp_path).status == 0
+    for name, attack in ATTACKS.items():
+        if "100 MB" in name:  # It is slow to write, and a smaller one tests the same limit.
+            continue
+        # git would refuse to point a ref at some of these objects.
+        (tmp_path / forger.ref).write_text(f"{attack.make(Forger(forger.objects, SEED))}\n")
+        outcome = read(tmp_path)
+        assert outcome.status == INVALID, name
+        assert outcome.err.startswith(f"invalid: {forger.ref}: "), name
+
+
+def test_repository_without_logs_does_not_verify(tmp_path: Path, read: Read) -> None:
+    git(tmp_path, "init", "-q")
+    assert read(tmp_path).status == INVALID
+
+
+@pytest.mark.parametrize("archive", STORES, ids=lambda path: path.name.partition(".")[0])
+def test_released_store_verifies(tmp_path: Path, read: Read, archive: Path) -> None:
+    with tarfile.open(archive) as packed:
+        packed.extractall(tmp_path, filter="data")
+    clone = tmp_path / "one"
+    tips = git(clone, "for-each-ref", "--format=%(subject)", "refs/waggle/main/").splitlines()
+    entries = sum(int(re.findall(r"-(\d+):", subject)[0]) for subject in tips)
+    outcome = read(clone)
+    assert outcome.status == 0, outcome
+    assert outcome.out == f"verified logs: {len(tips)}, entries: {entries}\n"
+
+
+# --- the reader and the page ---------------------------------------------------------------------
+
+
+def test_reader_imports_nothing_of_waggle() -> None:
+    imported = set()
+    for node in ast.walk(ast.parse(READER.read_text("utf-8"))):
+        if isinstance(node, ast.Import):
+            imported.update(alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            imported.add(node.module)
+    packages = {name.partition(".")[0] for name in imported}
+    assert packages - sys.stdlib_module_names == {"cryptography"}
+    assert "importlib" not in packages
+
+
+def write_example(world: World) -> tuple[str, dict[str, str], str]:
+    """Have waggle write the page's example, and return its lines, its values and its commit."""
+    repository = world.create_repository()
+    runtime = Runtime(now_ms=lambda: START_MS, entropy=lambda size: bytes(range(size)))
+    initialize_store(repository, runtime)
+    with LocalSpace(repository, "main", FOLDS, runtime) as store:
+        body = apply_terms(TaskAdd(title="What is 6 * 7?", wants_answer=True), lead=1)
+        question = store.append(Draft(body=body), Agent(name="pat")).id
+        task = find_task(store.refresh_view(), question)
+        sample = build_sample(task, "42", hash_text(task.prompt, ""))
+        answer = store.append(Draft(body=sample), Agent(name="ann")).id
+        (segment,) = store.commit_journal()
+        values = {
+            "`KEY`": store.owner.get_private_key().public_key().public_bytes_raw().hex(),
+            "`REPLICA`": store.replica,
+            "`h(0)`": compute_genesis_hash("main", store.replica),
+            "The id of entry 1": question,
+            "The id of entry 2": answer,
+            "The id of the commit": segment.oid,
+        }
+        lines = store.objects.read_file(segment.oid, "entries.jsonl").decode()
+        return lines, values, store.objects.read_bytes(segment.oid).decode()
+
+
+def test_example_on_the_page_is_what_waggle_writes(world: World) -> None:
+    lines, values, commit = write_example(world)
+    page = PAGE.read_text("utf-8")
+    assert f"```json\n{lines}```" in page
+    assert f"```text\n{commit}```" in page
+    for name, value in values.items():
+        assert f"| {name} | `{value}` |" in page
+
+    question, device = values["The id of entry 1"], values["`REPLICA`"]
+    command = [sys.executable, READER, "one", "--question", question, "--device", device]
+    output = subprocess.check_output(command, cwd=world.directory, text=True)
+    assert output.endswith(f"leading, but not chosen: {values['The id of entry 2']}\n")
