@@ -40,7 +40,7 @@ from waggle.core.state.question_terms import apply_terms
 from waggle.core.state.tasks import TaskAdd, find_task
 from waggle.core.votes.votes import Vote
 from waggle.core.winners.text_versions import hash_text
-from waggle.interfaces.registry import FOLDS
+from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import create_runtime
 
 ROOT = Path(__file__).parents[4]
@@ -94,7 +94,7 @@ class Team:
 
     def open_store(self, name: str) -> LocalSpace:
         repository = find_repository(str(self.directory / name), {})
-        return LocalSpace(repository, "main", FOLDS, create_runtime())
+        return LocalSpace(repository, "main", REGISTRY, create_runtime())
 
     def append(self, name: str, body: Body, agent: str = "eve") -> None:
         """Write an entry that no command would write."""
@@ -397,7 +397,7 @@ def write_example(world: World) -> tuple[str, dict[str, str], str]:
     repository = world.create_repository()
     runtime = Runtime(now_ms=lambda: START_MS, entropy=lambda size: bytes(range(size)))
     initialize_store(repository, runtime)
-    with LocalSpace(repository, "main", FOLDS, runtime) as store:
+    with LocalSpace(repository, "main", REGISTRY, runtime) as store:
         body = apply_terms(TaskAdd(title="What is 6 * 7?", wants_answer=True), lead=1)
         question = store.append(Draft(body=body), Agent(name="pat")).id
         task = find_task(store.refresh_view(), question)
