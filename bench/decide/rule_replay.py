@@ -8,13 +8,13 @@ from functools import cache
 
 from msgspec import Struct
 
-from waggle.agents.runs.samples import build_sample, extract_conclusion
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_rule import QuestionAction, Terms, propose_next_step
 from waggle.core.votes.answer_tally import Conclusion, Tally, count_answers
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.track_records import VoterGroup
+from waggle.core.winners.samples import build_sample, extract_conclusion
 from waggle.interfaces.api.space import Space
 from waggle.interfaces.api.step_result import OpenQuestionError
 

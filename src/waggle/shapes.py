@@ -21,6 +21,14 @@ from waggle.agents.records.remarks import Remark
 from waggle.agents.records.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
 from waggle.agents.records.steering import AgentMessage, AgentStop, MessageReceipt
 from waggle.base.git.remote_errors import RemoteProblem, Trouble
+from waggle.base.shared_types import (
+    Change,
+    Obeyed,
+    ProposedServices,
+    ProposedTests,
+    ReviewDiff,
+    SensitiveFile,
+)
 from waggle.core.log.audit import Audit, Fork, Problem
 from waggle.core.log.format.invitations import Enroll, Invite, Revoke
 from waggle.core.log.journal.unpushed import Waiting, WithheldCandidates
@@ -214,14 +222,10 @@ from waggle.interfaces.diagnostics.findings import Diagnosis
 from waggle.interfaces.diagnostics.protection import Protection
 from waggle.interfaces.web.serve import PageClosed, WebUiStopped
 from waggle.isolation.clients.output.transcript_render import Passage
-from waggle.isolation.onboarding.installer import Change
 from waggle.isolation.sandbox.base import RejectedBackend
-from waggle.isolation.worktree.diff import Obeyed, SensitiveFile
 from waggle.testrunner.comparison.cross_tests import BroughtTest, DistinguishingTest
 from waggle.workqueue.decisions.answers import AnswerConsequences
-from waggle.workqueue.decisions.review_diffs import ReviewDiff
 from waggle.workqueue.landing.host_notices import HostNotice
-from waggle.workqueue.project.proposals import ProposedServices, ProposedTests
 from waggle.workqueue.records.branch import (
     LandingRefused,
     LandingStarted,

@@ -15,6 +15,7 @@ import pytest
 from tests.support.source_tree import SOURCE, list_nodes_by_module
 
 from waggle import shapes
+from waggle.interfaces.registry import REGISTRY
 
 FORGE_DRIVERS = "waggle.forge.drivers."
 """Their response types are named as in each forge's API."""
@@ -79,3 +80,31 @@ def test_result_types_are_unpickled_from_their_released_modules() -> None:
     for module, *names in map(str.split, released):
         for name in names:
             assert pickle.loads(f"c{module}\n{name}\n.".encode()) is getattr(shapes, name)  # noqa: S301 - our file
+
+
+def test_only_the_snapshot_works_out_whom_a_device_trusts() -> None:
+    users = {
+        module
+        for module, nodes in parse_modules().items()
+        for node in nodes
+        if "get_trusted_replicas" in (getattr(node, "id", None), getattr(node, "attr", None))
+    }
+    assert users == {"waggle.core.log.view.snapshot"}
+
+
+def test_the_core_names_no_kind_of_the_packages_above_it() -> None:
+    product_kinds = {
+        kind.KIND
+        for fold in REGISTRY
+        for kind in fold.kinds
+        if not kind.__module__.startswith("waggle.core.")
+    }
+    assert {"run.plan", "forge.task", "result.landed"} <= product_kinds
+    named = [
+        (module, node.value)
+        for module, nodes in parse_modules().items()
+        if module.startswith(("waggle.base.", "waggle.core."))
+        for node in nodes
+        if isinstance(node, ast.Constant) and node.value in product_kinds
+    ]
+    assert named == []

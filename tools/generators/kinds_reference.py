@@ -7,6 +7,7 @@ from collections.abc import Collection
 
 import msgspec
 from msgspec import inspect as schema
+from msgspec import structs
 from tools.generators.entry_kinds import list_entry_kinds
 from tools.generators.markdown import format_table
 
@@ -49,10 +50,26 @@ def generate_kinds_reference() -> str:
         _INTRODUCTION,
         "## Kinds",
         format_table(("Kind", "Package", "Meaning", "Fields"), kind_rows),
+        "## Invited workers",
+        "Readers skip these entries in the log of an invited worker:",
+        "\n".join(_list_restrictions()),
         "## Nested objects",
         format_table(("Object", "Meaning", "Fields"), object_rows),
     ]
     return "\n\n".join(parts) + "\n"
+
+
+def _list_restrictions() -> list[str]:
+    """Return a list item for each kind that an invited worker may not write, or only in part."""
+    items = []
+    for kind in list_entry_kinds():
+        if kind.UNINVITED_ACTION:
+            items.append(f"- `{kind.KIND}`")
+        elif kind.INVITED_FIELDS:
+            allowed = [field for field in structs.fields(kind) if field.name in kind.INVITED_FIELDS]
+            names = ", ".join(f"`{field.encode_name}`" for field in allowed)
+            items.append(f"- `{kind.KIND}` that sets anything but {names}")
+    return items
 
 
 def _build_kind_row(kind: type[Body], formatter: _FieldFormatter) -> tuple[str, ...]:

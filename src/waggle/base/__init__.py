@@ -4,4 +4,5 @@ errors      the error types, and their exit statuses
 utils       general helpers
 git         access to the repository and its remotes
 secretscan  detects secrets in text
+shared_types  plain types that both the interfaces and the coding product use
 """

@@ -17,6 +17,8 @@ candidate. `timeout`: past its time limit. `limit` and `held`: with a candidate 
 or is quarantined as suspect. `stopped`: by the operator. `paused`: its client could not continue (a
 usage limit or a login), and a resumed race restarts it.
 """
+RunStatus = Literal[EndStatus, "unfinished"]
+"""An end status, or `unfinished` for a run that has not ended."""
 WorkPhase = Literal["setup", "agent", "waiting", "tests", "review"]
 EventName: TypeAlias = Literal[
     "asking", "check", "checking", "checkpoint", "closed", "demo", "doing", "effect", "ended",

@@ -17,6 +17,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.records.remarks import format_location
+from waggle.base.shared_types import CiState, ReviewState
 from waggle.base.utils.text import format_count, format_truncated_list
 from waggle.forge.model import BOT_SUFFIX, CiCheck, Review
 from waggle.forge.pull_model import (
@@ -39,11 +40,9 @@ from waggle.workqueue.integration.forge_state import iter_lineage
 from waggle.workqueue.integration.model import Attempt
 from waggle.workqueue.records.forge_entries import (
     COMMENTS_MAX,
-    CiState,
     FeedbackComment,
     FeedbackSource,
     ForgeFeedback,
-    ReviewState,
 )
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 

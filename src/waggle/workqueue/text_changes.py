@@ -4,44 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec import UNSET
-from msgspec.structs import replace
-
 from waggle.agents.records.runs import list_runs
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state import claims, prompts
+from waggle.core.state import claims
 from waggle.core.state.fields import get_task_state_candidate
-from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskEdit
 from waggle.core.state.tasks import Task, find_task, read_task_fields
 from waggle.core.winners.chosen_answers import (
-    AnswerReader,
     find_outdated_candidates,
-    list_current_hashes,
 )
-from waggle.core.winners.text_versions import hash_text
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.queue_findings import format_revision_hint
-
-
-def keep_results(space: LocalSpace, task: Task, edit: TaskEdit, prompt: str = "") -> TaskEdit:
-    """Return `edit` so that it leaves the work on `task` valid. `prompt` is its full prompt.
-
-    An edit without text instead declares the newest out-of-date candidates valid.
-    """
-    kept = {*list_current_hashes(space, task)}
-    if (edit.title, edit.prompt, edit.note, edit.state) == (UNSET,) * 4:
-        kept.update([*find_outdated_candidates(space, task).values()][-1:])
-    if edit.prompt is UNSET:
-        prompt = task.body.prompt and prompts.load_full_prompt(space, task)
-    text_hash = hash_text(
-        prompt or edit.title or task.body.title,
-        prompts.load_trusted_note(space, task) if edit.note is UNSET else edit.note,
-        *AnswerReader(space).read_text_version(task).answers,
-    )
-    return replace(edit, text_hash=text_hash, keeps=tuple(sorted(kept))[:SUPERSEDED_MAX])
 
 
 def require_open_task(space: LocalSpace, task: Task) -> None:

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from tests.e2e.queue.test_work import CHECK_SCRIPT, TEST, QueueProject
 from tests.support.race.workspace import CommandOutcome
 
+from waggle.base.shared_types import PullState
 from waggle.core.log.format.entry import Agent, Body
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskEdit
@@ -27,7 +28,6 @@ from waggle.workqueue.records.forge_entries import (
     ForgeLink,
     ForgePull,
     ForgeTask,
-    PullState,
 )
 from waggle.workqueue.scheduling import retries
 from waggle.workqueue.workers import worker

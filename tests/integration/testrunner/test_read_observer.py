@@ -10,6 +10,7 @@ import pytest
 from tests.support.sandbox.host import Host
 
 from waggle.base.git.locate import find_repository
+from waggle.base.shared_types import SandboxChoice
 from waggle.isolation.sandbox import backend, mounts
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import runner
@@ -38,7 +39,7 @@ def host(tmp_path: Path) -> Host:
 def run_tests(
     host: Host,
     *commands: str,
-    choice: backend.SandboxChoice = "auto",
+    choice: SandboxChoice = "auto",
     files: dict[str, bytes] | None = None,
 ) -> list[runner.TestRun]:
     repository, commit = find_repository(str(host.repo_root), {}), host.commit({"new.txt": "x"})
@@ -54,7 +55,7 @@ def run_tests(
 
 
 @pytest.mark.parametrize("choice", ["auto", "container", "none"])
-def test_each_command_has_its_own_reads(host: Host, choice: backend.SandboxChoice) -> None:
+def test_each_command_has_its_own_reads(host: Host, choice: SandboxChoice) -> None:
     before = (host.repo_root / "dist/a.js").stat().st_mtime_ns
     test_runs = run_tests(
         host,

@@ -28,7 +28,6 @@ from tests.support.properties.question_oracle import QuestionOracle, Sample
 from waggle.agents.reviews import answer_vote
 from waggle.agents.reviews.answer_check import ConclusionChecker
 from waggle.agents.reviews.answer_jury import Judges, QuestionStalledError
-from waggle.agents.runs import samples
 from waggle.agents.runs.query import ClientAnswer
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Agent, Entry
@@ -42,17 +41,19 @@ from waggle.core.state.tasks import Task, read_task_fields
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.votes import Vote
+from waggle.core.winners import samples
 from waggle.core.winners.answer_states import (
     record_answer_states,
     record_choice,
     record_states_after_write,
 )
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.operator_decisions import sign_rejection, sign_ruling
 from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.tasks.places import let_rule_decide
 from waggle.isolation.sandbox.process import ProcessEnd
-from waggle.workqueue.decisions.rulings import build_reopen_edits, sign_rejection, sign_ruling
+from waggle.workqueue.decisions.rulings import build_reopen_edits
 
 OPERATOR_KEY = Ed25519PrivateKey.from_private_bytes(b"\x2a" * 32)
 OPERATOR = format_public_key(OPERATOR_KEY.public_key().public_bytes_raw())

@@ -7,11 +7,12 @@ from tests.support.snapshots import force_trust
 
 from waggle.agents.runs import author_reports
 from waggle.agents.runs.author_reports import add_report, inherit_report, quote_reports
-from waggle.agents.runs.publish import Claims, _shorten_report_to_fit
+from waggle.agents.runs.publish import _shorten_report_to_fit
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.votes.candidate_entries import REPORT_CHARS_MAX
 from waggle.core.votes.candidates import Candidate
+from waggle.core.winners.publishing import Claims
 
 SECRET = "ghp_" + "aB3dE6gH9jK2mN5pQ8sT1vW4yZ7cF0iL3oR6"
 WIDE = "\N{HONEYBEE}"

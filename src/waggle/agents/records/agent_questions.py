@@ -35,6 +35,7 @@ class RunAnswer(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The operator answers an agent's question."""
 
     KIND: ClassVar[str] = "run.answer"
+    UNINVITED_ACTION: ClassVar[str] = "answer an agent's question"
     TEXTS: ClassVar[tuple[str, ...]] = ("text",)
     REFS: ClassVar[tuple[str, ...]] = ("question",)
     question: Id

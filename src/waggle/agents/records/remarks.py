@@ -19,6 +19,7 @@ class Remark(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A request to change a candidate, or one line of it."""
 
     KIND: ClassVar[str] = "remark.make"
+    UNINVITED_ACTION: ClassVar[str] = "write review comments"
     TEXTS: ClassVar[tuple[str, ...]] = ("text",)
     REFS: ClassVar[tuple[str, ...]] = ("task", "candidate")
     task: Id

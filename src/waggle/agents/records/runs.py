@@ -22,9 +22,6 @@ from waggle.core.log.view.view import (
     encode_json_array,
 )
 
-RunStatus = Literal[EndStatus, "unfinished"]
-"""An end status, or `unfinished` for a run that has not ended."""
-
 
 class RunPlan(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A planned attempt by one agent at a task, with the command line that runs it."""

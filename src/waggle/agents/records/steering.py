@@ -25,6 +25,7 @@ class AgentMessage(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A message for the agents of a task. It also lifts the task's earlier stops."""
 
     KIND: ClassVar[str] = "steer.message"
+    UNINVITED_ACTION: ClassVar[str] = "send messages to agents"
     TEXTS: ClassVar[tuple[str, ...]] = ("text",)
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     task: Id
@@ -37,6 +38,7 @@ class AgentStop(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A request that the agents of a task stop, and that no other one starts on it."""
 
     KIND: ClassVar[str] = "steer.stop"
+    UNINVITED_ACTION: ClassVar[str] = "stop agents"
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     task: Id
     to: Name | None = None

@@ -10,7 +10,6 @@ import tempfile
 from msgspec import Struct
 
 from waggle.agents.reviews.check_errors import record_check_error
-from waggle.agents.runs.samples import format_conclusion
 from waggle.agents.runs.submission import format_exit_status
 from waggle.base.errors import WaggleError
 from waggle.base.utils.process import read_last_lines
@@ -20,6 +19,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.checks import CONCLUSION, Check
 from waggle.core.winners.chosen_answers import read_answer_text
+from waggle.core.winners.samples import format_conclusion
 from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.worktree import run_dirs
 from waggle.testrunner.runs import runner

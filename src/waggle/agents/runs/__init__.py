@@ -22,7 +22,6 @@ instructions      the instructions that clients get after the task
 task_text         the text that agents see, and the candidates made for another
 answer_budget     fits answers into a prompt, and passes the others as files
 answer_copies     gives an agent its copies of those files
-samples           builds the entry for one answer
 reports           the claims, commit message or question that an agent reports
 author_reports    stores its final message, and passes that on to later work
 side_commits      work that an agent left on branches or in stashes

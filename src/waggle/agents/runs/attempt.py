@@ -10,7 +10,7 @@ from waggle.agents.runs import agent_edits, author_reports, reports, run_answers
 from waggle.agents.runs.agent_run import SUCCESS, AgentRun
 from waggle.agents.runs.change_warnings import iter_change_warnings
 from waggle.agents.runs.checkpointer import NotSavedError
-from waggle.agents.runs.publish import AuthorKind, Claims, publish_commit
+from waggle.agents.runs.publish import publish_commit
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.steering import is_run_stopped
 from waggle.agents.runs.streams import read_stream_end
@@ -29,6 +29,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.base.utils.waiting import finish_despite_cancellation
 from waggle.core.events import EndStatus
 from waggle.core.votes import candidates
+from waggle.core.winners.publishing import AuthorKind, Claims
 from waggle.isolation.clients.output import answer_text, final_message
 from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.isolation.clients.output.reply import ModelReply

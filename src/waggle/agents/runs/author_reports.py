@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.runs.prompt_parts import format_blockquote
-from waggle.agents.runs.publish import Claims
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import format_count, remove_invisible, shorten_id
 from waggle.core.log.space import LocalSpace
@@ -20,6 +19,7 @@ from waggle.core.votes.candidate_entries import (
     FOLLOW_UPS_MAX,
     REPORT_CHARS_MAX,
 )
+from waggle.core.winners.publishing import Claims
 from waggle.isolation.clients.output.final_message import truncate_middle
 
 QUOTED_REPORTS_MAX = 12

@@ -1,19 +1,15 @@
-"""Publishing a commit, files or text as a candidate, after checks for secrets and size."""
+"""Publishing a commit as a candidate, after checks for secrets and size."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from hashlib import blake2b
-from typing import Literal
+from collections.abc import Sequence
 
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
-from waggle.agents.runs import samples
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.clock import ENTRY_BYTES_MAX
-from waggle.base.utils.parsing import format_byte_limit
 from waggle.core.log.format.entry import Agent, encode_canonical
 from waggle.core.log.journal.journal import Written
 from waggle.core.log.space import Draft, LocalSpace
@@ -24,14 +20,18 @@ from waggle.core.votes.candidate_entries import FOLLOW_UP_CHARS_MAX, split_candi
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.publishing import (
+    AuthorKind,
+    Claims,
+    find_authors_latest_candidate,
+    hash_task_prompt,
+)
 from waggle.isolation.clients.output.final_message import CUT_MARK, truncate_middle
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import measure_change
 
 _BODY_BYTES_MAX = ENTRY_BYTES_MAX - 4096
 """Leaves room for the fields that every entry has."""
-AuthorKind = Literal["freely", "race", "blind"]
-"""Who made a candidate: any caller, an agent in a race, or one that saw no other candidates."""
 
 
 class WorkerReport(Struct, frozen=True, kw_only=True):
@@ -49,31 +49,6 @@ class WorkerReport(Struct, frozen=True, kw_only=True):
     verdict: Verdict | None = None
     held_for: tuple[str, ...] = ()
     repeats: str | None = None
-
-
-class Claims(Struct, frozen=True, kw_only=True):
-    """What an author reports about its candidate. The fields are those of `Candidate`."""
-
-    confidence: int | None = None
-    tokens: int | None = None
-    summary: str | None = None
-    message: str | None = None
-    """The commit message that it should land with."""
-    report: str = ""
-    follow_ups: tuple[str, ...] = ()
-
-
-def _find_authors_latest_candidate(
-    space: LocalSpace, task: str, writer: str, *, raced: bool
-) -> tuple[str, str] | None:
-    """Return the ID and content ID of this author's latest candidate for `task`.
-
-    Candidates from a race are kept apart from those of anyone who uses the same name outside it.
-    """
-    authored = candidates.list_by_author(space.refresh_view(), task, writer)
-    return next(
-        ((entry, content_id) for entry, content_id, in_race in authored if in_race is raced), None
-    )
 
 
 def publish_commit(  # noqa: PLR0913 - the arguments are independent
@@ -100,10 +75,10 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     tree = commits.get_tree_id(repository, commit)
     if base is not None:
         _require_publishable_change(space, base, commit, tree)
-    raced, text_hash = origin != "freely", text_hash or _hash_task_prompt(space, task)
+    raced, text_hash = origin != "freely", text_hash or hash_task_prompt(space, task)
     db = space.refresh_view()
     hashes = candidates.read_text_hashes(db, task.id)
-    previous = _find_authors_latest_candidate(
+    previous = find_authors_latest_candidate(
         space, task.id, f"{space.replica}/{by.name}", raced=raced
     )
     # What an agent has published by itself lacks the worker's verdict, so it is superseded.
@@ -156,11 +131,6 @@ def _shorten_report_to_fit(body: Candidate) -> Candidate:
     return body
 
 
-def _hash_task_prompt(space: LocalSpace, task: Task) -> str:
-    with space.lift_view_filter():
-        return AnswerReader(space).read_text_version(task).hash_without_note()
-
-
 def _record_used_answers(space: LocalSpace, task: Task, text_hash: str, by: Agent) -> None:
     """Record the answers behind the text `text_hash` of `task`, unless it is out of date."""
     reader = AnswerReader(space)
@@ -200,97 +170,4 @@ def _require_publishable_change(space: LocalSpace, base: str, commit: str, tree:
             "limit",
             f"too large for a candidate: {', '.join(map(commits.to_display_path, oversized[:5]))}",
             "Add these files to .gitignore, or raise content_bytes_max in config.toml.",
-        )
-
-
-def hash_content(text: str | None, files: Mapping[str, bytes]) -> str:
-    """Return a hash that identifies a candidate made of `text` and `files`."""
-    hasher = blake2b(digest_size=20)
-    for path, data in sorted(files.items()):
-        hasher.update(f"{path}\0{len(data)}\0".encode())
-        hasher.update(data)
-    hasher.update((text or "").encode(errors="surrogatepass"))
-    return hasher.hexdigest()
-
-
-def publish_content(
-    space: LocalSpace,
-    task: Task,
-    by: Agent,
-    *,
-    text: str | None,
-    files: Mapping[str, bytes],
-    claims: Claims,
-    key: str | None = None,
-    raced: bool = False,
-) -> Written:
-    """Publish `text` or `files` (content by path) as a candidate."""
-    body = Candidate(
-        task=task.id,
-        files=tuple(sorted(files)),
-        text=text,
-        result=hash_content(text, files),
-        size=sum(map(len, files.values())) + len((text or "").encode(errors="surrogatepass")),
-        text_hash=_hash_task_prompt(space, task),
-    )
-    body = _add_authorship(space, body, by, claims, "race" if raced else "freely")
-    written = space.append(Draft(body=body, key=key, content=dict(files)), by)
-    space.commit_journal()
-    return written
-
-
-def _add_authorship(
-    space: LocalSpace, body: Candidate, by: Agent, claims: Claims, origin: AuthorKind
-) -> Candidate:
-    """Return the text or files `body` with its author's claims, as its latest candidate."""
-    raced = origin != "freely"
-    writer = f"{space.replica}/{by.name}"
-    previous = _find_authors_latest_candidate(space, body.task, writer, raced=raced)
-    return replace(
-        body,
-        tokens=claims.tokens,
-        confidence=claims.confidence,
-        summary=claims.summary,
-        supersedes=previous[0] if previous else None,
-        raced=raced,
-        blind=origin == "blind",
-    )
-
-
-def publish_answer(  # noqa: PLR0913 - the arguments are independent
-    space: LocalSpace,
-    task: Task,
-    by: Agent,
-    text: str,
-    *,
-    claims: Claims,
-    key: str | None = None,
-    origin: AuthorKind = "freely",
-    text_hash: str | None = None,
-    is_marked: bool = False,
-) -> Written:
-    """Publish `text` as a sample, which is kept even if it is malformed.
-
-    `is_marked` says that `ANSWER:` was removed from its start. Raises `invalid` (it is blank),
-    `limit` (it is too large) or `held` (a secret is suspected).
-    """
-    if not text.strip():
-        raise WaggleError(
-            "invalid", "the answer is empty, so it was not published", "Give the answer as text."
-        )
-    require_answer_size(len(text.encode(errors="replace")), space.config.content_bytes_max)
-    text_hash = text_hash or _hash_task_prompt(space, task)
-    body = samples.build_sample(task, text, text_hash, is_marked=is_marked)
-    return samples.append_sample(
-        space, _add_authorship(space, body, by, claims, origin), text, by, key
-    )
-
-
-def require_answer_size(size: int, bytes_max: int) -> None:
-    """Raise `limit` if an answer of `size` bytes is too large to be kept whole."""
-    if size > bytes_max:
-        raise WaggleError(
-            "limit",
-            f"the answer was not published: it is larger than {format_byte_limit(bytes_max)}",
-            "Give a shorter answer.",
         )

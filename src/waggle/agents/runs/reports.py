@@ -12,7 +12,6 @@ from waggle.agents.records.agent_questions import (
     find_question,
 )
 from waggle.agents.records.runs import Run
-from waggle.agents.runs.publish import Claims
 from waggle.base.utils.parsing import (
     InputLimitError,
     decode_json,
@@ -22,6 +21,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.votes.candidate_entries import MESSAGE_CHARS_MAX
+from waggle.core.winners.publishing import Claims
 from waggle.isolation.clients.output import final_message
 from waggle.isolation.worktree import agent_home
 

@@ -8,9 +8,8 @@ import os
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.runs import reports, samples
+from waggle.agents.runs import reports
 from waggle.agents.runs.agent_run import AgentRun
-from waggle.agents.runs.publish import AuthorKind, publish_answer, require_answer_size
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.streams import read_stream
 from waggle.base.errors import WaggleError
@@ -19,7 +18,9 @@ from waggle.core.state.tasks import find_task
 from waggle.core.votes import candidates, conclusions
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate, read_ballot
+from waggle.core.winners import samples
 from waggle.core.winners.chosen_answers import find_outdated_candidates, read_answer_text
+from waggle.core.winners.publishing import AuthorKind, publish_answer, require_answer_size
 from waggle.isolation.clients.output import answer_text, final_message
 from waggle.isolation.clients.output.reply import ModelReply, ReplyMessage
 from waggle.isolation.clients.reply_schemas import unwrap_value

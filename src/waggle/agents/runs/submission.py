@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable
 
 from msgspec import Struct
 
-from waggle.agents.runs.publish import AuthorKind, Claims
 from waggle.core.events import EndStatus
+from waggle.core.winners.publishing import AuthorKind, Claims
 
 NOTE_CHARS_MAX = 2000
 REFUSAL_CODES = frozenset({"held", "limit", "invalid"})

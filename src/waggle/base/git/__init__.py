@@ -19,4 +19,5 @@ remote_errors   classify fetch and push failures and suggest a fix
 refusals        recognize the rule by which a host refused a push
 host_messages   extract what a host has printed during a push
 commit_objects  encode commits
+revisions       resolve the revisions that a user names
 """

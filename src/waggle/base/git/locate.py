@@ -137,3 +137,13 @@ def find_store_repository(cwd: str, environ: Mapping[str, str]) -> Repository:
     repository = find_repository(cwd, environ)
     store_git_dir = environ.get(STORE_REPOSITORY_ENV)
     return Repository(store_git_dir, repository.work_tree) if store_git_dir else repository
+
+
+def find_subdirectory(repository: Repository, path: str) -> str:
+    """Return `path` relative to the root of the working tree, or "" unless it is below that."""
+    if not repository.work_tree:
+        return ""
+    relative = os.path.relpath(os.path.realpath(path), os.path.realpath(repository.work_tree))
+    if relative == os.curdir or relative.startswith(os.pardir):
+        return ""
+    return relative

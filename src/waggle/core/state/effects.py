@@ -40,6 +40,7 @@ class EffectRequest(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A request that the device with the necessary secrets execute an effect."""
 
     KIND: ClassVar[str] = "effect.request"
+    UNINVITED_ACTION: ClassVar[str] = "request effects"
     TEXTS: ClassVar[tuple[str, ...]] = ("values",)
     offer: Name
     """The effect's name in the coordinator's settings."""
@@ -93,6 +94,7 @@ class EffectReport(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A device that offers an effect says what a task of it waits for. This starts nothing."""
 
     KIND: ClassVar[str] = "effect.report"
+    UNINVITED_ACTION: ClassVar[str] = "offer effects"
     TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
     REFS: ClassVar[tuple[str, ...]] = ("task", "request")
     task: Id

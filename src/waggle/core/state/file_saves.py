@@ -25,6 +25,7 @@ class FileSave(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A change to a shared file. The texts are git blobs that are attached to the entry."""
 
     KIND: ClassVar[str] = "file.save"
+    UNINVITED_ACTION: ClassVar[str] = "change shared files"
     TEXTS: ClassVar[tuple[str, ...]] = ("path",)
     path: SharedPath
     base: Oid | None = None

@@ -71,6 +71,7 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     KIND: ClassVar[str] = "task.add"
+    UNINVITED_ACTION: ClassVar[str] = "add tasks"
     IS_FROM_ISSUE: ClassVar[bool] = False
     """Set by a kind that extends this one for text that outsiders wrote, which restricts it."""
     TEXTS: ClassVar[tuple[str, ...]] = (
@@ -166,6 +167,8 @@ class TaskEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A write to some fields of a task, which supersedes the writes that its author saw."""
 
     KIND: ClassVar[str] = "task.edit"
+    # Whether a state or a dependency applies depends on the task; see fields.py.
+    INVITED_FIELDS: ClassVar[tuple[str, ...]] = ("task", "over", "state", "result", "depends")
     TEXTS: ClassVar[tuple[str, ...]] = (
         "title", "prompt", "note", "labels", "unknown_depends", "lost_depends",
     )  # fmt: skip
@@ -206,6 +209,7 @@ class TaskBound(Body, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     KIND: ClassVar[str] = "task.bound"
+    UNINVITED_ACTION: ClassVar[str] = "change how a task is tested"
     TEXTS: ClassVar[tuple[str, ...]] = ("tests", "setup")
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     task: Id
@@ -223,6 +227,7 @@ class TaskRemove(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Remove a task as its author saw it: the add entry and the listed edits."""
 
     KIND: ClassVar[str] = "task.remove"
+    UNINVITED_ACTION: ClassVar[str] = "remove tasks"
     REFS: ClassVar[tuple[str, ...]] = ("task", "over")
     task: Id
     over: SupersededIds = ()

@@ -30,4 +30,5 @@ answer_rule        what an open question needs next
 answer_choice      which answer completes a task
 answer_ranking     orders the answers to a task, with the chosen one first
 choices            the winner that a race or a worker has chosen
+markers            finds the part of a reply that is marked as its answer
 """

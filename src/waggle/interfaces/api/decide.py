@@ -19,8 +19,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.command_lines import resolve_agent_spec
-from waggle.agents.runs import samples
-from waggle.agents.runs.publish import require_answer_size
 from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
@@ -40,8 +38,10 @@ from waggle.core.votes.answer_rule import QuestionAction, RuleProposal
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.checks import CONCLUSION, Check
+from waggle.core.winners import samples
 from waggle.core.winners.answer_states import choose_answer_of_step, record_state_after_evidence
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.publishing import require_answer_size
 from waggle.core.winners.steps import describe_step_conflict
 from waggle.interfaces.api import step_agents, step_tasks
 from waggle.interfaces.api.step_agents import SampleTurn, StepAgent

@@ -13,9 +13,7 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import TypeAlias
 
-from waggle.agents import call_function
 from waggle.base.errors import WaggleError
-from waggle.isolation.sandbox.host_tools import is_too_broad_to_expose
 
 AgentFunction: TypeAlias = Callable[[str], object]
 """A function that is called with the prompt, in its own copy of the repository."""
@@ -33,6 +31,10 @@ def build_agent_commands(agents: AgentLike | Sequence[AgentLike]) -> list[str]:
 
 def _build_function_command(function: AgentFunction) -> str:
     """Return a command that calls `function`, given by its import root and qualified name."""
+    # Opening a space must not load the coding product.
+    from waggle.agents import call_function
+    from waggle.isolation.sandbox.host_tools import is_too_broad_to_expose
+
     name = getattr(function, "__qualname__", "")
     module = getattr(function, "__module__", None) or ""
     file = getattr(sys.modules.get(module), "__file__", None)

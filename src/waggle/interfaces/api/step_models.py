@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from waggle.agents.command_lines import abbreviate_home, resolve_agent_spec
 from waggle.agents.records.query_costs import AskEnd
-from waggle.agents.runs import samples
 from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.agents.runs.endpoint_calls import EndpointCall
 from waggle.agents.runs.instructions import build_endpoint_prompt
@@ -21,6 +20,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import Candidate
+from waggle.core.winners import samples
 from waggle.interfaces.api.step_agents import SampleTurn
 from waggle.isolation.clients.endpoints.replies import EndpointReply
 from waggle.isolation.clients.output.reply import ReplyMessage, clean_reply

@@ -6,13 +6,13 @@ from collections.abc import Sequence
 
 from waggle.agents.reviews.answer_check import CheckRun, ConclusionChecker
 from waggle.base.errors import WaggleError
+from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.text import shorten_id
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
-from waggle.isolation.worktree import commits
 from waggle.workqueue.project.task_suite import build_task_suite
 
 
@@ -31,7 +31,7 @@ def check_conclusions(
             "its check.",
         )
     leaderboard.require_base_commit(context.space, task)
-    base = task.body.base or commits.resolve_head_commit(context.cwd_repository)
+    base = task.body.base or resolve_head_commit(context.cwd_repository)
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(
             context.checkout, context.space, task, directory, timeout_s=timeout_s

@@ -8,7 +8,6 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from waggle.agents.runs.samples import extract_conclusion
 from waggle.base.errors import WaggleError
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_replica
@@ -32,6 +31,7 @@ from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.track_records import UNTRUSTED_GROUP
 from waggle.core.winners import leaderboard
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.samples import extract_conclusion
 from waggle.core.winners.steps import describe_step_conflict, list_step_tasks
 from waggle.interfaces.commands.answer_text import AnswerShape, AnswerState, TaskAnswers, VoteShape
 

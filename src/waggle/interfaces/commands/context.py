@@ -15,6 +15,7 @@ from waggle.base.git.locate import (
     Repository,
     find_repository,
     find_store_repository,
+    find_subdirectory,
     is_owned_by_other_user,
 )
 from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX
@@ -287,7 +288,7 @@ class Context:
     @property
     def subdirectory(self) -> str:
         """The current directory relative to the working tree's root; "" at the root."""
-        return self.checkout.subdirectory
+        return find_subdirectory(self.cwd_repository, self.cwd)
 
     def make_command_portable(self, command: str, directory: str = "") -> str:
         """Rewrite `command` so that any device can run it in `directory`; raise `invalid`."""

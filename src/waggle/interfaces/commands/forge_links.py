@@ -4,19 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
+from waggle.base.shared_types import CiState, PullState, ReviewState
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line, shorten_prose
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import list_tasks_by_id
-from waggle.workqueue.records import forge
-from waggle.workqueue.records.forge_entries import (
-    CiState,
-    ForgePull,
-    PullState,
-    ReviewState,
-    is_left_alone,
-)
+
+if TYPE_CHECKING:
+    from waggle.workqueue.records.forge_entries import ForgePull
 
 PULL_REQUESTS_SHOWN_MAX = 5
 HELD_ISSUES_SHOWN_MAX = 3
@@ -72,6 +69,10 @@ class LinkedTask(ForgeLinks, frozen=True, kw_only=True):
 def read_forge_links(space: LocalSpace) -> dict[str, ForgeLinks]:
     """Return the links of every task that has an issue or a pull request, by task id."""
     view = space.read_snapshot()
+    if not view.has_entries("forge"):
+        return {}
+    from waggle.workqueue.records import forge
+
     issues = {
         task: LinkedIssue(number=link.number, url=_filter_web_url(link.url), hold=link.hold)
         for task, link in forge.read_issue_links(view).items()
@@ -100,6 +101,8 @@ def list_active_linked_tasks(space: LocalSpace) -> tuple[LinkedTask, ...]:
 
 
 def _build_pull_request_model(pull: ForgePull) -> LinkedPullRequest:
+    from waggle.workqueue.records.forge_entries import is_left_alone
+
     return LinkedPullRequest(
         number=pull.number,
         url=_filter_web_url(pull.url),
@@ -126,6 +129,8 @@ def list_state_labels(pull: LinkedPullRequest) -> list[str]:
     """Return the words for a pull request's state, such as `CI passed` and `approved`."""
     if pull.state != "open":
         return [pull.state]
+    from waggle.workqueue.records import forge
+
     labels = (
         "draft" if pull.draft else "",
         forge.CI_LABELS.get(pull.ci),

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated
 
+from waggle.base.shared_types import SECONDS_MAX, SandboxChoice
 from waggle.interfaces.commands.operation import opt
-from waggle.isolation.sandbox.backend import SandboxChoice
-from waggle.workqueue.settings import policy as work_policy
 
-SECONDS_MAX = work_policy.SECONDS_MAX
 AGENT_HELP = (
     "a client, [NAME=]CLIENT:MODEL [OPTIONS], openai:MODEL, ollama:MODEL, a command line or "
     "acp:COMMAND"

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
 from waggle.interfaces.commands.context import Context
-from waggle.workqueue.integration.task_targets import load_targets
-from waggle.workqueue.scheduling import status_cache
+from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
+    from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 
 
 def rebuild_queue_snapshot(context: Context, name: str = "") -> Snapshot:
@@ -39,9 +39,11 @@ def refresh_snapshot(context: Context, *tasks: str) -> Snapshot | None:
     Return None if this clone has no snapshot yet, or if taking one fails. The decision is already
     in the log, so a failure here must not be reported as its failure.
     """
-    statuses = status_cache.list_statuses(context.space.store_dir)
+    statuses = _list_statuses(context)
     if not statuses:
         return None
+    from waggle.workqueue.integration.task_targets import load_targets
+
     targets = load_targets(context.space, tasks).by_task
     names = [targets[task] for task in tasks if targets.get(task)]
     names += [status.onto for status in statuses if not status.tasks.keys().isdisjoint(tasks)]
@@ -52,11 +54,28 @@ def refresh_snapshot(context: Context, *tasks: str) -> Snapshot | None:
 def refresh_rewritten_targets(context: Context) -> None:
     """Refresh each queue whose target, as this clone last fetched it, has lost commits."""
     objects = context.space.objects
-    oldest_first = reversed(status_cache.list_statuses(context.space.store_dir))
+    oldest_first = reversed(_list_statuses(context))
     for status in {status.onto: status for status in oldest_first}.values():
         commit = objects.refs.get(status.ref) if status.ref and status.landed else None
         if commit and commit != status.base and not objects.is_ancestor(status.base, commit):
             _rebuild_or_warn(context, status.onto)
+
+
+def find_cached_task(context: Context, task: str) -> CachedTask | None:
+    """Return the state of `task` in this clone's last snapshot of a queue that had it."""
+    if not is_package_present("workqueue"):
+        return None
+    from waggle.workqueue.scheduling import status_cache
+
+    return status_cache.find_task(context.space.store_dir, task)
+
+
+def _list_statuses(context: Context) -> list[CachedStatus]:
+    if not is_package_present("workqueue"):
+        return []
+    from waggle.workqueue.scheduling import status_cache
+
+    return status_cache.list_statuses(context.space.store_dir)
 
 
 def _rebuild_or_warn(context: Context, name: str) -> Snapshot | None:

@@ -12,6 +12,7 @@ from waggle.agents.client_config.discovery import discover_client_config
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.process import run_process
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.interfaces.diagnostics.findings import (
@@ -25,7 +26,7 @@ from waggle.isolation.clients import CLIENTS
 from waggle.isolation.clients.base import Client
 from waggle.isolation.sandbox.access_advice import Grant, advise_access
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
-from waggle.isolation.worktree import commits, run_dirs
+from waggle.isolation.worktree import run_dirs
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.runner import TestEnvironment
 
@@ -45,7 +46,7 @@ def check_client_logins(repository: Repository, test_env: TestEnvironment) -> Di
         if limit := client.find_login_limit(config):
             yield make_note(_CODE, *limit)
     try:
-        base = commits.resolve_head_commit(repository) if installed else ""
+        base = resolve_head_commit(repository) if installed else ""
     except WaggleError:  # without a commit there is nothing to start an agent on
         return
     for client in installed:

@@ -7,6 +7,7 @@ from typing import cast
 from msgspec import structs
 
 from waggle.base.errors import WaggleError
+from waggle.base.shared_types import SandboxChoice
 from waggle.base.utils.model import Model
 from waggle.core.log.space import Runtime
 from waggle.interfaces.diagnostics import client_logins
@@ -18,7 +19,6 @@ from waggle.interfaces.diagnostics.findings import (
     make_ok,
     make_warning,
 )
-from waggle.isolation.sandbox.backend import SandboxChoice
 from waggle.isolation.sandbox.base import BackendName, RejectedBackend, Sandbox
 from waggle.workqueue.project.checkout import Checkout
 from waggle.workqueue.project.policy_sources import read_committed_policy

@@ -16,6 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces.diagnostics import baseline
@@ -73,7 +74,7 @@ def verify_settings(
             findings.append(make_warning(CODE, message, next_step))
         elif trial is not None:
             findings += check_presets(checkout, settings)
-            head = commits.resolve_head_commit(checkout.cwd_repository)
+            head = resolve_head_commit(checkout.cwd_repository)
             commit = _commit_settings(checkout, head, content)
             config = resolve_test_config(
                 checkout, trial.get_space(), replace(options, tests=settings.tests), commit

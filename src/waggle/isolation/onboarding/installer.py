@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Literal
 
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.shared_types import Change, FileAction
 from waggle.base.utils.files import open_atomic_write, read_first_bytes, translate_write_errors
-from waggle.base.utils.model import Model
 from waggle.isolation.onboarding.managed_blocks import (
     EditResult,
     ManagedBlock,
@@ -112,23 +111,6 @@ class Preset(Struct, frozen=True, kw_only=True):
             yield (self.extra_block[0],), self.extra_block[1]
         yield self.instruction_files, SECTION
         yield (self.skill_file,), SKILL
-
-
-FileAction = Literal["made", "changed", "unchanged", "taken out", "removed"]
-"""What happened to a file.
-
-It was created, waggle's block was added or updated, nothing changed, the block was removed, or the
-whole file was deleted because it contained nothing else.
-"""
-
-
-class Change(Model, frozen=True, kw_only=True):
-    """The change made to one file."""
-
-    path: str
-    """The path relative to the working tree."""
-    action: FileAction
-    note: str | None = None
 
 
 class _EditedFile(Struct):

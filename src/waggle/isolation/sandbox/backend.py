@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Mapping
-from typing import Literal
 
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.shared_types import SandboxChoice
 from waggle.isolation.sandbox import bubblewrap_support, canary, container, seatbelt
 from waggle.isolation.sandbox.access_advice import Grant, advise_access
 from waggle.isolation.sandbox.base import (
@@ -23,8 +23,6 @@ from waggle.isolation.sandbox.base import (
 from waggle.isolation.sandbox.fallback import CopyingSandbox, UnconfinedSandbox
 from waggle.isolation.sandbox.policy import SandboxPolicy
 
-SandboxChoice = Literal["auto", "bubblewrap", "seatbelt", "container", "none"]
-"""What the user can ask for."""
 _MISSING_TOOL_HINT = advise_access(
     "If it needs files that the sandbox hides, grant them with", Grant("read")
 )

@@ -168,19 +168,6 @@ def _get_subtree_id(entry: tuple[bytes, str] | None) -> str | None:
     return entry[1] if entry is not None and entry[0] == TREE_MODE else None
 
 
-def resolve_head_commit(repository: Repository) -> str:
-    """Return the commit at the user's HEAD. Raise `not_found` if there is none yet."""
-    commit = Git(repository.git_dir).find_commit("HEAD")
-    if not commit:
-        raise WaggleError(
-            "not_found",
-            "this repository has no commits yet, so agents have nothing to start from",
-            "Create a first commit (`git commit --allow-empty` is enough), then repeat the "
-            "command.",
-        )
-    return commit
-
-
 def list_uncommitted_paths(repository: Repository) -> list[str]:
     """Return the paths that the user has changed or created since the last commit."""
     if repository.work_tree is None:
@@ -206,15 +193,6 @@ def is_tracked_or_ignored(repository: Repository, directory: str) -> bool:
         "check-ignore", "-q", "--", relative_dir, ok_statuses=(0, 1)
     )
     return ignore_status == 0 or bool(git.run("ls-files", "--", relative_dir))
-
-
-def resolve_and_fetch_revision(repository: Repository, source: Repository, revision: str) -> str:
-    """Resolve `revision` in `source`, and fetch the commit from there if it is another clone."""
-    commit = Git(source.git_dir).resolve_commit(revision)
-    if os.path.realpath(source.common_dir) != os.path.realpath(repository.common_dir):
-        git = open_common_git(repository)
-        git.run("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", source.git_dir, commit)
-    return commit
 
 
 def commit_has_path(repository: Repository, commit: str | None, path: str) -> bool:

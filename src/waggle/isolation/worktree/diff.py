@@ -17,8 +17,11 @@ from msgspec import Struct
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.removed_commits import load_removed_commits
+from waggle.base.shared_types import (
+    Obeyed,  # noqa: F401 - older pickles look for it here
+    SensitiveFile,
+)
 from waggle.base.utils.globs import filter_protected_paths
-from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import (
     parse_nested,
 )
@@ -230,17 +233,6 @@ SENSITIVE_FILE_KINDS = (
     ),
 )  # fmt: skip
 """A path belongs to the first kind that matches it."""
-
-
-class SensitiveFile(Model, frozen=True, kw_only=True):
-    """A file that one of the user's tools obeys or runs."""
-
-    path: str
-    why: str
-    asks: bool
-
-
-Obeyed = SensitiveFile  # the released name
 
 
 def find_sensitive_files(

@@ -1,7 +1,6 @@
 """What a person does with the candidates of a race or a queue.
 
 selection     finds the candidate, or the unfinished work, that a task stands for
-last_shown    the leader that each reader last saw
 review_diffs  the changes to test files in a candidate under review
 approvals     which candidate an approval means, and whether it can still be approved
 rulings       signs rulings and rejections

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.base.utils.text import format_count, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.answers import list_relying_tasks
 from waggle.core.state.task_lists import list_dependents
@@ -53,18 +53,6 @@ def require_answer(candidate: BallotCandidate, task: Task) -> None:
             "invalid",
             f"{shorten_id(candidate.id)} is not a text, but its task asks for an answer",
             f"Nothing was approved. `waggle show {shorten_id(task.id)}` lists the answers.",
-        )
-
-
-def require_well_formed(space: LocalSpace, candidate: str, refusal: str) -> None:
-    """Raise `invalid` if `candidate` is a malformed sample. `refusal` says what did not happen."""
-    db = space.refresh_view()
-    if reason := candidates.read_malformed_reason(db, candidate):
-        task = shorten_id(candidates.get_task_id(db, candidate))
-        raise WaggleError(
-            "invalid",
-            f"answer {shorten_id(candidate)} is malformed: {sanitize_line(reason, 300)}",
-            f"{refusal} Correct it with `waggle publish {task} --text TEXT`, and choose that one.",
         )
 
 

@@ -10,6 +10,7 @@ from waggle.agents.records.runs import list_runs
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import EMPTY_TREE
+from waggle.base.shared_types import SensitiveFile
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
@@ -19,7 +20,7 @@ from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners import leaderboard
 from waggle.isolation.worktree import undo_log
 from waggle.isolation.worktree.apply import ApplyResult, apply_change
-from waggle.isolation.worktree.diff import SensitiveFile, find_sensitive_files_in_commit
+from waggle.isolation.worktree.diff import find_sensitive_files_in_commit
 from waggle.isolation.worktree.undo_log import AppliedRecord
 from waggle.workqueue.decisions.selection import refuse_text
 

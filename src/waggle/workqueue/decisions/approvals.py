@@ -12,11 +12,8 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.winners import leaderboard
-from waggle.workqueue.decisions.answers import (
-    find_answer_to_approve,
-    require_answer,
-    require_well_formed,
-)
+from waggle.core.winners.operator_decisions import require_well_formed
+from waggle.workqueue.decisions.answers import find_answer_to_approve, require_answer
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.records.branch import ResultReoffered
 from waggle.workqueue.scheduling import status_cache

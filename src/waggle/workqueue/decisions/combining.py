@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from waggle.agents.runs.author_reports import combine_reports
-from waggle.agents.runs.publish import Claims, publish_commit
+from waggle.agents.runs.publish import publish_commit
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.text import format_truncated_list, shorten_id
@@ -15,6 +15,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners import leaderboard
+from waggle.core.winners.publishing import Claims
 from waggle.isolation.merge.tree_diff import FileEntry
 from waggle.isolation.merge.tree_merge import (
     MergeCache,

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import EMPTY_TREE
-from waggle.base.utils.model import Model
+from waggle.base.shared_types import ReviewDiff
 from waggle.base.utils.text import format_count, truncate_text
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
@@ -22,17 +22,6 @@ CANDIDATES_MAX = 20
 FILES_MAX = 200
 LINES_MAX = 300
 LINE_CHARS_MAX = 1000
-
-
-class ReviewDiff(Model, frozen=True, kw_only=True):
-    """A unified diff of the test files that a candidate changes."""
-
-    candidate: str
-    lines: tuple[str, ...] = ()
-    omitted: int = 0
-    """The number of lines that were cut off."""
-    error: str = ""
-    """Why the diff is missing or incomplete."""
 
 
 def list_review_diffs(

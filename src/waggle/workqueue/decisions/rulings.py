@@ -1,54 +1,16 @@
-"""Signs the operator's rulings and rejections, and finds what else they change."""
+"""Finds the candidate that a rejection is about, and what else a decision changes."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import TYPE_CHECKING
 
-from waggle.base.errors import WaggleError
-from waggle.base.utils.ids import normalize_id_prefix
-from waggle.base.utils.text import shorten_id
-from waggle.core.log.format import statements
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.tasks import Task, read_task_fields
-from waggle.core.votes import candidates, rulings
-from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.decisions.selection import find_leading_candidate
 from waggle.workqueue.scheduling import status_cache
-
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-
-
-def sign_ruling(
-    space: LocalSpace, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
-) -> Ruling:
-    """Return a ruling on `task` for `candidate`, or for none, signed with `key`."""
-    unsigned = Ruling(
-        task=task,
-        candidate=candidate,
-        reason=reason,
-        made=space.next_decision_time(rulings.get_latest_decision_time(space.refresh_view(), task)),
-        operator="",
-        signature="",
-    )
-    return statements.sign_statement(key, unsigned, space.name)
-
-
-def sign_rejection(
-    space: LocalSpace, key: Ed25519PrivateKey, candidate: str, reason: str
-) -> Rejection:
-    """Return a rejection of `candidate`, signed with `key`."""
-    db = space.refresh_view()
-    task = candidates.get_task_id(db, candidate)
-    made_ms = space.next_decision_time(rulings.get_latest_decision_time(db, task))
-    unsigned = Rejection(
-        task=task, candidate=candidate, reason=reason, made=made_ms, operator="", signature=""
-    )
-    return statements.sign_statement(key, unsigned, space.name)
 
 
 def find_candidate_to_reject(space: LocalSpace, task: Task) -> str:
@@ -77,29 +39,3 @@ def find_other_landed_candidate(space: LocalSpace, task: str, candidate: str | N
     """Return the candidate of `task` that has landed, unless that is `candidate`."""
     landed = status_cache.find_accepted_candidate(space.store_dir, task, landed=True)
     return landed if landed != candidate else None
-
-
-def finalize_winner(space: LocalSpace, task: str, candidate: str) -> str:
-    """Make `candidate` final in the ledger, unless another was first. Return the final one.
-
-    Raise `behind` if that is a candidate that this device does not have.
-    """
-    # These are slow to load, and few rulings need the ledger.
-    from waggle.core.ledger import factory
-    from waggle.core.ledger.base import WriteConflictError
-
-    chosen = candidate
-    try:
-        factory.open_ledger(space).put(f"final/{task}", chosen.encode(), None)
-    except WriteConflictError as conflict:
-        chosen = (conflict.current or b"").decode()
-        try:
-            candidates.resolve_id(space.refresh_view(), normalize_id_prefix(chosen))
-        except WaggleError as error:
-            raise WaggleError(
-                "behind",
-                f"another device finalized candidate {shorten_id(chosen)}, which has not been "
-                "synced yet",
-                "Run `waggle sync`, then repeat the command.",
-            ) from error
-    return chosen

@@ -6,12 +6,12 @@ from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import is_forge_task
 from waggle.core.state.tasks import Task
-from waggle.isolation.worktree import commits
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.baselines import load_current_baseline
 from waggle.testrunner.suites.clean_runs import find_clean_runner
@@ -92,7 +92,7 @@ def _find_current_branch(repository: Repository) -> Target:
             "Check out a branch, or copy the candidate into your working tree with `waggle apply`.",
         )
     name = ref.removeprefix("refs/heads/")
-    return Target(name=name, remote=None, ref=ref, commit=commits.resolve_head_commit(repository))
+    return Target(name=name, remote=None, ref=ref, commit=resolve_head_commit(repository))
 
 
 def _require_first_landing(space: LocalSpace, task: str, candidate: str, branch: str) -> None:

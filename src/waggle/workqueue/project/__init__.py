@@ -9,7 +9,6 @@ local_servers      warns about the user's own servers that agents can reach
 task_suite         the test suite of one task
 detection          the test commands that the project's files suggest
 service_detection  the services that they suggest
-proposals          those suggestions as values
 settings_file      edits .waggle.toml in the working tree
 draft_rules        what an agent's draft of that file may change
 """

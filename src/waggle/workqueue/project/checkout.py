@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
-from waggle.base.git.locate import Repository
+from waggle.base.git.locate import Repository, find_subdirectory
 from waggle.base.utils.user_dirs import get_home_dir
 from waggle.core.events import Event, EventName
 
@@ -36,11 +36,7 @@ class Checkout(Struct, frozen=True, kw_only=True):
     @property
     def subdirectory(self) -> str:
         """The current directory relative to the working tree's root; "" at the root."""
-        root = self.cwd_repository.work_tree
-        relative = (
-            os.path.relpath(os.path.realpath(self.cwd), os.path.realpath(root)) if root else ""
-        )
-        return "" if relative == os.curdir or relative.startswith(os.pardir) else relative
+        return find_subdirectory(self.cwd_repository, self.cwd)
 
     def make_command_portable(self, command: str, directory: str = "") -> str:
         """Rewrite `command` so that any device can run it in `directory`; raise `invalid`."""

@@ -10,6 +10,7 @@ from itertools import groupby
 from msgspec import structs
 
 from waggle.base.errors import WaggleError
+from waggle.base.shared_types import ProposedTests
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.core.events import Event
 from waggle.isolation.worktree import commits
@@ -25,7 +26,6 @@ from waggle.testrunner.discovery.step_matching import list_relevant_variables, s
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.workqueue.project.checkout import Checkout
 from waggle.workqueue.project.policy_sources import read_checkout_policy, read_committed_policy
-from waggle.workqueue.project.proposals import ProposedTests
 from waggle.workqueue.settings import policy
 
 LISTED_MAX = 6

@@ -22,8 +22,8 @@ from waggle.testrunner.discovery.service_proposal import (
 )
 from waggle.testrunner.ecosystems import servers
 from waggle.testrunner.ecosystems.project_files import Project, is_skipped_path
-from waggle.workqueue.project.proposals import TABLE_HINT
 
+_TABLE_HINT = "add this at the end of .waggle.toml and commit it"
 FILES_MAX = 50
 DIRECTORY_FILES_MAX = 30
 """Maximum number of files that are considered in one ignored directory, shallowest first."""
@@ -65,7 +65,7 @@ def warn_about_local_servers(sandbox: Sandbox, warn: Callable[[str], None]) -> N
         risk = "where a server on this machine is listening: agents can change its data"
         for line in (  # an event is shown on one line
             f"{sanitize_line(server.file)} names port {port}, {risk}",
-            f"to give every run its own server instead, {close}{TABLE_HINT}{command}:",
+            f"to give every run its own server instead, {close}{_TABLE_HINT}{command}:",
             *format_tables({header: table}).splitlines(),
         ):
             warn(line)

@@ -15,9 +15,9 @@ from msgspec.structs import replace
 
 from waggle.agents.runs.run_context import AGENT_TIMEOUT_S
 from waggle.base.errors import WaggleError
+from waggle.base.shared_types import SandboxChoice
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import has_forge_tasks, is_forge_task
-from waggle.isolation.sandbox.backend import SandboxChoice
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.isolation.worktree.run_refs import RunTarget
 from waggle.testrunner.runs.runner import TestEnvironment

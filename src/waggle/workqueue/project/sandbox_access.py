@@ -9,11 +9,11 @@ from typing import cast, get_args
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.shared_types import SandboxChoice
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.journal import invitation_secret, operator_key
 from waggle.core.log.space import Runtime
 from waggle.isolation.sandbox import backend
-from waggle.isolation.sandbox.backend import SandboxChoice
 from waggle.isolation.sandbox.forge_tokens import list_token_paths
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.sandbox.service_spec import Services

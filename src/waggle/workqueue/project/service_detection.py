@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from waggle.base.errors import WaggleError
+from waggle.base.shared_types import ProposedServices
 from waggle.base.utils.text import format_truncated_list, sanitize_line
 from waggle.isolation.sandbox.service_spec import USUAL_PORTS
 from waggle.testrunner.discovery.service_proposal import (
@@ -17,7 +18,6 @@ from waggle.testrunner.ecosystems.project_files import Project
 from waggle.workqueue.project.checkout import Checkout
 from waggle.workqueue.project.detection import LISTED_MAX, list_service_keys
 from waggle.workqueue.project.policy_sources import read_checkout_policy
-from waggle.workqueue.project.proposals import ProposedServices
 from waggle.workqueue.settings import policy
 
 

@@ -139,6 +139,7 @@ class ResultReoffered(LandingEntry, frozen=True, kw_only=True, omit_defaults=Tru
     """A person lets these candidates land again, because the branch lacks them at `commit`."""
 
     KIND: ClassVar[str] = "result.reoffered"
+    UNINVITED_ACTION: ClassVar[str] = "offer a landed change again"
     STEP: ClassVar[LandingStep] = "reoffered"
 
 

@@ -13,6 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.records.runs import list_trusted_worker_runs
+from waggle.base.shared_types import ReviewState
 from waggle.base.utils.parsing import decode_json
 from waggle.core.log.format.entry import Body, Entry
 from waggle.core.log.view.pools import is_enrolled
@@ -26,7 +27,6 @@ from waggle.workqueue.records.forge_entries import (
     ForgePull,
     ForgeRevision,
     ForgeTask,
-    ReviewState,
 )
 
 CI_LABELS = {"pending": "CI running", "passed": "CI passed", "failed": "CI failed"}

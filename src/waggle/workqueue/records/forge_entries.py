@@ -6,6 +6,7 @@ from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta, Struct, field
 
+from waggle.base.shared_types import CiState, PullState, ReviewState
 from waggle.core.log.format.entry import Body, Id, Name, Oid
 from waggle.core.state.task_entries import TaskAdd
 
@@ -26,9 +27,6 @@ Path = Annotated[str, Meta(min_length=1, max_length=PATH_CHARS_MAX)]
 TextHash = Annotated[str, Meta(max_length=128)]
 RepositoryId = Annotated[str, Meta(max_length=128)]
 """Identifies a repository under any name. It is empty in the entries of earlier versions."""
-PullState = Literal["open", "merged", "closed"]
-CiState = Literal["none", "pending", "passed", "failed"]
-ReviewState = Literal["none", "approved", "changes_requested"]
 FeedbackSource = Literal["ci", "review"]
 
 
@@ -41,6 +39,12 @@ class ForgeTask(TaskAdd, frozen=True, kw_only=True, omit_defaults=True):
 
     KIND: ClassVar[str] = "forge.task"
     IS_FROM_ISSUE: ClassVar[bool] = True
+    # An invited worker may add it, because every device already treats its text as untrusted.
+    UNINVITED_ACTION: ClassVar[str] = ""
+    INVITED_FIELDS: ClassVar[tuple[str, ...]] = (
+        "title", "prompt", "depends", "forge", "repository", "number", "url", "text_hash",
+        "approval", "hold", "repository_id", "generation",
+    )  # fmt: skip
     TEXTS: ClassVar[tuple[str, ...]] = (*TaskAdd.TEXTS, "url", "hold")
     forge: Name
     """The kind of forge, such as `github`."""

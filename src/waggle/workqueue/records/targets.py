@@ -31,6 +31,7 @@ class TargetMove(TargetAssign, frozen=True, kw_only=True, omit_defaults=True):
     """A person puts a task into the queue of a branch."""
 
     KIND: ClassVar[str] = "target.move"
+    UNINVITED_ACTION: ClassVar[str] = "move tasks to another branch"
 
 
 class TargetSeen(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -19,6 +19,7 @@ from msgspec import Meta, Struct
 from waggle.agents import acp, command_lines
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.shared_types import SECONDS_MAX
 from waggle.base.utils.files import decode_text
 from waggle.base.utils.globs import filter_matching_paths, filter_protected_paths
 from waggle.base.utils.parsing import (
@@ -52,8 +53,6 @@ POLICY_BYTES_MAX = 256 * 1024
 COMMANDS_MAX = 16
 HOSTS_MAX = 256
 PORTS_MAX = 64
-SECONDS_MAX = 10_000_000
-"""The longest allowed timeout: about four months."""
 TEST_SETTINGS = (
     "tests", "slow_tests", "setup", "ports", "test_timeout", "agent_timeout", "known_failures",
     "placeholder_tests", "services", "env",

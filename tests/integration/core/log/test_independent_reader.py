@@ -24,7 +24,6 @@ from tests.support.race.workspace import CommandOutcome
 from tests.support.sync.hostile import ATTACKS
 
 import waggle
-from waggle.agents.runs.samples import build_sample
 from waggle.base.git.libgit2 import Objects
 from waggle.base.git.locate import find_repository
 from waggle.base.utils.ids import compute_genesis_hash
@@ -39,6 +38,7 @@ from waggle.core.log.view.trust import Trust
 from waggle.core.state.question_terms import apply_terms
 from waggle.core.state.tasks import TaskAdd, find_task
 from waggle.core.votes.votes import Vote
+from waggle.core.winners.samples import build_sample
 from waggle.core.winners.text_versions import hash_text
 from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import create_runtime

@@ -16,6 +16,7 @@ from tests.support.sandbox.seatbelt import Behavior, provide_sandbox_exec, write
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import find_repository
+from waggle.base.shared_types import SandboxChoice
 from waggle.isolation.sandbox import backend, seatbelt
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.policy import ProxyEndpoint, SandboxPolicy
@@ -32,7 +33,7 @@ def host(tmp_path: Path) -> Host:
     return host
 
 
-def select_sandbox(host: Host, choice: backend.SandboxChoice = "auto") -> Sandbox:
+def select_sandbox(host: Host, choice: SandboxChoice = "auto") -> Sandbox:
     repository = find_repository(str(host.repo_root), {})
     return backend.select_sandbox(
         repository, str(host.runs_dir), SandboxPolicy(), host.env, choice=choice

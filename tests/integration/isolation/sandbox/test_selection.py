@@ -12,6 +12,7 @@ from tests.support.sandbox.host import Host
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import find_repository
+from waggle.base.shared_types import SandboxChoice
 from waggle.isolation.sandbox import backend, canary, landlock
 from waggle.isolation.sandbox.base import Capabilities, ProgramStart, Sandbox
 from waggle.isolation.sandbox.fallback import UnconfinedSandbox
@@ -38,7 +39,7 @@ def host(tmp_path: Path) -> Host:
     return Host(tmp_path, as_root=True)
 
 
-def select(host: Host, choice: backend.SandboxChoice = "auto", *writable: str) -> Sandbox:
+def select(host: Host, choice: SandboxChoice = "auto", *writable: str) -> Sandbox:
     repository = find_repository(str(host.repo_root), {})
     policy = SandboxPolicy(writable=writable)
     return backend.select_sandbox(repository, str(host.runs_dir), policy, host.env, choice=choice)

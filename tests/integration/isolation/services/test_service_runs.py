@@ -19,12 +19,13 @@ from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
 
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.git.locate import find_repository
+from waggle.base.git.revisions import resolve_head_commit
+from waggle.base.shared_types import SandboxChoice
 from waggle.base.utils.ports import find_free_port
 from waggle.isolation.sandbox import backend, landlock
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.sandbox.service_spec import ServiceError
 from waggle.isolation.sandbox.services import checks, presets
-from waggle.isolation.worktree import commits
 from waggle.testrunner.runs import runner
 from waggle.workqueue.records.forge_entries import ForgeTask
 from waggle.workqueue.settings import policy
@@ -55,7 +56,7 @@ def build_env(
         str(workspace.worktrees),
         SandboxPolicy(services=services, ports=ports),
         workspace.env,
-        choice=cast("backend.SandboxChoice", choice),
+        choice=cast("SandboxChoice", choice),
     )
     return runner.TestEnvironment(
         repository=repository, sandbox=sandbox, environ=workspace.env, entropy=os.urandom
@@ -64,7 +65,7 @@ def build_env(
 
 async def run_script(env: runner.TestEnvironment, script: str, name: str = "run") -> str:
     directory = os.path.join(env.sandbox.runs_dir, name)
-    head = commits.resolve_head_commit(env.repository)
+    head = resolve_head_commit(env.repository)
     tree = await runner.check_out_commit(env, directory, head)
     ended = await runner.run_in_sandbox(env, tree, script, f"{directory}.log", None)
     output = await asyncio.to_thread(Path(f"{directory}.log").read_text)

@@ -14,13 +14,13 @@ from tests.support.properties.question_simulation import NAMED_JUDGE, OPERATOR, 
 from waggle.agents.reviews import answer_vote
 from waggle.agents.reviews.answer_jury import QuestionStalledError
 from waggle.agents.runs.query import ClientAnswer
-from waggle.agents.runs.samples import build_sample
 from waggle.core.log.format.entry import Agent
 from waggle.core.state.question_terms import apply_terms
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.samples import build_sample
 
 
 class SplitQuestion:

@@ -16,12 +16,12 @@ from waggle.agents.runs.answer_budget import (
     fit_and_save_answers,
     fit_answers,
 )
-from waggle.agents.runs.publish import Claims, publish_answer
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes.choices import ResultChosen
+from waggle.core.winners.publishing import Claims, publish_answer
 
 ME = Agent(name="me")
 

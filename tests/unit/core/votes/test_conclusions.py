@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.agents.runs.samples import INLINE_ANSWER_BYTES_MAX, build_sample
 from waggle.base.errors import WaggleError
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_schemas import compact_schema, read_value
+from waggle.core.winners.samples import INLINE_ANSWER_BYTES_MAX, build_sample
 
 JSON_VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.text("ab\n:`*", max_size=4),

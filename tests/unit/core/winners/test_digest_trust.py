@@ -4,10 +4,10 @@ from tests.conftest import World
 from tests.support.properties.question_devices import Device
 from tests.support.properties.question_simulation import OPERATOR, trust_each_other
 
-from waggle.agents.runs.samples import build_sample
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.votes.choices import ResultChosen
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.samples import build_sample
 
 
 def test_trusting_a_device_outdates_the_stored_digests(world: World) -> None:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from tests.conftest import ANN, World
 
-from waggle.agents.runs.samples import build_sample
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.task_entries import TaskAdd, TaskEdit
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.choices import ResultChosen
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.samples import build_sample
 
 
 def _add_answered_question(space: LocalSpace, *depends: str) -> str:

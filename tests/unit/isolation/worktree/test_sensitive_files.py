@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from waggle.base.shared_types import SensitiveFile
 from waggle.isolation.worktree.commits import ABSENT, LINK, FileChange
-from waggle.isolation.worktree.diff import EXECUTABLE, SensitiveFile, find_sensitive_files
+from waggle.isolation.worktree.diff import EXECUTABLE, find_sensitive_files
 
 PLAIN = "100644"
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from waggle.base.shared_types import PullState
 from waggle.workqueue.integration.forge_state import (
     ForgeRecords,
     apply_pull_requests,
@@ -12,12 +13,7 @@ from waggle.workqueue.integration.forge_state import (
 )
 from waggle.workqueue.integration.model import Attempt, QueuedCandidate
 from waggle.workqueue.records.forge import StoredPull
-from waggle.workqueue.records.forge_entries import (
-    FeedbackSource,
-    ForgeFeedback,
-    ForgePull,
-    PullState,
-)
+from waggle.workqueue.records.forge_entries import FeedbackSource, ForgeFeedback, ForgePull
 from waggle.workqueue.settings.ci_files import filter_ci_paths
 
 CANDIDATES = {

@@ -83,6 +83,10 @@ class Body(Model, frozen=True, kw_only=True, omit_defaults=True, gc=False):
 
     They are resolved through `was` when a log is continued under a new replica.
     """
+    UNINVITED_ACTION: ClassVar[str] = ""
+    """What the entry does, such as `add tasks`, if an invited worker may not write it."""
+    INVITED_FIELDS: ClassVar[tuple[str, ...]] = ()
+    """If there are any, an invited worker may set no other field, even one that is added later."""
 
 
 class Entry(Model, frozen=True, kw_only=True, gc=False):

@@ -185,32 +185,8 @@ def get_last_decision_time(db: sqlite3.Connection, pool: str) -> int:
 
 # --- what a worker's log may contain -------------------------------------------------------------
 # Trusted devices run each other's tasks and test commands, and an invitation's secret is stored on
-# many machines. Its holder must not be able to give orders to the other devices.
-
-_FORBIDDEN_KINDS = {
-    "task.add": "add tasks",
-    "task.bound": "change how a task is tested",
-    "task.remove": "remove tasks",
-    "target.move": "move tasks to another branch",
-    "result.reoffered": "offer a landed change again",
-    "run.answer": "answer an agent's question",
-    "remark.make": "write review comments",
-    "steer.message": "send messages to agents",
-    "steer.stop": "stop agents",
-    "file.save": "change shared files",
-    "effect.request": "request effects",
-    "effect.report": "offer effects",
-}
-_ALLOWED_FIELDS = {
-    # Whether a state or a dependency applies depends on the task; see state/fields.py.
-    "task.edit": {"task", "over", "state", "result", "depends"},
-    # A task from an issue is allowed, because every device already treats its text as untrusted.
-    "forge.task": {
-        "title", "prompt", "depends", "forge", "repository", "number", "url", "text_hash",
-        "approval", "hold", "repository_id", "generation",
-    },
-}  # fmt: skip
-"""Every other field of these kinds must have its default, including fields that are added later."""
+# many machines. Its holder must not be able to give orders to the other devices. Each kind
+# declares its own restrictions; see `Body`.
 
 
 def is_enrolled(db: sqlite3.Connection, replica: str) -> bool:
@@ -229,11 +205,11 @@ def filter_enrolled(db: sqlite3.Connection, replicas: Iterable[str]) -> set[str]
 
 def find_forbidden_action(body: Body) -> str | None:
     """Return what `body` does that an invited worker may not do, or None if it is allowed."""
-    if allowed := _ALLOWED_FIELDS.get(body.KIND):
+    if allowed := body.INVITED_FIELDS:
         for name, default in _list_defaults(type(body)):
             if name not in allowed and getattr(body, name) != default:
                 return f"set a task's {name}"
-    return _FORBIDDEN_KINDS.get(body.KIND)
+    return body.UNINVITED_ACTION or None
 
 
 @cache

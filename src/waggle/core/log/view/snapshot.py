@@ -84,6 +84,10 @@ class ViewSnapshot:
         """The same state for reading only what this device has written."""
         return self.trust_only([self.replica])
 
+    def has_entries(self, fold: str) -> bool:
+        """Return whether the fold with this name has had any entry, without importing it."""
+        return fold in self._used_folds
+
     def load_extensions(self, point: ExtensionPoint[F]) -> list[F]:
         """Return the functions registered for `point` that have any entries to go by."""
         return self._registry.load_extensions(point, self._used_folds)

@@ -9,6 +9,7 @@ from typing import Annotated
 
 from waggle.base.errors import ERROR_KINDS, WaggleError
 from waggle.base.git.transport import Transport
+from waggle.base.shared_types import SECONDS_MAX
 from waggle.base.utils.model import Model
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store, has_store
@@ -20,7 +21,6 @@ from waggle.interfaces.commands.queue_notices import (
     list_older_devices,
 )
 from waggle.interfaces.commands.sandbox_options import (
-    SECONDS_MAX,
     EnvOpt,
     PortOpt,
     ReadableOpt,

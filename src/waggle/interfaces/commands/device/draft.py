@@ -15,6 +15,7 @@ from waggle.agents.command_lines import refuse_endpoints
 from waggle.agents.races.run_planning import anchor_command_paths
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.base.errors import WaggleError
+from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.files import write_private_file
 from waggle.core.log.space import Draft
 from waggle.interfaces.commands.context import Context
@@ -25,7 +26,6 @@ from waggle.interfaces.diagnostics.drafts import (
     find_verified_draft,
 )
 from waggle.interfaces.diagnostics.settings import BaselineTrial, verify_settings
-from waggle.isolation.worktree.commits import resolve_head_commit
 from waggle.workqueue.project import draft_rules
 from waggle.workqueue.project.allow_list import announce_allow_list
 from waggle.workqueue.project.precedence import (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -23,12 +23,10 @@ from waggle.interfaces.commands.sandbox_options import (
     SandboxOpt,
     WritableOpt,
 )
-from waggle.isolation.clients import SETUP_PRESETS
-from waggle.isolation.onboarding.installer import plan_edits
-from waggle.workqueue.project.detection import propose_test_settings
-from waggle.workqueue.project.policy_sources import read_checkout_policy
-from waggle.workqueue.project.service_detection import propose_services
-from waggle.workqueue.project.settings_file import LocalPolicyFile, add_settings
+from waggle.interfaces.registry import is_package_present
+
+if TYPE_CHECKING:
+    from waggle.isolation.onboarding.installer import EditPlan
 
 _PUSH_NOTES = (
     "`work`, `land`, `sync` and `up` push your prompts, candidates and checkpoints to the remote",
@@ -39,15 +37,21 @@ _HOLD_RISK_PROPOSAL = (
 )
 
 
+def _describe_agent_option() -> str:
+    if not is_package_present("isolation"):
+        return "set up a coding client (repeatable)"
+    from waggle.isolation.clients import SETUP_PRESETS
+
+    return f"set up one of {', '.join(SETUP_PRESETS)} (repeatable)"
+
+
 class InitRequest(Struct, frozen=True, kw_only=True):
     """The options of `init`."""
 
     remote: Annotated[
         tuple[str, ...], opt("a git remote, URL or path to sync with (repeatable)", "URL")
     ] = ()
-    agent: Annotated[
-        tuple[str, ...], opt(f"set up one of {', '.join(SETUP_PRESETS)} (repeatable)", "NAME")
-    ] = ()
+    agent: Annotated[tuple[str, ...], opt(_describe_agent_option(), "NAME")] = ()
     remove: Annotated[bool, opt("with --agent: remove only what that setup added")] = False
     write: Annotated[bool, opt("add the proposed settings to .waggle.toml")] = False
     draft: Annotated[
@@ -83,10 +87,16 @@ def init(context: Context, request: InitRequest) -> Initialised:
     commit it yourself. The sandbox options apply only to --draft.
     """
     _require_valid_request(context, request)
-    file = LocalPolicyFile(context.repository.work_tree) if request.edits_settings else None
+    if request.edits_settings:
+        return _set_up_and_write_settings(context, request)
+    return _set_up_device(context, request.remote, request.agent, remove=request.remove)
+
+
+def _set_up_and_write_settings(context: Context, request: InitRequest) -> Initialised:
+    from waggle.workqueue.project.settings_file import LocalPolicyFile, add_settings
+
+    file = LocalPolicyFile(context.repository.work_tree)
     result = _set_up_device(context, request.remote, request.agent, remove=request.remove)
-    if file is None:
-        return result
     toml = "".join(part.toml for part in (result.proposal, result.services) if part)
     proposal = add_settings(file.content, toml)
     if request.draft is None:
@@ -125,20 +135,16 @@ def _set_up_device(
     """Create the store, add the remotes, configure the agents and propose settings."""
     repository = context.repository
     # Plan before writing, so that a refusal leaves everything unchanged.
-    agent_plan = (
-        plan_edits(repository.work_tree, agent, SETUP_PRESETS, remove=remove) if agent else None
-    )
+    agent_plan = _plan_agent_setup(context, agent, remove=remove) if agent else None
     if agent_plan and remove:
         files = agent_plan.apply()
         return Initialised(store=repository.store_dir, files=files, notes=agent_plan.notes)
     owner, created, public_key = create_store(context)
-    services, service_keys = propose_services(context.checkout)
     remotes = _add_remotes(context, remote)
     has_remote = bool(remotes) or "origin" in Git(repository.git_dir).run_text("remote").split()
     # The first push is announced too, but by then it is too late to change the setting.
     will_push = created and has_remote
-    holds_risk = read_checkout_policy(context.checkout).hold_risk is not None
-    return Initialised(
+    result = Initialised(
         replica=owner.replica,
         created=created,
         store=repository.store_dir,
@@ -147,6 +153,29 @@ def _set_up_device(
         trust_command=format_trust_command(owner.replica) if has_remote else None,
         files=agent_plan.apply() if agent_plan else [],
         notes=(*(agent_plan.notes if agent_plan else ()), *(_PUSH_NOTES if will_push else ())),
+    )
+    if not is_package_present("workqueue"):
+        return result
+    return _add_proposals(context, result)
+
+
+def _plan_agent_setup(context: Context, agents: tuple[str, ...], *, remove: bool) -> EditPlan:
+    from waggle.isolation.clients import SETUP_PRESETS
+    from waggle.isolation.onboarding.installer import plan_edits
+
+    return plan_edits(context.repository.work_tree, agents, SETUP_PRESETS, remove=remove)
+
+
+def _add_proposals(context: Context, result: Initialised) -> Initialised:
+    """Return `result` with the settings that the project's files suggest."""
+    from waggle.workqueue.project.detection import propose_test_settings
+    from waggle.workqueue.project.policy_sources import read_checkout_policy
+    from waggle.workqueue.project.service_detection import propose_services
+
+    services, service_keys = propose_services(context.checkout)
+    holds_risk = read_checkout_policy(context.checkout).hold_risk is not None
+    return replace(
+        result,
         proposal=propose_test_settings(context.checkout, services=service_keys),
         services=services,
         optional_settings=() if holds_risk else (_HOLD_RISK_PROPOSAL,),

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from waggle.base.shared_types import Change, ProposedServices, ProposedTests
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import escape_invisible
 from waggle.interfaces.diagnostics.findings import Diagnosis, format_diagnoses
-from waggle.isolation.onboarding.draft_prompt import REFERENCE_PATH
-from waggle.isolation.onboarding.installer import Change
-from waggle.workqueue.project.proposals import ProposedServices, ProposedTests
 
 
 class DraftedSettings(Model, frozen=True, kw_only=True):
@@ -81,6 +79,8 @@ def format_init(result: Initialised) -> Iterator[str]:
 def _format_proposal(
     tests: ProposedTests, services: ProposedServices, *, written: bool | None
 ) -> Iterator[str]:
+    from waggle.isolation.onboarding.draft_prompt import REFERENCE_PATH
+
     label = "added" if written else "not run yet"
     yield from (f"{label}: {check}" for check in tests.added)
     toml = tests.toml + services.toml

@@ -12,7 +12,6 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from waggle.agents.races.race import Failure
-from waggle.agents.records.runs import RunStatus
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_test_names,
@@ -20,7 +19,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.core.events import format_run_status
+from waggle.core.events import RunStatus, format_run_status
 from waggle.core.votes.finding_text import list_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.outcome import Status

@@ -23,7 +23,7 @@ from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskRemove
 from waggle.core.state.tasks import Task
 from waggle.core.votes.outcome import Outcome
-from waggle.core.winners import leaderboard
+from waggle.core.winners import last_shown, leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import operation
@@ -58,7 +58,6 @@ from waggle.testrunner.comparison.contenders import list_uncompared_pairs
 from waggle.testrunner.suites import baselines
 from waggle.testrunner.suites.baselines import has_baseline
 from waggle.testrunner.suites.untested import describe_untested_parts
-from waggle.workqueue.decisions import last_shown
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.project.detection import announce_unrun_checks
 from waggle.workqueue.project.precedence import collect_test_options, warn_about_unused_settings

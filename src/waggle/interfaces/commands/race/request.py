@@ -23,6 +23,8 @@ from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
 from waggle.agents.settings_files import RACE_REQUEST_FILE
 from waggle.base.errors import WaggleError
+from waggle.base.git.revisions import resolve_head_commit
+from waggle.base.shared_types import SECONDS_MAX
 from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.base.utils.files import read_saved_file, write_private_file
 from waggle.base.utils.text import format_truncated_list, shorten_id
@@ -53,7 +55,6 @@ from waggle.isolation.worktree import commits
 from waggle.testrunner.suites import baselines
 from waggle.workqueue.project import allow_list
 from waggle.workqueue.project.precedence import collect_test_options, resolve_test_config
-from waggle.workqueue.settings.policy import SECONDS_MAX
 from waggle.workqueue.settings.suite_config import TestOptions
 
 
@@ -194,7 +195,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     if body.base is None and body.wants_answer:
         body = msgspec.structs.replace(body, base=commits.create_empty_commit(context.repository))
     if body.base is None:
-        commits.resolve_head_commit(context.cwd_repository)  # Raises a helpful error.
+        resolve_head_commit(context.cwd_repository)  # Raises a helpful error.
     agents = _plan_agent_commands(context, body, request)
     if body.lead:
         if request.attempts is None:  # every agent that the user has named can get its turns

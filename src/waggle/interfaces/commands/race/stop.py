@@ -8,11 +8,12 @@ from collections.abc import Callable, Iterator
 from typing import Annotated
 
 from waggle.agents.races import race_status, recipients, stop_requests
-from waggle.agents.records.runs import Run, RunStatus
+from waggle.agents.records.runs import Run
 from waggle.agents.records.steering import AgentStop
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.events import RunStatus
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt

@@ -18,7 +18,7 @@ from waggle.agents.races.transcripts import (
     parse_output,
     select_task_run,
 )
-from waggle.agents.records.runs import Run, RunStatus
+from waggle.agents.records.runs import Run
 from waggle.base.errors import InvalidError, NotFoundError, WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
@@ -28,6 +28,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.core.events import RunStatus
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt

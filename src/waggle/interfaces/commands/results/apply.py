@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from waggle.agents.runs.agent_edits import format_edits_diff
 from waggle.base.errors import WaggleError
+from waggle.base.shared_types import SensitiveFile
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     escape_invisible,
@@ -23,7 +24,7 @@ from waggle.base.utils.text import (
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate
-from waggle.core.winners import leaderboard
+from waggle.core.winners import last_shown, leaderboard
 from waggle.core.winners.chosen_answers import read_answer_text
 from waggle.interfaces.commands.answer_text import format_text
 from waggle.interfaces.commands.context import Context
@@ -34,12 +35,10 @@ from waggle.interfaces.commands.shared_files.candidate_edits import apply_shared
 from waggle.interfaces.commands.tasks.edit import EditRequest, task_done, task_edit
 from waggle.isolation.worktree.commits import to_display_path
 from waggle.isolation.worktree.diff import (
-    SensitiveFile,
     build_diffstat,
     build_patch,
     find_sensitive_files_in_commit,
 )
-from waggle.workqueue.decisions import last_shown
 from waggle.workqueue.decisions.applying import (
     apply_candidate,
     close_race_task,

@@ -19,15 +19,15 @@ from waggle.base.utils.text import (
 )
 from waggle.core.votes import candidates
 from waggle.core.votes.verdicts import Verdict
-from waggle.core.winners import leaderboard
+from waggle.core.winners import last_shown, leaderboard
 from waggle.core.winners.answer_states import record_states_after_write
+from waggle.core.winners.operator_decisions import sign_rejection, sign_ruling
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
 from waggle.interfaces.commands.status_refresh import rebuild_queue_snapshot, refresh_snapshot
 from waggle.interfaces.commands.verdict_text import format_heading_with_reason
-from waggle.workqueue.decisions import last_shown
 from waggle.workqueue.decisions.answers import AnswerConsequences, find_consequences
 from waggle.workqueue.decisions.approvals import (
     build_reoffers,
@@ -39,8 +39,6 @@ from waggle.workqueue.decisions.rulings import (
     build_reopen_edits,
     find_candidate_to_reject,
     find_other_landed_candidate,
-    sign_rejection,
-    sign_ruling,
 )
 from waggle.workqueue.integration.model import describe_due_review
 from waggle.workqueue.integration.task_targets import format_onto_option

@@ -17,6 +17,7 @@ from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.checks import Check
 from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.core.winners import leaderboard
+from waggle.core.winners.operator_decisions import require_well_formed
 from waggle.interfaces.commands.answer_checks import check_conclusions
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
@@ -26,7 +27,6 @@ from waggle.interfaces.commands.tasks import places
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites.suite_runner import SuiteRunner
-from waggle.workqueue.decisions.answers import require_well_formed
 from waggle.workqueue.decisions.selection import refuse_text
 from waggle.workqueue.project.task_suite import build_task_suite
 

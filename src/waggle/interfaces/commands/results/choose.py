@@ -15,8 +15,10 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates, votes
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.outcome import Outcome
-from waggle.core.winners import leaderboard
+from waggle.core.winners import last_shown, leaderboard
 from waggle.core.winners.answer_states import record_states_after_write
+from waggle.core.winners.chosen_answers import find_outdated_candidates
+from waggle.core.winners.operator_decisions import require_well_formed, sign_ruling
 from waggle.interfaces.commands.answers import (
     build_task_answers,
     list_untrusted_devices,
@@ -36,14 +38,7 @@ from waggle.interfaces.commands.operation import (
 from waggle.interfaces.commands.results import output
 from waggle.interfaces.commands.shared_attempts import fetch_attempts
 from waggle.interfaces.commands.status_refresh import refresh_snapshot
-from waggle.workqueue.decisions import last_shown
-from waggle.workqueue.decisions.answers import require_well_formed
-from waggle.workqueue.decisions.rulings import (
-    finalize_winner,
-    find_other_landed_candidate,
-    sign_ruling,
-)
-from waggle.workqueue.scheduling.queue_findings import require_current_text
+from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -154,6 +149,8 @@ def _record_final_ruling(context: Context, task: Task, winner: BallotCandidate |
         raise WaggleError(
             "not_found", "there is no winner to finalize", "Run `waggle choose` to see why."
         )
+    from waggle.core.ledger.final_choices import finalize_winner  # slow to import
+
     key = context.load_operator_key()
     chosen = finalize_winner(context.space, task.id, winner.id)
     record_ruling(context, key, task.id, chosen, "finalized for all devices")
@@ -224,13 +221,20 @@ def record_ruling(
     context: Context, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
 ) -> Ruled:
     """Sign and append a ruling for `candidate`, or for none if it is None."""
-    require_current_text(context.space, task, candidate or "", "no ruling was made")
+    if candidate in find_outdated_candidates(context.space, context.resolve_task(task)):
+        from waggle.workqueue.scheduling.queue_findings import require_current_text
+
+        require_current_text(context.space, task, candidate or "", "no ruling was made")
     if candidate:
         require_well_formed(context.space, candidate, "No ruling was made.")
     written, body = context.append(sign_ruling(context.space, key, task, candidate, reason))
     record_states_after_write(context.space, [task])
     context.space.commit_journal()
-    landed = find_other_landed_candidate(context.space, task, body.candidate)
+    landed = None
+    if is_package_present("workqueue"):
+        from waggle.workqueue.decisions.rulings import find_other_landed_candidate
+
+        landed = find_other_landed_candidate(context.space, task, body.candidate)
     refresh_snapshot(context, task)
     return Ruled(
         ruling=written.id,

@@ -11,8 +11,8 @@ from typing import Literal
 
 import msgspec
 
-from waggle.agents.records.runs import list_runs
 from waggle.base.errors import WaggleError
+from waggle.base.shared_types import SensitiveFile
 from waggle.base.utils.model import Model
 from waggle.base.utils.process import hash_file, read_last_lines
 from waggle.base.utils.text import (
@@ -54,8 +54,6 @@ from waggle.interfaces.commands.verdict_text import (
     format_finding,
     format_verdict_lines,
 )
-from waggle.isolation.sandbox.network.hosts import describe_denied_hosts, filter_valid_entries
-from waggle.isolation.worktree.diff import SensitiveFile, find_sensitive_files_in_commit
 
 MAX_PATHS_SHOWN = 5
 QUOTE_BYTES_MAX = 200
@@ -143,8 +141,16 @@ def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) ->
         verdict=verdict,
         decision=None if blind else find_decision(candidate),
         briefing=Briefing() if blind else candidate.briefing,
-        denied_hosts=() if blind else filter_valid_entries(candidate.denied_hosts),
+        denied_hosts=() if blind else _list_denied_hosts(candidate),
     )
+
+
+def _list_denied_hosts(candidate: BallotCandidate) -> tuple[str, ...]:
+    if not candidate.denied_hosts:
+        return ()
+    from waggle.isolation.sandbox.network.hosts import filter_valid_entries
+
+    return filter_valid_entries(candidate.denied_hosts)
 
 
 def find_decision(candidate: BallotCandidate) -> Literal["approved", "rejected"] | None:
@@ -236,6 +242,8 @@ def find_sensitive_files(
     """Return the files that `candidate` changes and that the user's tools would load or run."""
     if candidate is None or candidate.commit is None:
         return []
+    from waggle.isolation.worktree.diff import find_sensitive_files_in_commit
+
     try:
         return find_sensitive_files_in_commit(context.repository, candidate.base, candidate.commit)
     except WaggleError:
@@ -265,6 +273,8 @@ def format_reverted_files(candidate: CandidateShape) -> Iterator[str]:
 def format_denied_hosts(candidate: CandidateShape) -> Iterator[str]:
     """Yield the hosts that the candidate's author could not reach, and how to allow them."""
     if candidate.denied_hosts:
+        from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
+
         yield f"! {describe_denied_hosts(candidate.denied_hosts)}"
 
 
@@ -342,11 +352,19 @@ class FailedCheck(Model, frozen=True, kw_only=True):
     """Whether the task ran on this device, and none of its logs is left."""
 
 
+def _has_run_here(context: Context, task: str) -> bool:
+    view = context.space.read_snapshot()
+    if not view.has_entries("runs"):
+        return False
+    from waggle.agents.records.runs import list_runs
+
+    return bool(list_runs(view.db, task, view.replica))
+
+
 def list_failed_checks(context: Context, task: str, candidates: Iterable[str]) -> list[FailedCheck]:
     """Return the test commands that failed in the most recent runs of `candidates`."""
     directory = context.space.get_run_path(task)
-    local_runs = list_runs(context.space.refresh_view(), task, context.space.replica)
-    has_lost_logs = bool(local_runs) and not glob.glob("*.log", root_dir=directory)
+    has_lost_logs = _has_run_here(context, task) and not glob.glob("*.log", root_dir=directory)
     failed_checks = []
     for candidate in candidates:
         failed_runs = list_failures(context.space.refresh_view(), candidate)

@@ -8,18 +8,8 @@ from typing import Annotated
 
 import msgspec
 
-from waggle.agents.records.runs import Checkpoint
-from waggle.agents.reviews.task_changes import isolate_task_changes
-from waggle.agents.runs.manual_checkpoints import derive_run_name, prepare_checkpoint
-from waggle.agents.runs.publish import (
-    AuthorKind,
-    Claims,
-    hash_content,
-    publish_answer,
-    publish_commit,
-    publish_content,
-)
 from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.git.revisions import resolve_and_fetch_revision
 from waggle.base.git.subprocess_git import EMPTY_TREE
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
@@ -30,12 +20,18 @@ from waggle.core.votes.answer_schemas import SCHEMA_BYTES_MAX
 from waggle.core.votes.candidates import Candidate, get_task_id
 from waggle.core.winners import leaderboard
 from waggle.core.winners.chosen_answers import read_answer_text
+from waggle.core.winners.publishing import (
+    AuthorKind,
+    Claims,
+    hash_content,
+    publish_answer,
+    publish_content,
+)
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.output import CandidateShape, build_candidate_model
 from waggle.interfaces.commands.tasks.output import list_own_claims
-from waggle.isolation.worktree import commits
 
 OwnTaskArg = Annotated[
     str | None,
@@ -149,13 +145,15 @@ def _publish_candidate(
     file: Sequence[str],
 ) -> Published:
     """Publish a candidate for a task that does not ask for an answer."""
-    space = context.space
-    written: Written | None
     omitted: list[str] = []
-    if text is not None or file:
+    if text is None and not file:
+        written, entry, digest, omitted = _publish_change(
+            context, resolved_task, claims, commit, path
+        )
+    else:
         files = {os.path.basename(path): context.read_file(path) for path in file}
         written = publish_content(
-            space,
+            context.space,
             resolved_task,
             context.agent,
             text=text,
@@ -164,31 +162,40 @@ def _publish_candidate(
             key=context.get_stored_idempotency_key(),
             raced=context.is_authenticated,
         )
-        entry, digest = written.id, hash_content(text, files)
-    else:
-        leaderboard.require_base_commit(space, resolved_task)
-        commit, omitted = _build_commit_to_publish(context, resolved_task, commit, path)
-        origin: AuthorKind = "race" if context.is_authenticated else "freely"
-        published = publish_commit(
-            space,
-            resolved_task,
-            commit,
-            context.agent,
-            claims=claims,
-            key=context.get_stored_idempotency_key(),
-            origin=origin,
-        )
-        entry = published.id if published else _find_latest_own_candidate(context, resolved_task.id)
-        written, digest = published, commits.get_tree_id(space.repository, commit)
+        entry = written.id
+        digest = hash_content(text, files)
     if written is not None and not written.fresh:
         resolved_task = _find_task_by_idempotency_key(context, written, digest)
     return Published(
         candidate=build_candidate_model(lookup.load_candidate(context, entry)),
         task=resolved_task.id,
-        left_out=list(map(commits.to_display_path, omitted)),
+        left_out=omitted,
         durable=Durable(frame=True),
         next=_suggest_next_step(context, resolved_task),
     )
+
+
+def _publish_change(
+    context: Context, task: Task, claims: Claims, commit: str | None, path: str | None
+) -> tuple[Written | None, str, str, list[str]]:
+    """Publish a commit or the working tree.
+
+    Return the write, if there was one, the candidate's id, its digest and the omitted files.
+    """
+    # Publishing an answer or a text must not load the coding product.
+    from waggle.agents.runs.publish import publish_commit
+    from waggle.isolation.worktree import commits
+
+    leaderboard.require_base_commit(context.space, task)
+    commit, omitted = _build_commit_to_publish(context, task, commit, path)
+    origin: AuthorKind = "race" if context.is_authenticated else "freely"
+    key = context.get_stored_idempotency_key()
+    written = publish_commit(
+        context.space, task, commit, context.agent, claims=claims, key=key, origin=origin
+    )
+    entry = written.id if written else _find_latest_own_candidate(context, task.id)
+    digest = commits.get_tree_id(context.space.repository, commit)
+    return written, entry, digest, list(map(commits.to_display_path, omitted))
 
 
 def _publish_answer(
@@ -271,10 +278,11 @@ def _build_commit_to_publish(
     context: Context, task: Task, commit: str | None, path: str | None
 ) -> tuple[str, list[str]]:
     """Return the commit to publish, and the files whose changes for other tasks were omitted."""
+    from waggle.agents.reviews.task_changes import isolate_task_changes
+    from waggle.isolation.worktree import commits
+
     if commit:
-        return commits.resolve_and_fetch_revision(
-            context.repository, context.cwd_repository, commit
-        ), []
+        return resolve_and_fetch_revision(context.repository, context.cwd_repository, commit), []
     tree, omitted = _capture_work_tree(context, task.body.base, path), list[str]()
     if path is None and not context.in_race:  # A race worktree has only one task's changes.
         tree, omitted = isolate_task_changes(context.space, task, tree)
@@ -283,6 +291,8 @@ def _build_commit_to_publish(
 
 def _capture_work_tree(context: Context, base: str | None, path: str | None = None) -> str:
     """Return a tree of the caller's working tree, or of `path`, without touching the index."""
+    from waggle.isolation.worktree import commits
+
     if context.repository.work_tree is None:
         raise WaggleError(
             "invalid", "a bare repository has no working tree", "Specify a commit with --commit."
@@ -335,6 +345,9 @@ def checkpoint(
 
     The checkpoint holds your working tree and stays on this device.
     """
+    from waggle.agents.records.runs import Checkpoint
+    from waggle.agents.runs.manual_checkpoints import derive_run_name, prepare_checkpoint
+
     space, resolved_task = context.space, _resolve_current_task(context, task)
     run = context.environ.get("WAGGLE_RUN") or derive_run_name(context.agent.name)
     leaderboard.require_base_commit(space, resolved_task)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from waggle.base.shared_types import ReviewDiff
 from waggle.base.utils.text import escape_invisible, format_count, shorten_id
-from waggle.workqueue.decisions.review_diffs import ReviewDiff
 
 
 def format_review_diff(diff: ReviewDiff) -> Iterator[str]:

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterator
-from typing import Annotated, TypedDict
+from collections.abc import Collection, Iterator, Sequence
+from typing import TYPE_CHECKING, Annotated, TypedDict
 
 import msgspec
 
-from waggle.agents.records.agent_questions import QUESTION_NOTE_PREFIX, list_questions
-from waggle.agents.records.remarks import format_location, list_review_comments
-from waggle.agents.records.runs import Run, RunStatus, list_latest_checkpoints, list_runs
+from waggle.base.shared_types import ReviewDiff, SensitiveFile
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_timestamp,
@@ -19,9 +17,10 @@ from waggle.base.utils.text import (
     shorten_id,
     shorten_prose,
 )
-from waggle.core.events import format_run_status
+from waggle.core.events import RunStatus, format_run_status
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state.tasks import Task
+from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.answer_text import (
@@ -45,11 +44,12 @@ from waggle.interfaces.commands.operation import (
 )
 from waggle.interfaces.commands.results import output
 from waggle.interfaces.commands.results.review_diff import format_review_diff
+from waggle.interfaces.commands.status_refresh import find_cached_task
 from waggle.interfaces.commands.verdict_text import format_finding
-from waggle.isolation.worktree.diff import SensitiveFile
-from waggle.workqueue.decisions.review_diffs import ReviewDiff, list_review_diffs
-from waggle.workqueue.scheduling import status_cache
-from waggle.workqueue.scheduling.queue_findings import load_finding
+from waggle.interfaces.registry import is_package_present
+
+if TYPE_CHECKING:
+    from waggle.agents.records.runs import Run
 
 MAX_CANDIDATES_SCANNED = 20
 """How many candidates are scanned for sensitive files. Each scan runs git."""
@@ -84,6 +84,8 @@ def format_run_note(run: ShownRun) -> str:
     """Return the note of `run`, with the answer in place of a question that was answered."""
     if run["answer"] is None:
         return run["note"]
+    from waggle.agents.records.agent_questions import QUESTION_NOTE_PREFIX
+
     answered = f"its question was answered: {quote_untrusted(run['answer'], ANSWER_BYTES_SHOWN)}"
     return "\n".join(
         answered if line.startswith(QUESTION_NOTE_PREFIX) else line
@@ -159,6 +161,8 @@ def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterat
     if candidate.summary:
         yield f"      {quote_untrusted(candidate.summary, output.QUOTE_BYTES_MAX)}"
     for comment in (comment for comment in result.remarks if comment.candidate == candidate.id):
+        from waggle.agents.records.remarks import format_location
+
         place = (
             f" at {sanitize_line(format_location(comment.path, comment.line))}"
             if comment.path
@@ -261,66 +265,80 @@ def show(
 def _build_task_details(
     context: Context, task: Task, candidate_id: str | None, *, blind: bool
 ) -> Shown:
-    db = context.space.refresh_view()
     all_candidates = leaderboard.load_ballot(context.space, task.id).candidates
     selected = [entry for entry in all_candidates if candidate_id in (None, entry.id)]
-    # Runs and checkpoints would reveal agent names.
-    task_runs, task_checkpoints = (
-        ([], []) if blind else (list_runs(db, task.id), list_latest_checkpoints(db, task.id))
-    )
-    local_runs = list_runs(db, task.id, context.space.replica)
-    logs = {run.slot: context.space.get_run_path(task.id, f"{run.label}.log") for run in local_runs}
-    answers = _find_answers_by_run(context, task.id)
-    queue_task = status_cache.find_task(context.space.store_dir, task.id)
-    in_review = (
-        [] if blind else list_review_diffs(context.space, context.repository, selected, queue_task)
-    )
     task_answers = None
     if task.body.wants_answer:
         task_answers = build_task_answers(context.space, task, only=candidate_id, blind=blind)
-    return Shown(
+    shown = Shown(
         task=task.id,
         title=task.body.title,
         prompt=task.prompt,
         base=task.body.base,
         candidates=[output.build_candidate_model(entry, blind=blind) for entry in selected],
-        runs=[
-            _build_run_details(
-                run, logs.get(run.slot) if run in local_runs else None, answers.get(run)
-            )
-            for run in task_runs
-        ],
-        checkpoints=[
-            CheckpointShape(run=entry.run, commit=entry.commit, n=entry.n, size=entry.size)
-            for entry in task_checkpoints
-        ],
-        failures=[]
-        if blind
-        else output.list_failed_checks(
-            context, task.id, [entry.id for entry in selected if entry.checks.failed]
-        ),
+        runs=[],
+        checkpoints=[],
         obeyed={
             entry.id: sensitive_files
             for entry in selected[:MAX_CANDIDATES_SCANNED]
             if (sensitive_files := output.find_sensitive_files(context, entry))
         },
-        remarks=[]
-        if blind
-        else _list_review_comments(context, task, {entry.id for entry in selected}),
-        in_review=in_review,
-        review_reason=queue_task.why
-        if in_review and queue_task and queue_task.state == "review"
-        else "",
-        forge=None if blind else read_forge_links(context.space).get(task.id),
-        finding=RankingFinding() if blind else load_finding(context.space, task.id),
         answers=task_answers,
         texts={} if task_answers else read_texts(context.space, selected),
+    )
+    # Runs, checkpoints and the rest would reveal the agents' names.
+    if blind or not is_package_present("workqueue"):
+        return shown
+    return _add_reviews(context, task, selected, _add_runs(context, task, shown))
+
+
+def _add_runs(context: Context, task: Task, shown: Shown) -> Shown:
+    from waggle.agents.records.runs import list_latest_checkpoints, list_runs
+
+    db = context.space.refresh_view()
+    local_runs = list_runs(db, task.id, context.space.replica)
+    logs = {run.slot: context.space.get_run_path(task.id, f"{run.label}.log") for run in local_runs}
+    answers = _find_answers_by_run(context, task.id)
+    runs = []
+    for run in list_runs(db, task.id):
+        log = logs.get(run.slot) if run in local_runs else None
+        runs.append(_build_run_details(run, log, answers.get(run)))
+    checkpoints = [
+        CheckpointShape(run=entry.run, commit=entry.commit, n=entry.n, size=entry.size)
+        for entry in list_latest_checkpoints(db, task.id)
+    ]
+    return msgspec.structs.replace(shown, runs=runs, checkpoints=checkpoints)
+
+
+def _add_reviews(
+    context: Context, task: Task, selected: Sequence[BallotCandidate], shown: Shown
+) -> Shown:
+    """Return `shown` with what tests, reviewers and the forge say about `selected`."""
+    from waggle.workqueue.decisions.review_diffs import list_review_diffs
+    from waggle.workqueue.scheduling.queue_findings import load_finding
+
+    queue_task = find_cached_task(context, task.id)
+    in_review = list_review_diffs(context.space, context.repository, selected, queue_task)
+    review_reason = ""
+    if in_review and queue_task and queue_task.state == "review":
+        review_reason = queue_task.why
+    failed = [entry.id for entry in selected if entry.checks.failed]
+    return msgspec.structs.replace(
+        shown,
+        failures=output.list_failed_checks(context, task.id, failed),
+        remarks=_list_review_comments(context, task, {entry.id for entry in selected}),
+        in_review=in_review,
+        review_reason=review_reason,
+        forge=read_forge_links(context.space).get(task.id),
+        finding=load_finding(context.space, task.id),
     )
 
 
 def _list_review_comments(
     context: Context, task: Task, candidate_ids: Collection[str]
 ) -> list[ReviewCommentShape]:
+    from waggle.agents.records.remarks import list_review_comments
+
     return [
         ReviewCommentShape(
             id=comment.id,
@@ -337,6 +355,9 @@ def _list_review_comments(
 
 
 def _find_answers_by_run(context: Context, task: str) -> dict[Run, str | None]:
+    from waggle.agents.records.agent_questions import list_questions
+    from waggle.agents.records.runs import list_runs
+
     view = context.space.read_snapshot()
     return {
         run: question.answer

@@ -37,9 +37,7 @@ from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.state.file_saves import FileSave, StoredSave, list_file_saves, list_saved_paths
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
-from waggle.interfaces.commands.shared_files import claude_memory
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
-from waggle.isolation.onboarding.claude_memory import MEMORY_DIR
 
 FileArg = Annotated[str, arg("FILE", "a shared file")]
 MAX_ROWS_SHOWN = 20
@@ -94,8 +92,12 @@ def share(
         raise WaggleError(
             "invalid", "files can only be shared in the space main", "Omit `--space`."
         )
-    memory_paths = (os.path.join(context.repository.work_tree or "", MEMORY_DIR),) if claude else ()
-    relative_paths = [_to_work_tree_path(context, path) for path in (*paths, *memory_paths)]
+    if claude:
+        from waggle.interfaces.commands.shared_files import claude_memory
+        from waggle.isolation.onboarding.claude_memory import MEMORY_DIR
+
+        paths = (*paths, os.path.join(context.repository.work_tree or "", MEMORY_DIR))
+    relative_paths = [_to_work_tree_path(context, path) for path in paths]
     for path in () if stop else relative_paths:
         require_shareable(context.repository, path, context.environ)
     if claude:

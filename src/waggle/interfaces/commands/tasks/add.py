@@ -31,7 +31,6 @@ from waggle.interfaces.commands.operation import (
 )
 from waggle.interfaces.commands.shared_attempts import send_task
 from waggle.interfaces.commands.tasks import output, terms
-from waggle.workqueue.integration.task_targets import find_task_target
 
 WorkOpt = Annotated[
     tuple[str, ...],
@@ -112,14 +111,12 @@ class TaskAdded(Model, frozen=True, kw_only=True):
 
 def _resolve_base_commit(context: Context, revision: str | None) -> str | None:
     """Return a task's base commit, or None in a repository without commits."""
-    from waggle.isolation.worktree import commits  # imported lazily: only `task add` needs it
+    from waggle.base.git.revisions import resolve_and_fetch_revision, resolve_head_commit
 
     if revision:
-        return commits.resolve_and_fetch_revision(
-            context.repository, context.cwd_repository, revision
-        )
+        return resolve_and_fetch_revision(context.repository, context.cwd_repository, revision)
     try:
-        return commits.resolve_head_commit(context.cwd_repository)
+        return resolve_head_commit(context.cwd_repository)
     except NotFoundError:  # the repository has no commits yet
         return None
 
@@ -181,6 +178,8 @@ def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
     onto, base = _resolve_target_and_base(context, request)
     parent = context.environ.get("WAGGLE_TASK") if is_race_agent(context.environ) else None
     if parent:
+        from waggle.workqueue.integration.task_targets import find_task_target
+
         onto = find_task_target(context.space, parent)
     body = TaskAdd(
         title=request.title,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 from msgspec import UNSET, Struct
 from msgspec.structs import replace
@@ -48,7 +48,9 @@ from waggle.interfaces.commands.operation import (
 from waggle.interfaces.commands.status_refresh import refresh_snapshot
 from waggle.interfaces.commands.tasks import output
 from waggle.interfaces.commands.tasks.add import PromptOpt, ProtectOpt, WorkOpt, validate_agent_name
-from waggle.workqueue.records.targets import TargetMove
+
+if TYPE_CHECKING:
+    from waggle.workqueue.records.targets import TargetMove
 
 
 def require_own_globs(context: Context, task: Task) -> None:
@@ -167,7 +169,8 @@ def _append_task_edit(
         body = replace(body, orders_effect=is_order, sandboxed=context.in_race)
     written, body = context.append(body, *filter(None, extra_bodies), content=content)
     update_fences(context.space, [body.task])
-    changes_queue = any(isinstance(item, TargetMove | TaskRemove) for item in (body, *extra_bodies))
+    kinds = {item.KIND for item in (body, *extra_bodies) if item}
+    changes_queue = not kinds.isdisjoint({"target.move", TaskRemove.KIND})
     if changes_queue and not is_race_agent(context.environ):
         refresh_snapshot(context, body.task)
     db = context.space.refresh_view()
@@ -293,8 +296,8 @@ def _append_text_edit(
     """Append an edit whose full prompt is `prompt`, and report what a new text leads to."""
     from waggle.core.state import prompts
     from waggle.core.winners.chosen_answers import hash_task_text
+    from waggle.core.winners.kept_results import keep_results
     from waggle.interfaces.commands.tasks import text_edits
-    from waggle.workqueue.text_changes import keep_results
 
     space, task = context.space, context.resolve_task(body.task)
     if body.title or body.prompt is not None:
@@ -359,7 +362,7 @@ def task_done(
         if places.is_ending_attempt(context, resolved_task, candidate):
             return _end_attempt(context, resolved_task, note, supersedes)
         if candidate:
-            from waggle.workqueue.decisions.answers import require_well_formed  # slow to load
+            from waggle.core.winners.operator_decisions import require_well_formed  # slow to load
 
             require_well_formed(context.space, candidate, "Nothing was changed.")
     names: tuple[Field, ...] = ("state",) if note is None else ("state", "note")
@@ -371,7 +374,7 @@ def task_done(
         note=UNSET if note is None else note,
     )
     if note is not None:  # it reports on the work, and asks for nothing
-        from waggle.workqueue.text_changes import keep_results
+        from waggle.core.winners.kept_results import keep_results
 
         body = keep_results(context.space, context.resolve_task(task), body)
     # Release the claim in the same transaction, so that a crash cannot leave only half done.
@@ -384,8 +387,8 @@ def _end_attempt(
     context: Context, task: Task, note: str | None, supersedes: Sequence[str]
 ) -> TaskWritten:
     """Release the caller's place on the question `task`, and do what the rule then asks for."""
+    from waggle.core.winners.kept_results import keep_results
     from waggle.interfaces.commands.tasks import places  # these are slow to load
-    from waggle.workqueue.text_changes import keep_results
 
     space = context.space
     space.refuse_if_invited("edit, finish or remove tasks by hand")

@@ -23,6 +23,7 @@ from waggle.interfaces.commands.answer_text import TaskAnswers, format_answers, 
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import format_links
 from waggle.interfaces.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
+from waggle.interfaces.commands.status_refresh import find_cached_task
 from waggle.interfaces.commands.tasks import output
 from waggle.interfaces.commands.tasks.free_places import adjust_for_places, explain_missing_place
 from waggle.interfaces.commands.tasks.given_answers import (
@@ -35,7 +36,6 @@ from waggle.interfaces.commands.verdict_text import (
     format_question,
     format_verdict_lines,
 )
-from waggle.workqueue.scheduling import status_cache
 
 LabelOpt = Annotated[tuple[str, ...], opt("only tasks with this label", "LABEL")]
 
@@ -272,19 +272,16 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     db, resolved_task = context.space.refresh_view(), context.resolve_task(task)
     fields = tasks.read_task_fields(db, resolved_task.id)
     active_claims = claims.list_active_claims(db, resolved_task.id, context.runtime.now_ms())
-    queue_task = (
-        None
-        if context.in_race
-        else status_cache.find_task(context.space.store_dir, resolved_task.id)
-    )
+    queue_task = None if context.in_race else find_cached_task(context, resolved_task.id)
     preferred = (queue_task and queue_task.result) or get_task_state_candidate(fields)
     answers = None
     if resolved_task.body.wants_answer and not context.in_race:
         # These are slow to import, and unused by lists.
-        from waggle.interfaces.commands.answer_status import update_cached_tasks
         from waggle.interfaces.commands.answers import build_task_answers
 
         if queue_task:
+            from waggle.interfaces.commands.answer_status import update_cached_tasks
+
             cached = {resolved_task.id: queue_task}
             queue_task = update_cached_tasks(context.space, cached, resolved_task)[resolved_task.id]
         answers = build_task_answers(

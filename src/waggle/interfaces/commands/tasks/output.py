@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
 from msgspec.structs import replace
@@ -39,7 +39,6 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
-from waggle.workqueue.integration.task_targets import load_targets
 
 MAX_BLOCKERS_SHOWN = 5
 """How many blocking tasks are printed."""
@@ -164,12 +163,22 @@ def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[Task
     db, now_ms, writer = context.space.refresh_view(), context.runtime.now_ms(), context.writer
     links = read_forge_links(context.space)
     listed_tasks = list(listed_tasks)
-    targets = load_targets(context.space, [task.id for task in listed_tasks]).by_task
+    targets = _read_targets(context, listed_tasks)
     rows = [
         _query_task_row(db, now_ms, writer, task, context.render_command, links.get(task.id))
         for task in listed_tasks
     ]
     return [replace(row, onto=targets.get(row.id, "")) for row in rows]
+
+
+def _read_targets(context: Context, listed_tasks: Sequence[Task]) -> Mapping[str, str]:
+    """Return the branch of each task that is meant for one."""
+    has_recorded_target = context.space.read_snapshot().has_entries("targets")
+    if not (has_recorded_target or any(task.body.onto for task in listed_tasks)):
+        return {}
+    from waggle.workqueue.integration.task_targets import load_targets
+
+    return load_targets(context.space, [task.id for task in listed_tasks]).by_task
 
 
 def build_task_row(context: Context, task: Task) -> TaskRow:

@@ -10,7 +10,7 @@ from waggle.core.votes import candidates
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.status_refresh import refresh_snapshot
-from waggle.workqueue.text_changes import explain_text_change
+from waggle.interfaces.registry import is_package_present
 
 
 def refresh_task_states(context: Context, *tasks: str) -> None:
@@ -32,5 +32,9 @@ def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:
     ]
     if tasks:
         refresh_task_states(context, *(task.id for task in tasks))
+    if not (worked_on and is_package_present("workqueue")):
+        return []
+    from waggle.workqueue.text_changes import explain_text_change
+
     effects = (explain_text_change(space, task, holders.get(task.id, ())) for task in worked_on)
     return list(filter(None, effects))

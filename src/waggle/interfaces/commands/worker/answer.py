@@ -21,7 +21,7 @@ from waggle.agents.records.agent_questions import (
     find_question,
 )
 from waggle.agents.records.remarks import list_comments_for_run
-from waggle.agents.records.runs import Run, RunPlan, RunStatus, list_runs
+from waggle.agents.records.runs import Run, RunPlan, list_runs
 from waggle.base.errors import EXIT_FAILED
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
@@ -30,6 +30,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.core.events import RunStatus
 from waggle.core.state.tasks import Task
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context, Durable

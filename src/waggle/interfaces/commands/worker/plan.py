@@ -16,6 +16,7 @@ from waggle.agents import command_lines
 from waggle.agents.races import run_planning
 from waggle.agents.runs.query import query_agent
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
+from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.model import Model
@@ -30,7 +31,6 @@ from waggle.interfaces.commands.sandbox_options import SandboxOpt
 from waggle.interfaces.commands.taskfile.import_tasks import import_queue_file
 from waggle.isolation.sandbox.backend import describe_isolation
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
-from waggle.isolation.worktree import commits
 from waggle.workqueue.project import allow_list
 from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings.policy import read_policy
@@ -201,7 +201,7 @@ def _request_proposal(
         raise WaggleError(
             "usage", "the goal is empty", "Describe what you want to achieve. Nothing was started."
         )
-    base = commits.resolve_head_commit(context.cwd_repository)
+    base = resolve_head_commit(context.cwd_repository)
     with suppress(WaggleError):  # planning needs no valid test settings
         options = msgspec.structs.replace(
             options, env=read_policy(context.repository, base).policy.env

@@ -18,12 +18,13 @@ from waggle.agents.races.revision_requests import (
 )
 from waggle.agents.races.single_attempt import end_abandoned_runs
 from waggle.agents.records.remarks import Remark, list_comments_for_run
-from waggle.agents.records.runs import RunPlan, RunStatus, list_race_tasks, list_runs
+from waggle.agents.records.runs import RunPlan, list_race_tasks, list_runs
 from waggle.agents.records.steering import AgentMessage, MessageReceipt
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.core.events import RunStatus
 from waggle.core.log.space import Draft
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates

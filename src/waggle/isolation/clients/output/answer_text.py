@@ -9,17 +9,20 @@ import re
 
 from msgspec import Struct
 
+from waggle.core.votes.markers import (
+    ANSWER_LINE,
+    CONFIDENCE_LINE,
+    enumerate_outside_fences,
+    find_marker_end,
+)
 from waggle.isolation.clients.output import reply
 from waggle.isolation.clients.output.final_message import (
     ANSI_ESCAPE,
-    ANSWER_LINE,
-    enumerate_outside_fences,
     find_commit_message,
     find_marked_question,
 )
 
 ANSWER_MARKER = "ANSWER:"
-_CONFIDENCE_LINE = re.compile(r"[-#*_` ]*CONFIDENCE[*_`]*:[*_` ]*(100|[0-9]{1,2})[%*_`.\s]*")
 _VOTE_LINE = re.compile(
     r"(?:[0-9]{1,4}[.)] )?[-+#*_` ]*VOTE[*_`]* ([0-9]{1,4})[*_`]*:[*_` ]*(UP|DOWN)(?![^\W_])(.*)",
     re.IGNORECASE,
@@ -47,7 +50,7 @@ def parse_answer(message: str) -> ParsedAnswer:
     lines = ANSI_ESCAPE.sub("", message).replace("\r\n", "\n").split("\n")
     confidence = None
     for index, line in reversed(list(enumerate_outside_fences(lines))):
-        if stated := _CONFIDENCE_LINE.fullmatch(line):
+        if stated := CONFIDENCE_LINE.fullmatch(line):
             confidence = int(stated[1])
             del lines[index]
             break
@@ -65,29 +68,9 @@ def _remove_marker(marker: re.Match[str]) -> str:
     return line + newline + rest
 
 
-def locate_answer(text: str, *, is_marked: bool) -> tuple[tuple[int, int], bool]:
-    """Return the offsets of the answer in `text`, and whether it follows `ANSWER:`.
-
-    It ends before a last line that states a confidence. A text that `is_marked` has lost a marker.
-    """
-    body, newline, last_line = text.rstrip().rpartition("\n")
-    end = len(body) if newline and _CONFIDENCE_LINE.fullmatch(last_line) else len(text)
-    start = 0 if is_marked else _find_marker_end(text[:end])
-    return (start or 0, end), start is not None
-
-
-def _find_marker_end(message: str) -> int | None:
-    """Return the offset after the first `ANSWER:` that starts a line outside a code block."""
-    lines = message.split("\n")
-    for index, line in enumerate_outside_fences(lines):
-        if marker := ANSWER_LINE.match(line):
-            return sum(len(earlier) + 1 for earlier in lines[:index]) + marker.end()
-    return None
-
-
 def find_marked_answer(message: str) -> str:
     """Return everything after the first `ANSWER:` that starts a line outside a code block."""
-    start = _find_marker_end(message)
+    start = find_marker_end(message)
     return "" if start is None else message[start:].strip()
 
 

@@ -6,9 +6,10 @@ Everything here is pure. The text was written by an agent and is untrusted.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from waggle.base.utils.text import WORD_CHARS_MAX, replace_control_chars
+from waggle.core.votes.markers import ANSWER_LINE, FENCE, MARKER_LINE, enumerate_outside_fences
 
 QUESTION_MARKER = "QUESTION:"
 CHANGES_MARKER = "CHANGED THIS TIME:"
@@ -25,15 +26,8 @@ LINE_CHARS_MAX = 2000
 CUT_MARK = " [...] "
 
 ANSI_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]")
-FENCE = re.compile(r"\s*(```|~~~)[^`]*$")
-_MARKER_LINE = (
-    r" {0,3}(?:#+ |[-*+] )?(?P<emphasis>[*_`]{1,3})?%s[*_`]{0,3}:"
-    r"(?:(?(emphasis)[*_`]{1,3}(?!\S)|(?!))|\*\*|__)?"
-)
-"""Matches a marker with its Markdown decoration. A quoted one is somebody else's."""
-_QUESTION_LINE = re.compile(_MARKER_LINE % "QUESTION")
-_COMMIT_LINE = re.compile(_MARKER_LINE % "COMMIT MESSAGE")
-ANSWER_LINE = re.compile(_MARKER_LINE % "ANSWER")
+_QUESTION_LINE = re.compile(MARKER_LINE % "QUESTION")
+_COMMIT_LINE = re.compile(MARKER_LINE % "COMMIT MESSAGE")
 _CHANGE_SUMMARY = re.compile(
     rf"(?ms)^[#*_ ]*{CHANGES_MARKER}[*_]*\s*(.*?)(?=\n\n|^\W{{0,20}}COMMIT MESSAGE|\Z)"
 )
@@ -265,13 +259,3 @@ def _is_sign_off(paragraph: str) -> bool:
     """Return whether `paragraph` addresses the reader instead of describing the change."""
     is_polite = _COURTESY.search(paragraph) or _OFFER.search(paragraph)
     return paragraph.lower().startswith("let me know") or bool(is_polite and "?" in paragraph)
-
-
-def enumerate_outside_fences(lines: Sequence[str]) -> Iterator[tuple[int, str]]:
-    """Yield the lines that are not in a fenced code block, with their indexes."""
-    is_inside = False
-    for index, line in enumerate(lines):
-        if FENCE.match(line):
-            is_inside = not is_inside
-        elif not is_inside:
-            yield index, line

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from waggle.isolation.clients.output.final_message import FENCE
+from waggle.core.votes.markers import FENCE
 
 _TAG_NAME = "(?:think|thinking)"
 _OLLAMA_END = r"^\.\.\.done thinking\.[ \r]*$"

@@ -15,7 +15,7 @@ from waggle.core.votes import answer_schemas, conclusions
 from waggle.core.votes.answer_choice import ANSWER_FILE
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.candidates import Candidate
-from waggle.isolation.clients.output.answer_text import locate_answer
+from waggle.core.votes.markers import locate_answer
 
 INLINE_ANSWER_BYTES_MAX = 8 * 1024
 """An answer of this size fits into an entry, even if JSON has to escape every character."""

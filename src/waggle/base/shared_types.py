@@ -1,0 +1,84 @@
+"""Plain types that the coding product produces and that options and results refer to.
+
+They are here so that a command such as `choose` or `init` can declare itself without loading the
+product. A type that pickles may contain is also importable from the module that first had it.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from waggle.base.utils.model import Model
+
+SandboxChoice = Literal["auto", "bubblewrap", "seatbelt", "container", "none"]
+"""What the user can ask for."""
+
+
+SECONDS_MAX = 10_000_000
+"""The longest allowed timeout: about four months."""
+
+
+PullState = Literal["open", "merged", "closed"]
+CiState = Literal["none", "pending", "passed", "failed"]
+ReviewState = Literal["none", "approved", "changes_requested"]
+
+
+FileAction = Literal["made", "changed", "unchanged", "taken out", "removed"]
+"""What happened to a file.
+
+It was created, waggle's block was added or updated, nothing changed, the block was removed, or the
+whole file was deleted because it contained nothing else.
+"""
+
+
+class Change(Model, frozen=True, kw_only=True):
+    """The change made to one file."""
+
+    path: str
+    """The path relative to the working tree."""
+    action: FileAction
+    note: str | None = None
+
+
+class SensitiveFile(Model, frozen=True, kw_only=True):
+    """A file that one of the user's tools obeys or runs."""
+
+    path: str
+    why: str
+    asks: bool
+
+
+Obeyed = SensitiveFile  # the released name
+
+
+class ReviewDiff(Model, frozen=True, kw_only=True):
+    """A unified diff of the test files that a candidate changes."""
+
+    candidate: str
+    lines: tuple[str, ...] = ()
+    omitted: int = 0
+    """The number of lines that were cut off."""
+    error: str = ""
+    """Why the diff is missing or incomplete."""
+
+
+class ProposedTests(Model, frozen=True, kw_only=True):
+    """The settings with which waggle would run the project's own checks."""
+
+    tests: tuple[str, ...]
+    setup: str | None = None
+    toml: str = ""
+    """The lines for .waggle.toml; empty if the current settings need no change."""
+    added: tuple[str, ...] = ()
+    """The checks that run only with those lines, each with its source."""
+    untranslated: tuple[str, ...] = ()
+    """The checks that would still not run, each with its source and the reason."""
+
+
+class ProposedServices(Model, frozen=True, kw_only=True):
+    """The `[services]` tables that the project's files suggest and that it lacks."""
+
+    toml: str = ""
+    """The tables for the end of .waggle.toml; empty if there are none."""
+    notes: tuple[str, ...] = ()
+    """What those services need, and the containers for which waggle has no preset."""

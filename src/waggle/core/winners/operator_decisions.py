@@ -1,0 +1,55 @@
+"""Check and sign the operator's rulings and rejections, which are the last word."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.log.format import statements
+from waggle.core.log.space import LocalSpace
+from waggle.core.votes import candidates, rulings
+from waggle.core.votes.rulings import Rejection, Ruling
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+
+def sign_ruling(
+    space: LocalSpace, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
+) -> Ruling:
+    """Return a ruling on `task` for `candidate`, or for none, signed with `key`."""
+    unsigned = Ruling(
+        task=task,
+        candidate=candidate,
+        reason=reason,
+        made=space.next_decision_time(rulings.get_latest_decision_time(space.refresh_view(), task)),
+        operator="",
+        signature="",
+    )
+    return statements.sign_statement(key, unsigned, space.name)
+
+
+def sign_rejection(
+    space: LocalSpace, key: Ed25519PrivateKey, candidate: str, reason: str
+) -> Rejection:
+    """Return a rejection of `candidate`, signed with `key`."""
+    db = space.refresh_view()
+    task = candidates.get_task_id(db, candidate)
+    made_ms = space.next_decision_time(rulings.get_latest_decision_time(db, task))
+    unsigned = Rejection(
+        task=task, candidate=candidate, reason=reason, made=made_ms, operator="", signature=""
+    )
+    return statements.sign_statement(key, unsigned, space.name)
+
+
+def require_well_formed(space: LocalSpace, candidate: str, refusal: str) -> None:
+    """Raise `invalid` if `candidate` is a malformed sample. `refusal` says what did not happen."""
+    db = space.refresh_view()
+    if reason := candidates.read_malformed_reason(db, candidate):
+        task = shorten_id(candidates.get_task_id(db, candidate))
+        raise WaggleError(
+            "invalid",
+            f"answer {shorten_id(candidate)} is malformed: {sanitize_line(reason, 300)}",
+            f"{refusal} Correct it with `waggle publish {task} --text TEXT`, and choose that one.",
+        )
