@@ -39,7 +39,13 @@ from waggle.base.utils.process import (
 )
 from waggle.core.ledger import effects
 from waggle.core.ledger.base import Ledger, to_not_run_error
-from waggle.core.ledger.command_input import STATE_FILE, CommandInput, InputGuard, InputSupplier
+from waggle.core.ledger.command_input import (
+    CHUNK_BYTES,
+    STATE_FILE,
+    CommandInput,
+    InputGuard,
+    InputSupplier,
+)
 from waggle.core.ledger.effects import Effect
 from waggle.core.ledger.once import EffectDirectory, OnceRequest
 from waggle.core.log.space import LocalSpace
@@ -177,7 +183,8 @@ def _follow_runner(
 ) -> EffectCommandResult:
     """Forward the command's output until the runner reports the outcome."""
     streams: Iterator[bool] = iter(())
-    buffer, intervals = b"", iter_poll_intervals()
+    buffer = b""
+    intervals = iter_poll_intervals()
     while True:
         supplier.poll()
         is_ready = _wait_until_readable(read_fd, next(intervals))
@@ -185,7 +192,7 @@ def _follow_runner(
             intervals = iter_poll_intervals()
         if not is_ready:
             continue
-        chunk = os.read(read_fd, 65536)
+        chunk = os.read(read_fd, CHUNK_BYTES)
         buffer += chunk
         if not chunk:
             raise WaggleError(
@@ -218,7 +225,7 @@ def _tail_output(output_prefix: str, on_output: OutputCallback) -> Iterator[bool
         while True:
             has_output = False
             for stream_number, file in ((1, out), (2, err)):
-                while chunk := file.read(65536):
+                while chunk := file.read(CHUNK_BYTES):
                     on_output(stream_number, chunk)
                     has_output = True
             yield has_output
@@ -261,7 +268,11 @@ def _probe_whether_effect_happened(probe: str, job: CommandJob) -> bool | None:
     """Return whether the effect happened according to `probe`; None if the probe itself failed."""
     argv = ("sh", "-c", probe)  # the user's own command line, unchanged
     status = run_process(argv, cwd=job.cwd, environ=job.environ).status
-    return None if status is None else {0: True, 1: False}.get(status)
+    if status == 0:
+        return True
+    if status == 1:
+        return False
+    return None
 
 
 def _run_or_follow_attempt(
@@ -274,7 +285,8 @@ def _run_or_follow_attempt(
     guard = InputGuard(job.input, effect_dir.get_path(STATE_FILE))
     probe = partial(_probe_whether_effect_happened, job.probe, job) if job.probe else None
     request = msgspec.structs.replace(job.request, probe=probe, check_start=guard.require_intact)
-    followed_run, intervals = "", iter_poll_intervals()
+    followed_run = ""
+    intervals = iter_poll_intervals()
     while True:
         try:
             with effect_dir.acquire():
@@ -340,12 +352,16 @@ def _execute_attempt(
             effect_dir, job, guard, effect, (out, err), send_report
         )
         stdout_tail = read_tail(out, OUT_CHARS_MAX + 1)
+        is_too_long = len(stdout_tail) > OUT_CHARS_MAX
+        state = effects.classify_exit_status(status)
+        if doubt_reason:
+            state = "in doubt"
         outcome = EffectOutcome(
-            state="in doubt" if doubt_reason else effects.classify_exit_status(status),
+            state=state,
             ended_ms=now_ms(),
             exit=status,
-            out=stdout_tail if len(stdout_tail) <= OUT_CHARS_MAX else "",
-            kept=len(stdout_tail) > OUT_CHARS_MAX,
+            out="" if is_too_long else stdout_tail,
+            kept=is_too_long,
             said=doubt_reason or read_tail(err, MESSAGE_CHARS_MAX),
         )
     finished, ledger_warning = effect_dir.finish(effect, outcome, job.request.by)
@@ -361,9 +377,13 @@ def _spawn_and_wait(
     send_report: Callable[[_RunnerReport], None],
 ) -> tuple[int, str]:
     """Run the command and return its exit status and the reason its outcome is in doubt, if any."""
-    request, argv = job.request, job.argv
+    request = job.request
+    argv = job.argv
     out, err = output_files
     effect_env = {"WAGGLE_KEY": request.key, "WAGGLE_ATTEMPT": str(effect.attempt)}
+    inherited_fds = []
+    if effect_dir.lock_fd is not None:  # it stays locked if only the runner is killed
+        inherited_fds.append(effect_dir.lock_fd)
     try:
         process = subprocess.Popen(
             argv,
@@ -372,7 +392,7 @@ def _spawn_and_wait(
             stdout=out,
             stderr=err,
             process_group=0,
-            pass_fds=[effect_dir.lock_fd] if effect_dir.lock_fd is not None else [],
+            pass_fds=inherited_fds,
         )
     except OSError as error:
         err.write(f"cannot start {argv[0]}: {error.strerror}\n".encode())

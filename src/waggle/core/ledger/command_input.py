@@ -33,7 +33,7 @@ from waggle.base.utils.process import defer_interrupts, start_daemon_thread
 
 CHUNK_BYTES = 65536
 OWN_FDS_DIR = "/proc/self/fd"
-"""Where Linux lets a process open its descriptors afresh. /dev/fd elsewhere only copies them."""
+"""Where Linux lets a process open its descriptors again. /dev/fd elsewhere only copies them."""
 STATE_FILE = "input"
 """The file in an effect's directory that describes the pipe of its last attempt."""
 
@@ -257,7 +257,9 @@ class InputGuard:
     @property
     def fd(self) -> int:
         """The command's standard input, for `Popen`."""
-        return subprocess.DEVNULL if self._input is None else self._input.fd
+        if self._input is None:
+            return subprocess.DEVNULL
+        return self._input.fd
 
     def require_intact(self) -> None:
         """Raise `not_run` if a pipe was cut off, or the last attempt may have read from it."""

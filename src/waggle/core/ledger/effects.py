@@ -52,7 +52,11 @@ def format_resolve_commands(key: str, not_done_options: str = "") -> str:
 
 def classify_exit_status(exit_status: int) -> State:
     """Return the effect state that an exit status implies."""
-    return {0: "done", EXIT_NOTHING_HAPPENED: "open"}.get(exit_status, "in doubt")  # type: ignore[return-value]
+    if exit_status == 0:
+        return "done"
+    if exit_status == EXIT_NOTHING_HAPPENED:
+        return "open"
+    return "in doubt"
 
 
 def build_next_attempt(
@@ -66,15 +70,24 @@ def build_next_attempt(
     limit_s: float,
 ) -> Effect:
     """Return the record of a new attempt. `previous` must be open, in doubt or None."""
+    attempt = 1
+    first_ms = now_ms
+    if previous is not None:
+        attempt = previous.attempt + 1
+        if previous.state != "open":  # the external system may have seen the key already
+            first_ms = previous.first_ms
+    until_ms = 0
+    if limit_s:
+        until_ms = now_ms + int(limit_s * 1000)
     return Effect(
         state="running",
         what=command_digest,
         run=run,
         runner=runner,
         by=by,
-        attempt=previous.attempt + 1 if previous else 1,
-        first_ms=previous.first_ms if previous and previous.state != "open" else now_ms,
-        until_ms=now_ms + int(limit_s * 1000) if limit_s else 0,
+        attempt=attempt,
+        first_ms=first_ms,
+        until_ms=until_ms,
     )
 
 

@@ -36,11 +36,13 @@ from waggle.core.ledger.base import (
 
 TIMEOUT_S = 5.0
 POLL_INTERVAL_S = 0.2
+DEFAULT_PORT = 2379
 PASSWORD_VARIABLE = "WAGGLE_LEDGER_PASSWORD"  # noqa: S105 - the variable's name
 RESPONSE_BYTES_MAX = 64 * 1024 * 1024
 _INCONCLUSIVE_STATUSES = frozenset({408, 499})
 """The 4xx statuses that do not say whether the write happened."""
-_OPEN, _FILLING = b"open", b"filling"
+_OPEN = b"open"
+_FILLING = b"filling"
 """Values of the status key. Any other value is the address of the successor ledger."""
 
 
@@ -90,16 +92,13 @@ class EtcdLedger(Ledger):
         request = {"key": _encode_base64(start)}
         if is_prefix:
             request["range_end"] = _encode_base64(start[:-1] + bytes([start[-1] + 1]))
-        pairs = self._send_request_with_failover("kv/range", request, "unreachable")[0].get(
-            "kvs", ()
-        )
+        response, _ = self._send_request_with_failover("kv/range", request, "unreachable")
         prefix_length = len(self._build_storage_key(""))
-        return {
-            base64.b64decode(pair["key"])[prefix_length:].decode(): base64.b64decode(
-                pair.get("value", "")
-            )
-            for pair in pairs
-        }
+        values = {}
+        for pair in response.get("kvs", ()):
+            name = base64.b64decode(pair["key"])[prefix_length:].decode()
+            values[name] = base64.b64decode(pair.get("value", ""))
+        return values
 
     def _build_storage_key(self, key: str) -> bytes:
         return f"{self._prefix}v/{key}".encode()
@@ -147,9 +146,7 @@ class EtcdLedger(Ledger):
         if response.get("succeeded"):
             return True, None, None, was_retried
         ranges = [item["response_range"].get("kvs", ()) for item in response["responses"]]
-        current, status = (
-            base64.b64decode(kvs[0].get("value", "")) if kvs else None for kvs in ranges
-        )
+        current, status = map(_decode_first_value, ranges)
         return False, current, status, was_retried
 
     def _raise_not_writable(self, status: bytes | None) -> NoReturn:
@@ -174,16 +171,13 @@ class EtcdLedger(Ledger):
 
     def initialize(self, values: Mapping[str, bytes]) -> None:
         """Create the ledger, and accept no other writes until all `values` are stored."""
-        self._put_if(
-            self._status_key,
-            _FILLING if values else _OPEN,
-            [_build_value_condition(self._status_key, None)],
-        )
+        first_status = _FILLING if values else _OPEN
+        is_new = _build_value_condition(self._status_key, None)
+        self._put_if(self._status_key, first_status, [is_new])
         for key, value in values.items():
             name = _encode_base64(self._build_storage_key(key))
-            self._put_if(
-                name, value, [_build_value_condition(name, None)]
-            )  # no-op if the key already exists
+            is_absent = _build_value_condition(name, None)
+            self._put_if(name, value, [is_absent])
         if values:
             self._put_if(
                 self._status_key, _OPEN, [_build_value_condition(self._status_key, _FILLING)]
@@ -203,10 +197,12 @@ class EtcdLedger(Ledger):
         return self.fetch_values("")
 
     def _read_status(self) -> bytes | None:
-        pairs = self._send_request_with_failover(
-            "kv/range", {"key": self._status_key}, "unreachable"
-        )[0].get("kvs", ())
-        return base64.b64decode(pairs[0]["value"]) if pairs else None
+        request = {"key": self._status_key}
+        response, _ = self._send_request_with_failover("kv/range", request, "unreachable")
+        pairs = response.get("kvs", ())
+        if not pairs:
+            return None
+        return base64.b64decode(pairs[0]["value"])
 
     def restore(self, resolve_conflict: ConflictResolver) -> int:
         """Raise `usage`, because no device keeps a copy of an etcd ledger."""
@@ -218,13 +214,15 @@ class EtcdLedger(Ledger):
             "`waggle effects`.",
         )
 
-    # --- jSON gateway -----------------------------------------------------------------------------
+    # --- JSON gateway -----------------------------------------------------------------------------
 
     def _send_request_with_failover(
         self, endpoint: str, request: Mapping[str, Any], code: str
     ) -> tuple[dict[str, Any], bool]:
         """Try each member in turn. Return the response and whether an earlier one was lost."""
-        reason, is_response_lost, refusals = "", False, 0
+        reason = ""
+        is_response_lost = False
+        refusals = 0
         with self._lock:
             for _ in range(2 * len(self._members)):
                 is_sent = False
@@ -233,26 +231,26 @@ class EtcdLedger(Ledger):
                     if self._user and self._token is None:
                         password = os.environ.get(PASSWORD_VARIABLE, "")
                         login = {"name": self._user, "password": password}
-                        self._token = self._post_json(connection, "auth/authenticate", login)[
-                            "token"
-                        ]
+                        session = self._post_json(connection, "auth/authenticate", login)
+                        self._token = session["token"]
                     is_sent = True
                     return self._post_json(connection, endpoint, request), is_response_lost
                 except _RequestRejectedError as error:
-                    reason, refusals = str(error), refusals + 1
+                    reason = str(error)
+                    refusals += 1
                 except (OSError, http.client.HTTPException, ValueError) as error:
-                    reason, is_response_lost = (
-                        str(error) or type(error).__name__,
-                        is_response_lost or is_sent,
-                    )
+                    reason = str(error) or type(error).__name__
+                    is_response_lost = is_response_lost or is_sent
                     refusals = 0
                 if self._connection is not None:
                     self._connection.close()
-                self._connection, self._token = None, None
+                self._connection = None
+                self._token = None
                 if refusals > 1:  # the first refusal may only mean that the auth token expired
                     break
                 self._members.append(self._members.pop(0))
-        code = code if is_response_lost else "unreachable"
+        if not is_response_lost:  # nothing can have been written
+            code = "unreachable"
         if not refusals:
             raise make_no_response_error(self.address, reason, code)
         raise WaggleError(
@@ -263,19 +261,25 @@ class EtcdLedger(Ledger):
         )
 
     def _connect(self) -> http.client.HTTPConnection:
-        host, port = self._members[0].hostname or "localhost", self._members[0].port or 2379
-        connection = (
-            http.client.HTTPSConnection(host, port, timeout=TIMEOUT_S, context=self._tls)
-            if self._tls
-            else http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)
-        )
+        member = self._members[0]
+        host = member.hostname or "localhost"
+        port = member.port or DEFAULT_PORT
+        connection: http.client.HTTPConnection
+        if self._tls:
+            connection = http.client.HTTPSConnection(
+                host, port, timeout=TIMEOUT_S, context=self._tls
+            )
+        else:
+            connection = http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)
         connection.connect()
         return connection
 
     def _post_json(
         self, connection: http.client.HTTPConnection, endpoint: str, request: Mapping[str, Any]
     ) -> dict[str, Any]:
-        headers = {"Authorization": self._token} if self._token else {}
+        headers = {}
+        if self._token:
+            headers["Authorization"] = self._token
         connection.request("POST", f"/v3/{endpoint}", msgspec.json.encode(request), headers)
         response = connection.getresponse()
         body = response.read(RESPONSE_BYTES_MAX + 1)
@@ -287,11 +291,9 @@ class EtcdLedger(Ledger):
             is_refused = (
                 400 <= response.status < 500 and response.status not in _INCONCLUSIVE_STATUSES
             )
-            raise (
-                _RequestRejectedError(_extract_error_message(body) or reason)
-                if is_refused
-                else ValueError(reason)
-            )
+            if is_refused:
+                raise _RequestRejectedError(_extract_error_message(body) or reason)
+            raise ValueError(reason)
         try:
             return msgspec.json.decode(body, type=dict[str, Any])
         except RecursionError:
@@ -317,6 +319,13 @@ def _build_value_condition(name: str, value: bytes | None) -> dict[str, str]:
     if value is None:
         return {"key": name, "target": "CREATE", "create_revision": "0"}
     return {"key": name, "target": "VALUE", "value": _encode_base64(value)}
+
+
+def _decode_first_value(pairs: Sequence[Mapping[str, str]]) -> bytes | None:
+    """Return the value in etcd's response for one key, or None if the key is absent."""
+    if not pairs:
+        return None
+    return base64.b64decode(pairs[0].get("value", ""))
 
 
 def _encode_base64(data: bytes) -> str:

@@ -30,8 +30,9 @@ def open_ledger(space: LocalSpace, address: str = "") -> Ledger:
         return _open_local_ledger(space)
     url = get_remote_url(space.objects.git, remote)
     repo_root = space.repository.work_tree or space.repository.common_dir
-    path = os.path.realpath(os.path.join(repo_root, url.removeprefix("file://")))
-    location = path if os.path.exists(path) else normalize_url(url)
+    location = os.path.realpath(os.path.join(repo_root, url.removeprefix("file://")))
+    if not os.path.exists(location):
+        location = normalize_url(url)
     ledger = GitLedger(
         space,
         remote,
@@ -58,9 +59,8 @@ def _open_local_ledger(space: LocalSpace) -> GitLedger:
     remote = Remote(
         name=LOCAL_ADDRESS, location=directory, cache_key="here", prefix=space.config.prefix
     )
-    location = os.path.realpath(
-        directory.removesuffix(f"{os.sep}.git")
-    )  # the path that a clone would use
+    # This is the path that a clone would use.
+    location = os.path.realpath(directory.removesuffix(f"{os.sep}.git"))
     return GitLedger(
         space, remote, location, is_explicit=True, poll_interval_s=LOCAL_INTERVAL_S / 10
     )
@@ -78,10 +78,9 @@ def _find_ledger_remote(space: LocalSpace, requested_address: str) -> Remote | N
     """Return the remote that hosts the ledger, which is the first one that logs are pushed to."""
     if requested_address == LOCAL_ADDRESS:
         return None
+    names = [requested_address] if requested_address else []
     try:
-        remotes = space.resolve_remotes(
-            [requested_address] if requested_address else [], os.getcwd()
-        )
+        remotes = space.resolve_remotes(names, os.getcwd())
     except WaggleError as error:
         if error.code == "environment" and not requested_address:
             return None  # there is no remote
@@ -105,11 +104,11 @@ def move_ledger(space: LocalSpace, new_address: str) -> int:
     this device or on any other that finds the old ledger closed.
     """
     local = _open_local_ledger(space)
-    old_ledger = (
-        local
-        if "at" not in _load_ledger_settings(space) and local.exists_locally()
-        else open_ledger(space)
-    )
+    old_ledger: Ledger
+    if "at" not in _load_ledger_settings(space) and local.exists_locally():
+        old_ledger = local
+    else:
+        old_ledger = open_ledger(space)
     new_ledger = open_ledger(space, new_address)
     if old_ledger.address == new_ledger.address:
         raise WaggleError(
@@ -134,12 +133,10 @@ def restore_ledger(space: LocalSpace) -> int:
 
 def _merge_diverged_values(key: str, first: bytes, second: bytes) -> bytes:
     if key.startswith(effects.PREFIX):
-        return effects.encode_effect(
-            effects.merge_effects(effects.decode_effect(first), effects.decode_effect(second))
-        )
-    return max(
-        first, second
-    )  # for locks and decisions either value will do, if all devices pick the same
+        merged = effects.merge_effects(effects.decode_effect(first), effects.decode_effect(second))
+        return effects.encode_effect(merged)
+    # For locks and decisions either value will do, if all devices pick the same.
+    return max(first, second)
 
 
 def _save_address(space: LocalSpace, ledger: Ledger) -> None:

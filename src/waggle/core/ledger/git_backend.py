@@ -89,7 +89,9 @@ class GitLedger(Ledger):
 
         `name` selects a separate ledger that waggle keeps for a purpose of its own.
         """
-        self.address = remote.location if remote.cache_key.startswith("url-") else remote.name
+        self.address = remote.name
+        if remote.cache_key.startswith("url-"):
+            self.address = remote.location
         self.poll_interval_s = poll_interval_s
         self._space = space
         self._remote = remote
@@ -97,10 +99,14 @@ class GitLedger(Ledger):
         self._is_explicit = is_explicit
         self._now_ms = space.runtime.now_ms
         self._timeout_s = TIMEOUT_S
-        ref_prefix = "refs/heads/waggle-ledger" if remote.prefix.startswith("refs/heads/") else REFS
-        suffix = f"-{name}" if name else ""
-        self._ref = f"{ref_prefix}{suffix}/{space.name}"
-        ref_parts = (space.name, remote.cache_key, *([name] if name else []))
+        ref_prefix = REFS
+        if remote.prefix.startswith("refs/heads/"):
+            ref_prefix = "refs/heads/waggle-ledger"
+        ref_parts = [space.name, remote.cache_key]
+        if name:
+            ref_prefix += f"-{name}"
+            ref_parts.append(name)
+        self._ref = f"{ref_prefix}/{space.name}"
         self._verified_ref = format_private_ref("ledger", *ref_parts)
         self._fetched_ref = format_private_ref("ledger", *ref_parts, "there")
         common_dir = space.repository.common_dir
@@ -142,7 +148,9 @@ class GitLedger(Ledger):
         """
         objects = self._space.objects
         tip = objects.refs.get(self._verified_ref)
-        return None if tip is None or self._read_metadata(tip).closed else tip
+        if tip is None or self._read_metadata(tip).closed:
+            return None
+        return tip
 
     def exists_locally(self) -> bool:
         """Return whether the ledger's ref exists in this repository."""
@@ -157,11 +165,10 @@ class GitLedger(Ledger):
         if directory not in root:
             return None
         tree_entry = parse_tree(objects.read_bytes(root[directory][1])).get(name)
-        return (
-            None
-            if tree_entry is None
-            else objects.read_bytes(tree_entry[1], VALUE_BYTES_MAX).partition(b"\n")[2]
-        )
+        if tree_entry is None:
+            return None
+        _, _, value = objects.read_bytes(tree_entry[1], VALUE_BYTES_MAX).partition(b"\n")
+        return value
 
     def _iter_values(self, tip: str | None) -> Iterator[tuple[str, bytes]]:
         if tip is None:
@@ -175,9 +182,9 @@ class GitLedger(Ledger):
 
     def _read_root_tree(self, tip: str) -> TreeEntries:
         objects = self._space.objects
-        return parse_tree(
-            objects.read_bytes(objects.read_bytes(tip, SEGMENT_OBJECT_BYTES_MAX)[5:45].decode())
-        )
+        commit = objects.read_bytes(tip, SEGMENT_OBJECT_BYTES_MAX)
+        tree = commit[5:45].decode()  # a commit starts with "tree " and the tree's id
+        return parse_tree(objects.read_bytes(tree))
 
     def _read_metadata(self, tip: str) -> LedgerMetadata:
         return decode_json(
@@ -194,7 +201,8 @@ class GitLedger(Ledger):
                 tip = self._fetch_verified_tip()
             else:  # the remote's address may have changed since
                 self._raise_if_address_changed(self._read_metadata(tip))
-            deadline_ms, backoff_s = self._compute_deadline_ms(), 0.0
+            deadline_ms = self._compute_deadline_ms()
+            backoff_s = 0.0
             while True:
                 current = self._read_value(tip, key)
                 if tip and current != expected:
@@ -203,10 +211,8 @@ class GitLedger(Ledger):
                     return  # an earlier try succeeded
                 if current != expected:
                     raise WriteConflictError(current)
-                commit, started_ms = (
-                    self._create_commit([tip] if tip else [], {key: value}),
-                    self._now_ms(),
-                )
+                commit = self._create_commit(_list_parents(tip), {key: value})
+                started_ms = self._now_ms()
                 new_tip = self._push_until_settled(commit, tip, deadline_ms)
                 if new_tip is None:
                     return
@@ -243,12 +249,14 @@ class GitLedger(Ledger):
             is_refused = failure.kind in REFUSALS
             is_response_lost = is_response_lost or not is_refused  # the write may have succeeded
             if is_refused or self._now_ms() > deadline_ms:
-                self._raise_remote_error(failure, "in_doubt" if is_response_lost else "unreachable")
+                code = "in_doubt" if is_response_lost else "unreachable"
+                self._raise_remote_error(failure, code)
             self._sleep_with_jitter(BACKOFF_S_MAX / 2)
 
     def _push_commit(self, commit: str, tip: str | None) -> ProcessResult:
         """Push `commit` onto `tip`. On success, git itself moves the verified ref to it."""
-        destination, settings = self._remote.location, list[str]()
+        destination = self._remote.location
+        settings: list[str] = []
         if destination != self._remote.name:
             destination = "waggle-ledger"  # only a named remote has tracking refs
             settings = ["-c", f"remote.{destination}.url={self._remote.location}"]
@@ -267,21 +275,22 @@ class GitLedger(Ledger):
         self, parents: Sequence[str], values: Mapping[str, bytes], closed: str = ""
     ) -> str:
         """Write a commit that applies `values` to the first of `parents`, and return its id."""
-        objects, now_ms = self._space.objects, self._now_ms()
-        root = self._read_root_tree(parents[0]) if parents else {}
+        objects = self._space.objects
+        now_ms = self._now_ms()
+        root: TreeEntries = {}
+        if parents:
+            root = self._read_root_tree(parents[0])
         if closed or not parents:
-            created_at = self._read_metadata(parents[0]).at if parents else self._expected_address
-            root[METADATA_FILE] = (
-                BLOB_MODE,
-                objects.write_blob(
-                    msgspec.json.encode(LedgerMetadata(at=created_at, closed=closed))
-                ),
-            )
+            created_at = self._expected_address
+            if parents:
+                created_at = self._read_metadata(parents[0]).at
+            metadata = msgspec.json.encode(LedgerMetadata(at=created_at, closed=closed))
+            root[METADATA_FILE] = (BLOB_MODE, objects.write_blob(metadata))
         for key, value in values.items():
             directory, name = _hash_key_to_path(key)
-            subtree = (
-                parse_tree(objects.read_bytes(root[directory][1])) if directory in root else {}
-            )
+            subtree: TreeEntries = {}
+            if directory in root:
+                subtree = parse_tree(objects.read_bytes(root[directory][1]))
             subtree[name] = (BLOB_MODE, objects.write_blob(key.encode() + b"\n" + value))
             root[directory] = (TREE_MODE, objects.write_object("tree", encode_tree(subtree)))
         unsigned = encode_commit(
@@ -315,9 +324,8 @@ class GitLedger(Ledger):
 
         Raises an error with `code` if the remote does not respond.
         """
-        refspec = (
-            f"+{self._ref}*:{self._fetched_ref}*"  # without the glob, a missing ref is an error
-        )
+        # Without the glob, a missing ref is an error.
+        refspec = f"+{self._ref}*:{self._fetched_ref}*"
         for tries_left in reversed(range(transport.HOST_LAG_POLLS)):
             fetch_result = self._run_git(
                 *transport.FETCH_ARGS, "--prune", "--", self._remote.location, refspec
@@ -325,26 +333,22 @@ class GitLedger(Ledger):
             if fetch_result.status != 0:
                 failure = classify_remote_failure(fetch_result.stderr, fetch_result.status)
                 self._raise_remote_error(failure, code)
-            remote_tip, verified_tip = (
-                self._space.objects.refs.get(self._fetched_ref),
-                self.get_verified_tip(),
-            )
-            if (
-                remote_tip == verified_tip
-                or verified_tip is None
-                or (remote_tip and not self._space.objects.is_ancestor(remote_tip, verified_tip))
-            ):
+            remote_tip = self._space.objects.refs.get(self._fetched_ref)
+            verified_tip = self.get_verified_tip()
+            if verified_tip is None or remote_tip == verified_tip:
                 break
-            time.sleep(
-                transport.HOST_LAG_S / transport.HOST_LAG_POLLS if tries_left else 0
-            )  # the host served a stale ref
+            if remote_tip and not self._space.objects.is_ancestor(remote_tip, verified_tip):
+                break
+            if tries_left:  # the host may have served a stale ref
+                time.sleep(transport.HOST_LAG_S / transport.HOST_LAG_POLLS)
         return remote_tip
 
     def _verify_tip(self, tip: str | None) -> str:
         """Return `tip` if it is valid as the ledger's newest commit, or raise `damaged`."""
         if tip is None:
             self._raise_missing()
-        verified_tip, objects = self.get_verified_tip(), self._space.objects
+        verified_tip = self.get_verified_tip()
+        objects = self._space.objects
         if verified_tip is not None and not self._space.objects.is_ancestor(verified_tip, tip):
             self._raise_damaged("was rolled back or rewritten")
         try:
@@ -411,7 +415,8 @@ class GitLedger(Ledger):
     def initialize(self, values: Mapping[str, bytes]) -> None:
         """Create the ledger if it does not exist, or add the values that it is missing."""
         with self._lock_locally():
-            deadline_ms, remote_tip = self._compute_deadline_ms(), self._fetch_tip()
+            deadline_ms = self._compute_deadline_ms()
+            remote_tip = self._fetch_tip()
             while True:
                 if remote_tip is not None:
                     self._save_verified_tip(self._verify_tip(remote_tip))
@@ -424,7 +429,7 @@ class GitLedger(Ledger):
                 }
                 if remote_tip is not None and not missing_values:
                     return
-                commit = self._create_commit([remote_tip] if remote_tip else [], missing_values)
+                commit = self._create_commit(_list_parents(remote_tip), missing_values)
                 remote_tip = self._push_until_settled(commit, remote_tip, deadline_ms)
                 if remote_tip is None:
                     return
@@ -432,7 +437,8 @@ class GitLedger(Ledger):
     def close_and_redirect(self, address: str) -> Mapping[str, bytes]:
         """Write the final commit, which names the successor ledger."""
         with self._lock_locally():
-            deadline_ms, tip = self._compute_deadline_ms(), self._fetch_tip()
+            deadline_ms = self._compute_deadline_ms()
+            tip = self._fetch_tip()
             while tip is None or self._read_metadata(tip).closed != address:
                 tip = self._verify_tip(tip)
                 closing_commit = self._create_commit([tip], {}, closed=address)
@@ -442,33 +448,26 @@ class GitLedger(Ledger):
 
     def restore(self, resolve_conflict: ConflictResolver) -> int:
         with self._lock_locally():
-            verified_tip, remote_tip = self.get_verified_tip(), self._fetch_tip()
+            verified_tip = self.get_verified_tip()
+            remote_tip = self._fetch_tip()
             if remote_tip is not None and self._read_metadata(remote_tip).closed:
                 raise make_moved_error(self.address, self._read_metadata(remote_tip).closed)
             if verified_tip is None:
                 self._raise_missing()
-            local_values, changed, conflict_count = (
-                dict(self._iter_values(verified_tip)),
-                dict[str, bytes](),
-                0,
-            )
-            for key, value in self._iter_values(remote_tip) if remote_tip else ():
+            local_values = dict(self._iter_values(verified_tip))
+            changed: dict[str, bytes] = {}
+            conflict_count = 0
+            for key, value in self._iter_values(remote_tip):
                 if key not in local_values:
                     changed[key] = value
                 elif local_values[key] != value:
-                    changed[key], conflict_count = (
-                        resolve_conflict(key, local_values[key], value),
-                        conflict_count + 1,
-                    )
+                    changed[key] = resolve_conflict(key, local_values[key], value)
+                    conflict_count += 1
             # The commit has both histories as parents, so it descends from any tip that a device
             # has seen.
-            commit = self._create_commit(
-                [verified_tip, remote_tip] if remote_tip else [verified_tip], changed
-            )
-            if (
-                self._push_until_settled(commit, remote_tip, self._compute_deadline_ms())
-                is not None
-            ):
+            commit = self._create_commit(_list_parents(verified_tip, remote_tip), changed)
+            winning_tip = self._push_until_settled(commit, remote_tip, self._compute_deadline_ms())
+            if winning_tip is not None:
                 raise WaggleError(
                     "busy",
                     "another device is also restoring the ledger",
@@ -496,9 +495,11 @@ class GitLedger(Ledger):
 
     def _get_refusal_next_step(self, failure: RemoteProblem) -> str:
         see_link = f" See {failure.link}" if failure.link else ""
-        if failure.kind in {"full", "readonly"}:
-            remedy = "Free some space on it" if failure.kind == "full" else "Make it writable"
-            return f"{remedy}; effects and locks are blocked until then.{see_link}"
+        consequence = f"effects and locks are blocked until then.{see_link}"
+        if failure.kind == "full":
+            return f"Free some space on it; {consequence}"
+        if failure.kind == "readonly":
+            return f"Make it writable; {consequence}"
         if failure.kind != "denied" or failure.refusal is None:
             return failure.next_step
         return (
@@ -506,6 +507,11 @@ class GitLedger(Ledger):
             "A new ledger can also be kept in another repository: `waggle ledger init URL`."
             f"{see_link}"
         )
+
+
+def _list_parents(*tips: str | None) -> list[str]:
+    """Return the parents of a commit on `tips`. A ledger that does not exist has no tip."""
+    return [tip for tip in tips if tip]
 
 
 def _hash_key_to_path(key: str) -> tuple[bytes, bytes]:

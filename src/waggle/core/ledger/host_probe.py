@@ -36,7 +36,8 @@ READS_MIN = 3
 READ_INTERVAL_S = 0.1
 """The delay between two reads."""
 _COMMITTER = b"waggle <trial@waggle.invalid> 0 +0000"
-_STATE_FILE, _HISTORY_DIR = "trial.json", "trials"
+_STATE_FILE = "trial.json"
+_HISTORY_DIR = "trials"
 
 
 class ScratchRefs(Struct, frozen=True):
@@ -78,14 +79,20 @@ class HostProbe:
         now_ms: Callable[[], int],
         entropy: Callable[[int], bytes],
     ) -> None:
-        ref_prefix = "refs/heads/waggle-trial" if remote.prefix.startswith("refs/heads/") else ""
-        self._ref_prefix = f"{ref_prefix or 'refs/waggle-trial'}/{entropy(8).hex()}/"
-        self._raced_ref, self._idle_ref = (
-            f"{self._ref_prefix}{name}" for name in ("raced", "still")
-        )
-        self._remote, self._transport, self._objects = remote, transport, objects
-        self._clock, self._entropy, self._store_dir = now_ms, entropy, store_dir
-        self._lock, self._last_ms = threading.Lock(), 0
+        ref_prefix = "refs/waggle-trial"
+        if remote.prefix.startswith("refs/heads/"):
+            ref_prefix = "refs/heads/waggle-trial"
+        self._ref_prefix = f"{ref_prefix}/{entropy(8).hex()}/"
+        self._raced_ref = f"{self._ref_prefix}raced"
+        self._idle_ref = f"{self._ref_prefix}still"
+        self._remote = remote
+        self._transport = transport
+        self._objects = objects
+        self._clock = now_ms
+        self._entropy = entropy
+        self._store_dir = store_dir
+        self._lock = threading.Lock()
+        self._last_ms = 0
         self._versions = {"": 0}
         """The version of each commit that was created."""
         self._newest_versions = {self._raced_ref: 0, self._idle_ref: 0}
@@ -150,17 +157,14 @@ class HostProbe:
             any(failure.kind == "busy" for failure in refused) or not refused
         )
         self._result.rate_limited += any(failure.kind == "limited" for failure in refused)
-        self._result.unanswered += sum(
-            failure.kind not in {"busy", "rewound"} for failure in refused
-        )
-        backoff_failures = [
-            failure for failure in refused if failure.kind not in {"busy", "rewound"}
-        ]
-        self._pace = self._pace.adjust_after_sync(backoff_failures[0] if backoff_failures else None)
+        unanswered = [failure for failure in refused if failure.kind not in {"busy", "rewound"}]
+        self._result.unanswered += len(unanswered)
+        self._pace = self._pace.adjust_after_sync(next(iter(unanswered), None))
 
     def _push_concurrently(self, ref: str, writers: tuple[str, ...]) -> list[RemoteProblem | None]:
         """Have all writers push the next version of `ref` concurrently, and return their errors."""
-        version, base = self._newest_versions[ref] + 1, self._served_commits[ref]
+        version = self._newest_versions[ref] + 1
+        base = self._served_commits[ref]
         commits = [self._create_commit(version, base) for _ in writers]
         barrier = threading.Barrier(len(writers))
 
@@ -170,24 +174,18 @@ class HostProbe:
             push_result = self._transport.push(self._remote, {ref: commit}, {ref: base})
             end = self._get_nondecreasing_wall_ms()
             ref_result = push_result.refs.get(ref)
-            failure = (
-                ref_result.failure
-                if ref_result
-                else push_result.failure
-                or make_remote_failure("broken", "the host gave no response")
-            )
-            self._record_access(
-                KeyAccess(
-                    by=by,
-                    start=start,
-                    end=end if failure is None else None,
-                    does="write",
-                    key=ref,
-                    version=version,
-                    value=commit,
-                    said=failure.text if failure else "",
+            if ref_result:
+                failure = ref_result.failure
+            else:
+                failure = push_result.failure or make_remote_failure(
+                    "broken", "the host gave no response"
                 )
+            write = KeyAccess(
+                by=by, start=start, end=end, does="write", key=ref, version=version, value=commit
             )
+            if failure is not None:  # it may still take effect
+                write = msgspec.structs.replace(write, end=None, said=failure.text)
+            self._record_access(write)
             return failure
 
         with ThreadPoolExecutor(len(writers)) as pool:
@@ -209,10 +207,8 @@ class HostProbe:
 
         The timeout is as long as a ledger waits for a stale ref.
         """
-        deadline_ms, reads_left = (
-            self._get_nondecreasing_wall_ms() + int(HOST_LAG_S * 1000),
-            READS_MIN,
-        )
+        deadline_ms = self._get_nondecreasing_wall_ms() + int(HOST_LAG_S * 1000)
+        reads_left = READS_MIN
         while True:
             stale_refs = self._find_stale_refs()
             reads_left -= 1

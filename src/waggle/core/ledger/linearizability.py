@@ -55,19 +55,31 @@ def find_violations(history: Iterable[KeyAccess]) -> list[Fault]:
     ]
 
 
-def _find_key_violations(accesses: Sequence[KeyAccess]) -> Iterator[Fault]:
-    """Yield the violations in one key's history, from its newest version to its oldest."""
-    reads, completed_writes, pending_writes = (
-        defaultdict[int, list[KeyAccess]](list) for _ in range(3)
-    )
+_AccessesByVersion = dict[int, list[KeyAccess]]
+
+
+def _group_by_version(
+    accesses: Iterable[KeyAccess],
+) -> tuple[_AccessesByVersion, _AccessesByVersion, _AccessesByVersion]:
+    """Return the answered reads, the answered writes and the unanswered writes."""
+    reads: _AccessesByVersion = defaultdict(list)
+    completed_writes: _AccessesByVersion = defaultdict(list)
+    pending_writes: _AccessesByVersion = defaultdict(list)
     for access in accesses:
-        if access.does == "write":
-            (pending_writes if access.end is None else completed_writes)[access.version].append(
-                access
-            )
+        if access.does == "write" and access.end is None:
+            pending_writes[access.version].append(access)
+        elif access.does == "write":
+            completed_writes[access.version].append(access)
         elif access.end is not None:
             reads[access.version].append(access)
-    key, earliest_response = accesses[0].key, inf
+    return reads, completed_writes, pending_writes
+
+
+def _find_key_violations(accesses: Sequence[KeyAccess]) -> Iterator[Fault]:
+    """Yield the violations in one key's history, from its newest version to its oldest."""
+    reads, completed_writes, pending_writes = _group_by_version(accesses)
+    key = accesses[0].key
+    earliest_response = inf
     for version in range(max((*reads, *completed_writes), default=0), -1, -1):
         version_reads = reads[version]
         version_writes = completed_writes[version] or _find_creating_write(
@@ -75,9 +87,8 @@ def _find_key_violations(accesses: Sequence[KeyAccess]) -> Iterator[Fault]:
         )
         if version and not version_writes:
             yield Fault(kind="unwritten", key=key, version=version)
-        if len(version_writes) > 1 or (
-            version and len({access.value for access in (*version_reads, *version_writes)}) > 1
-        ):
+        values = {access.value for access in (*version_reads, *version_writes)}
+        if len(version_writes) > 1 or (version and len(values) > 1):
             yield Fault(kind="two writes", key=key, version=version)
         # A version is read after its write and before the next write.
         for group in (version_reads, version_writes):
@@ -95,4 +106,6 @@ def _find_creating_write(
 ) -> list[KeyAccess]:
     """Return, as a list, the earliest unanswered write that could have created a version."""
     matching = [write for write in writes if not reads or write.value == reads[0].value]
-    return [min(matching, key=lambda write: write.start)] if matching else []
+    if not matching:
+        return []
+    return [min(matching, key=lambda write: write.start)]

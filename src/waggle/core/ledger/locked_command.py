@@ -41,13 +41,12 @@ def run_with_lock(
 def _spawn_with_fence(
     held_lock: Lock, fence: int, argv: Sequence[str], cwd: str, environ: Mapping[str, str]
 ) -> Popen[bytes]:
+    inherited_fds = []
+    if held_lock.lock_fd is not None:
+        inherited_fds.append(held_lock.lock_fd)
+    env = {**environ, "WAGGLE_FENCE": str(fence)}
     try:
-        return Popen(
-            argv,
-            cwd=cwd,
-            env={**environ, "WAGGLE_FENCE": str(fence)},
-            pass_fds=[held_lock.lock_fd] if held_lock.lock_fd is not None else [],
-        )
+        return Popen(argv, cwd=cwd, env=env, pass_fds=inherited_fds)
     except OSError as error:
         raise WaggleError(
             "not_run", f"cannot start {argv[0]}: {error.strerror}", "Check its name and PATH."

@@ -52,8 +52,10 @@ class Lease(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 def decode_lease(value: bytes | None) -> Lease | None:
     """Decode a ledger value as a lease, or return None if it is absent or invalid."""
+    if value is None:
+        return None
     try:
-        return None if value is None else decode_json(value, Lease)
+        return decode_json(value, Lease)
     except msgspec.DecodeError:
         return None  # an invalid record blocks nobody
 
@@ -69,9 +71,9 @@ def is_own_lease(current: Lease | None, saved_turns: str) -> bool:
 
 def format_saved_turns(lease: Lease, current: Lease | None, saved_turns: str) -> str:
     """Return the turn ids to save before acquiring: the new one, and ours that may remain."""
-    previous_turn = (
-        current.turn if current is not None and is_own_lease(current, saved_turns) else ""
-    )
+    previous_turn = ""
+    if current is not None and is_own_lease(current, saved_turns):
+        previous_turn = current.turn
     return f"{lease.turn} {previous_turn}"
 
 
@@ -80,8 +82,9 @@ def create_next_lease(
 ) -> Lease:
     """Return the lease for a new acquisition, with a higher fencing token."""
     now_ms = space.runtime.now_ms()
+    lowest_fence = current.fence + 1 if current else 0
     return Lease(
-        fence=max(now_ms, current.fence + 1 if current else 0),
+        fence=max(now_ms, lowest_fence),
         turn=space.runtime.entropy(8).hex(),
         holder=holder,
         until_ms=now_ms + int(lease_s * 1000),
@@ -107,7 +110,8 @@ class Lock:
         processes have exited.
         """
         deadline_ms = self._space.runtime.now_ms() + int(wait_s * 1000)
-        value, is_fresh = self._ledger.guess_value(PREFIX + self.name), False
+        value = self._ledger.guess_value(PREFIX + self.name)
+        is_fresh = False
         while True:
             current = decode_lease(value)
             now_ms = self._space.runtime.now_ms()
@@ -120,7 +124,8 @@ class Lock:
                     self._ledger.put(PREFIX + self.name, msgspec.json.encode(lease), value)
                 except WriteConflictError as conflict:
                     self._unlock_locally()
-                    value, is_fresh = conflict.current, True
+                    value = conflict.current
+                    is_fresh = True
                     continue
                 except WaggleError as error:
                     self._unlock_locally()
@@ -129,11 +134,9 @@ class Lock:
                 return lease.fence
             remaining_s = (deadline_ms - now_ms) / 1000
             if remaining_s <= 0 and is_fresh:
-                holder = (
-                    format_writer(current.holder)
-                    if current and current.turn
-                    else "another process on this device"
-                )
+                holder = "another process on this device"
+                if current and current.turn:
+                    holder = format_writer(current.holder)
                 raise WaggleError(
                     "not_run",
                     f"{holder} holds the lock {self.name}; nothing was run",
@@ -141,7 +144,8 @@ class Lock:
                 )
             if is_fresh:
                 time.sleep(min(self._ledger.poll_interval_s, remaining_s))
-            value, is_fresh = self._ledger.fetch_value(PREFIX + self.name), True
+            value = self._ledger.fetch_value(PREFIX + self.name)
+            is_fresh = True
 
     def _try_lock_locally(self, current: Lease | None, now_ms: int) -> bool:
         """Take this device's file lock if the lock is free everywhere, and return whether it is."""
@@ -198,7 +202,9 @@ class Lock:
     def _describe_clock_skew(self, now_ms: int) -> str:
         """Describe any clock difference that the new holder's fencing token reveals."""
         current = decode_lease(self._ledger.get(PREFIX + self.name))
-        ahead_ms = current.fence - now_ms if current is not None else 0
+        if current is None:
+            return ""
+        ahead_ms = current.fence - now_ms
         if ahead_ms <= CLOCK_SKEW_MS:
             return ""
         ahead = f"{ahead_ms // 60_000} minutes ahead of this device's"

@@ -50,6 +50,7 @@ from waggle.core.state.effects import (
 EFFECTS_DIR = "effects"
 _MARKER_SUFFIX = ".begun"
 _DONE_FILE = "done"
+_PROBE_CONFIRMED = "a probe confirmed that it happened"
 PROBE_GRACE_MS = 60_000
 """How long after a runner has ended its requests may still reach the external system."""
 
@@ -88,9 +89,12 @@ def acquire_file_lock(path: str, *, wait: bool = False) -> int | None:
     """
     import fcntl
 
+    operation = fcntl.LOCK_EX
+    if not wait:
+        operation |= fcntl.LOCK_NB
     fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
-        fcntl.flock(fd, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
+        fcntl.flock(fd, operation)
     except OSError:
         os.close(fd)
         return None
@@ -111,10 +115,11 @@ def _get_effect_dir(store_dir: str, space: str, key: str) -> str:
 
 def read_cached_done_effect(store_dir: str, space: str, request: OnceRequest) -> Effect | None:
     """Return the effect if this device has seen it done. That is final, so no ledger is queried."""
-    effect = read_cache_file(
-        os.path.join(_get_effect_dir(store_dir, space, request.key), _DONE_FILE), Effect
-    )
-    return effect if effect is not None and effect.what == request.command_digest else None
+    directory = _get_effect_dir(store_dir, space, request.key)
+    effect = read_cache_file(os.path.join(directory, _DONE_FILE), Effect)
+    if effect is None or effect.what != request.command_digest:
+        return None
+    return effect
 
 
 class EffectDirectory:
@@ -168,12 +173,14 @@ class EffectDirectory:
         Raises `not_run` if another device is running it or the ledger does not respond, `undecided`
         if it may have happened, and `invalid` if the key belongs to a different command.
         """
-        value, is_fresh = self._ledger.guess_value(PREFIX + request.key), False
+        value = self._ledger.guess_value(PREFIX + request.key)
+        is_fresh = False
         deadline_ms = self._now_ms() + int(request.wait_s * 1000)
         while True:
             effect = effects.decode_optional_effect(value)
             if effect and effect.state in {"running", "in doubt"} and not is_fresh:
-                value, is_fresh = self._ledger.fetch_value(PREFIX + request.key), True
+                value = self._ledger.fetch_value(PREFIX + request.key)
+                is_fresh = True
                 continue
             if (
                 effect
@@ -202,11 +209,13 @@ class EffectDirectory:
             try:
                 self._ledger.put(PREFIX + request.key, effects.encode_effect(updated), value)
             except WriteConflictError as conflict:
-                value, is_fresh = conflict.current, True
+                value = conflict.current
+                is_fresh = True
                 continue
             if updated.state == "running" and updated.runner == self._space.replica:
                 return updated
-            value, is_fresh = effects.encode_effect(updated), True
+            value = effects.encode_effect(updated)
+            is_fresh = True
 
     def _prepare_next_attempt(self, previous: Effect | None, request: OnceRequest) -> Effect:
         """Return a new attempt, or the finished earlier attempt if the logs record one."""
@@ -238,12 +247,13 @@ class EffectDirectory:
             time.sleep(min(self._ledger.poll_interval_s, remaining_s))
             return self._ledger.fetch_value(PREFIX + self._key)
         expires_at = datetime.fromtimestamp((effect.until_ms + effects.CLOCK_SKEW_MS) / 1000, UTC)
-        expiry_text = f"the attempt expires at {expires_at:%Y-%m-%d %H:%MZ}"
+        consequence = "the outcome stays unknown"
+        if effect.until_ms:
+            consequence = f"the attempt expires at {expires_at:%Y-%m-%d %H:%MZ}"
         raise WaggleError(
             "not_run",
             f"{self._key} is running on device {effect.runner[:8]} for "
-            f"{format_writer(effect.by)}; if that device is gone, "
-            f"{expiry_text if effect.until_ms else 'the outcome stays unknown'}",
+            f"{format_writer(effect.by)}; if that device is gone, {consequence}",
             "Use `--wait S` to wait. The device reports the outcome as soon as it is back. If it "
             "never returns, check whether the effect happened and run "
             f"{effects.format_resolve_commands(self._key, ' --gone')}.",
@@ -283,19 +293,23 @@ class EffectDirectory:
         if effect.state == "open":
             return effect
         effect = self._apply_known_outcome(effect)
-        if effect.state != "in doubt":  # it is running elsewhere, or its device is gone
-            is_due = effect.state == "running" and self._now_ms() >= deadline_ms
-            is_done = is_due and request.probe is not None and request.probe()
-            return (
-                self._build_resolved_effect(effect, "done", "a probe confirmed that it happened")
-                if is_done
-                else effect
-            )
+        if effect.state == "in doubt":
+            return self._resolve_doubt(effect, request)
+        # If it is running elsewhere, or its device is gone, only "it happened" is conclusive.
+        is_due = effect.state == "running" and self._now_ms() >= deadline_ms
+        if is_due and request.probe is not None and request.probe():
+            return self._build_resolved_effect(effect, "done", _PROBE_CONFIRMED)
+        return effect
+
+    def _resolve_doubt(self, effect: Effect, request: OnceRequest) -> Effect | None:
+        """Return `effect` as a probe finds it, or None if its key makes a retry harmless."""
         if self._now_ms() < effect.first_ms + request.idempotency_window_s * 1000:
             return None
-        has_happened = request.probe() if request.probe is not None else None
+        if request.probe is None:
+            return effect
+        has_happened = request.probe()
         if has_happened:
-            return self._build_resolved_effect(effect, "done", "a probe confirmed that it happened")
+            return self._build_resolved_effect(effect, "done", _PROBE_CONFIRMED)
         is_past_grace = effect.ended_ms and self._now_ms() > effect.ended_ms + PROBE_GRACE_MS
         if has_happened is False and is_past_grace:
             return self._build_resolved_effect(
@@ -309,11 +323,14 @@ class EffectDirectory:
             self._space.refresh_view(), self._key, effect.run, effect.runner
         )
         if logged is not None:
-            return None if logged.state == effect.state else logged
+            if logged.state == effect.state:  # the ledger knows it already
+                return None
+            return logged
         if effect.runner != self._space.replica or effect.state != "running":
             return None
         # We hold the directory's lock, so the attempt's runner and command have exited.
-        marker_path, now_ms = self.get_path(effect.run + _MARKER_SUFFIX), self._now_ms()
+        marker_path = self.get_path(effect.run + _MARKER_SUFFIX)
+        now_ms = self._now_ms()
         if os.path.exists(marker_path) and not os.path.getsize(marker_path):
             return EffectOutcome(state="open", ended_ms=now_ms)
         return EffectOutcome(state="in doubt", ended_ms=now_ms, said="it was killed while running")
@@ -362,8 +379,10 @@ class EffectDirectory:
         log can complete that write later.
         """
         self._has_attempt_ended = True
-        out, outcome = outcome.out, self._redact_outcome(outcome)
-        if outcome.kept and not os.path.exists(output_path := self.get_path(f"{effect.run}.out")):
+        out = outcome.out
+        outcome = self._redact_outcome(outcome)
+        output_path = self.get_path(f"{effect.run}.out")
+        if outcome.kept and not os.path.exists(output_path):
             write_private_file(output_path, out)
         finished = effects.apply_outcome(effect, outcome)
         fields = {**msgspec.structs.asdict(outcome), "said": outcome.said[-MESSAGE_CHARS_MAX:]}
@@ -381,7 +400,8 @@ class EffectDirectory:
 
     def _try_write_outcome_to_ledger(self, effect: Effect, finished: Effect) -> str:
         """Write an outcome to the ledger. Return why that failed, or an empty string."""
-        expected, value = effects.encode_effect(effect), effects.encode_effect(finished)
+        expected = effects.encode_effect(effect)
+        value = effects.encode_effect(finished)
         while True:
             try:
                 self._ledger.put(PREFIX + self._key, value, expected)
@@ -394,9 +414,8 @@ class EffectDirectory:
                     )
                 if current.state == "done":
                     return ""
-                expected = (
-                    conflict.current
-                )  # another caller gave up on the attempt, but its runner knows better
+                # Another caller gave up on the attempt, but its runner knows better.
+                expected = conflict.current
             except WaggleError as error:
                 return f"{error.message}; the outcome is recorded in the log"
             else:
@@ -411,7 +430,9 @@ class EffectDirectory:
 
 def make_undecided_error(key: str, effect: Effect) -> WaggleError:
     """Return the error for an effect that may or may not have happened."""
-    reason = f" ({effect.said.strip().splitlines()[-1]})" if effect.said.strip() else ""
+    reason = ""
+    if lines := effect.said.strip().splitlines():
+        reason = f" ({lines[-1]})"
     return WaggleError(
         "undecided",
         f"{key} was started by {format_writer(effect.by)} and may have happened{reason}; it was "

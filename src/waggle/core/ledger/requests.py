@@ -193,13 +193,12 @@ def find_open_request(space: LocalSpace, name: str) -> RecordedRequest:
         for request in iter_open_requests(space)
         if request.body.effect == name or request.id.startswith(name)
     ]
-    if len(matches) != 1:
-        raise WaggleError(
-            "ambiguous" if matches else "not_found",
-            f"{name!r} matches {len(matches) or 'no'} open requests",
-            "See `waggle effects`. A request that has expired or lapsed has to be made again.",
-        )
-    return matches[0]
+    if len(matches) == 1:
+        return matches[0]
+    hint = "See `waggle effects`. A request that has expired or lapsed has to be made again."
+    if not matches:
+        raise WaggleError("not_found", f"{name!r} matches no open requests", hint)
+    raise WaggleError("ambiguous", f"{name!r} matches {len(matches)} open requests", hint)
 
 
 def sign_approval(
@@ -216,7 +215,9 @@ def sign_approval(
 def is_approved(space: LocalSpace, request_id: str) -> bool | None:
     """Return whether the latest operator decision approves a request, or None if undecided."""
     approval = _find_latest_approval(space, request_id)
-    return None if approval is None else not approval.refused
+    if approval is None:
+        return None
+    return not approval.refused
 
 
 def get_last_decision_ms(space: LocalSpace, request_id: str) -> int:
@@ -345,9 +346,8 @@ class Coordinator:
             return False
         if now_ms >= request.until_ms:  # it may have expired during a sync
             return False
-        if now_ms < max(
-            request.requested_ms + offer.after * 1000, self._backoffs.get(request.id, (0, 0))[0]
-        ):
+        next_try_ms, _ = self._backoffs.get(request.id, (0, 0))
+        if now_ms < max(request.requested_ms + offer.after * 1000, next_try_ms):
             return False
         approval = _find_latest_approval(self._space, request.id)
         if approval is None:
@@ -373,10 +373,10 @@ class Coordinator:
     def _start_effect(
         self, request: RecordedRequest, offer: OfferedEffect, argv: Sequence[str]
     ) -> None:
-        space, key = self._space, request.body.effect
-        effect = effects.decode_optional_effect(
-            factory.open_ledger(space).get(effects.PREFIX + key)
-        )
+        space = self._space
+        key = request.body.effect
+        value = factory.open_ledger(space).get(effects.PREFIX + key)
+        effect = effects.decode_optional_effect(value)
         if effect is not None and effect.state == "done":
             self._finished.add(request.id)
             return

@@ -32,9 +32,8 @@ def resolve_effect(
     stored = require_resolvable(
         key, decode_optional_effect(value), is_over=is_done or is_runner_gone
     )
-    outcome = EffectOutcome(
-        state="done" if is_done else "open", ended_ms=space.runtime.now_ms(), said=note
-    )
+    state: State = "done" if is_done else "open"
+    outcome = EffectOutcome(state=state, ended_ms=space.runtime.now_ms(), said=note)
     try:
         ledger.put(ledger_key, encode_effect(apply_outcome(stored, outcome)), value)
     except WriteConflictError as conflict:
@@ -51,12 +50,11 @@ def require_resolvable(key: str, stored: Effect | None, *, is_over: bool) -> Eff
 
     A running attempt can be resolved only if it `is_over`: it has happened, or its device is gone.
     """
-    if stored is None or stored.state in {"done", "open"}:
-        raise WaggleError(
-            "not_found" if stored is None else "invalid",
-            f"{key} is {stored.state if stored else 'not a known effect'}; nothing was changed",
-            "See `waggle effects --all`.",
-        )
+    hint = "See `waggle effects --all`."
+    if stored is None:
+        raise WaggleError("not_found", f"{key} is not a known effect; nothing was changed", hint)
+    if stored.state in {"done", "open"}:
+        raise WaggleError("invalid", f"{key} is {stored.state}; nothing was changed", hint)
     if stored.state == "running" and not is_over:
         raise WaggleError(
             "not_allowed",

@@ -33,10 +33,11 @@ from waggle.core.ledger.once import (
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal.identity import resolve_agent_fields
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.effects import MESSAGE_CHARS_MAX, EffectOutcome
+from waggle.core.state.effects import MESSAGE_CHARS_MAX, EffectOutcome, State
 
 R = TypeVar("R")
-_DONE, _UNDONE = '"done"', '"undone"'
+_DONE = '"done"'
+_UNDONE = '"undone"'
 _PYTHON_CALL_DIGEST = compute_command_digest("a call in Python")
 """All functions share one digest, so that a lambda or a renamed function matches after a crash."""
 
@@ -87,11 +88,11 @@ def call_once(
         try:
             out = msgspec.json.encode(finish_call(function(*args, **named))).decode()
         except BaseException as error:
-            had_no_effect = isinstance(error, NothingHappenedError)
+            state: State = "in doubt"
+            if isinstance(error, NothingHappenedError):
+                state = "open"
             message = f"{type(error).__name__}: {error}"[:MESSAGE_CHARS_MAX]
-            outcome = EffectOutcome(
-                state="open" if had_no_effect else "in doubt", ended_ms=now_ms(), said=message
-            )
+            outcome = EffectOutcome(state=state, ended_ms=now_ms(), said=message)
             effect_dir.finish(effect, outcome, request.by)
             raise
         effect_dir.finish(
@@ -192,14 +193,13 @@ class Saga:
         trace: TracebackType | None,
     ) -> None:
         is_stopped = error is not None and not isinstance(error, Exception)
-        if is_stopped or (
-            error is not None and self._is_step_unresolved and not self._is_rolling_back
-        ):
+        is_undecided = error is not None and self._is_step_unresolved and not self._is_rolling_back
+        if is_stopped or is_undecided:
             return  # a rerun resumes the saga: Ctrl-C stops the script but does not roll back
-        if (
-            self._record_outcome(_DONE if error is None and not self._is_rolling_back else _UNDONE)
-            == _DONE
-        ):
+        proposed = _DONE
+        if error is not None or self._is_rolling_back:
+            proposed = _UNDONE
+        if self._record_outcome(proposed) == _DONE:
             return
         while self._steps:
             key, undo, result, idempotent_s = self._steps.pop()
@@ -210,7 +210,8 @@ class Saga:
 
     def _record_outcome(self, outcome: str) -> str:
         """Write the saga's outcome and return it, or return the one that was written first."""
-        key, now_ms = PREFIX + self._name, self._space.runtime.now_ms()
+        key = PREFIX + self._name
+        now_ms = self._space.runtime.now_ms()
         recorded_effect = effects.decode_optional_effect(self._ledger.get(key))
         if recorded_effect is None:
             record = Effect(
@@ -227,7 +228,9 @@ class Saga:
                 self._ledger.put(key, effects.encode_effect(record), None)
             except WriteConflictError as conflict:
                 recorded_effect = effects.decode_optional_effect(conflict.current)
-        return outcome if recorded_effect is None else self._read_outcome(recorded_effect)
+        if recorded_effect is None:
+            return outcome
+        return self._read_outcome(recorded_effect)
 
     def _read_outcome(self, record: Effect) -> str:
         """Return the saga's outcome in `record`. Raise `invalid` if it holds anything else."""

@@ -52,7 +52,8 @@ class TaskReserver:
             if current is not None and self._is_held_by_other(task, current, received_entries):
                 if self._has_fetched:
                     return False, current
-                value, self._has_fetched = self._ledger.fetch_value(_build_lock_key(task)), True
+                value = self._ledger.fetch_value(_build_lock_key(task))
+                self._has_fetched = True
                 continue
             lease = create_next_lease(self._space, current, self._holder, lease_s)
             marker_path = _get_turn_marker_path(self._space, task, lease.turn)
@@ -61,7 +62,8 @@ class TaskReserver:
                 self._ledger.put(_build_lock_key(task), msgspec.json.encode(lease), value)
             except WriteConflictError as conflict:
                 os.remove(marker_path)
-                value, self._has_fetched = conflict.current, True
+                value = conflict.current
+                self._has_fetched = True
                 continue
             return True, lease
 
@@ -99,9 +101,9 @@ def release_task(space: LocalSpace, task: str, holder: str, done_entry: str = ""
         if current is not None and _get_turn_marker_path(space, task, current.turn) in marker_paths:
             if current.holder != holder:
                 return  # another agent on this device holds it
-            released = Lease(
-                fence=current.fence, holder=holder if done_entry else "", ended=done_entry
-            )
+            released = Lease(fence=current.fence)
+            if done_entry:
+                released = Lease(fence=current.fence, holder=holder, ended=done_entry)
             with ledger.use_short_timeout():
                 ledger.put(_build_lock_key(task), msgspec.json.encode(released), value)
     for marker_path in marker_paths:
