@@ -41,12 +41,12 @@ CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT,
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        rows = [
-            (candidate, body.task, body.text_hash or "", entry.replica)
-            for entry in entries
-            if isinstance(body := entry.body, AnswersUsed)
-            for candidate in body.candidates
-        ]
+        rows = []
+        for entry in entries:
+            body = entry.body
+            if isinstance(body, AnswersUsed):
+                use = (body.task, body.text_hash or "", entry.replica)
+                rows += [(candidate, *use) for candidate in body.candidates]
         tables.db.executemany("INSERT OR IGNORE INTO answer_use VALUES(?,?,?,?)", rows)
 
 

@@ -29,11 +29,10 @@ def list_claimable_tasks(space: LocalSpace, agent: str) -> list[Task]:
     ready_tasks = task_lists.list_ready_tasks(
         space.refresh_view(), space.runtime.now_ms(), READY_MAX, agent=agent
     )
-    return (
-        sorted(ready_tasks, key=sort_key)
-        if space.view.get_accepted_heads().keys() - {space.replica}
-        else ready_tasks
-    )
+    other_replicas = space.view.get_accepted_heads().keys() - {space.replica}
+    if other_replicas:
+        return sorted(ready_tasks, key=sort_key)
+    return ready_tasks
 
 
 class ClaimedTask(Struct, frozen=True):
@@ -47,7 +46,8 @@ class ClaimedTask(Struct, frozen=True):
 
 def list_claimed_tasks(space: LocalSpace, writer: str) -> list[ClaimedTask]:
     """Return the tasks that `writer` claimed, including closed ones with an active claim."""
-    db, now_ms = space.refresh_view(), space.runtime.now_ms()
+    db = space.refresh_view()
+    now_ms = space.runtime.now_ms()
     newest: dict[str, Claim] = {}
     for claim in claims.list_writer_claims(db, writer, now_ms):
         if not claim.placeholder:
@@ -71,7 +71,9 @@ def get_claim_state(
         return "held" if claim.is_active(now_ms) else "lapsed"
     if winner is not None:
         return "held" if winner.by == claim.by else "lost"
-    return "lost" if claim.taken_over else "lapsed"
+    if claim.taken_over:
+        return "lost"
+    return "lapsed"
 
 
 def list_replaceable_claims(

@@ -114,7 +114,8 @@ def _is_from_import(entry: Entry) -> bool:
 
 def _fold_claims(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClaim]]) -> None:
     """Fold new claims, including updates that arrived earlier and wait in the other tables."""
-    rows, taken_over = [], []
+    rows = []
+    taken_over = []
     for entry, body in entries:
         ends_ms = timestamp_to_millis(entry.at) + body.lease_s * 1000
         flags = _is_from_import(entry), body.is_place
@@ -178,7 +179,7 @@ class Claim(Struct, frozen=True):
     taken_over: int
     """Whether a later claim explicitly took it over."""
     placeholder: int = 0
-    """Whether an import wrote it and nobody renewed it. Whoever may start the task replaces it."""
+    """Whether an import wrote it and nobody renewed it. Starting the task replaces it."""
     is_place: int = 0
     """Whether it takes only one of a question's attempts."""
 

@@ -47,7 +47,8 @@ def find_shortest_cycle(start: T, get_blockers: Callable[[T], Iterable[T]]) -> t
 def find_tasks_behind_cycles(db: sqlite3.Connection) -> set[str]:
     """Return the tasks that are in a cycle or wait for one, in one pass over all dependencies."""
     blockers = {task: list_blockers(db, task) for task in list_blocked_task_ids(db, -1)}
-    sorter, remaining = TopologicalSorter(blockers), set(blockers)
+    sorter = TopologicalSorter(blockers)
+    remaining = set(blockers)
     with suppress(CycleError):  # The tasks that do not wait for a cycle are still returned.
         sorter.prepare()
     while ready := sorter.get_ready():
@@ -71,7 +72,8 @@ def _iter_cycles(db: sqlite3.Connection) -> Iterator[tuple[str, ...]]:
     for root in list_tasks_blocked_by_later_ones(db):
         if root in finished:
             continue
-        path, path_index = [root], {root: 0}
+        path = [root]
+        path_index = {root: 0}
         iterators = [iter(list_blockers(db, root))]
         while path:
             blocker = next(iterators[-1], None)

@@ -1,4 +1,4 @@
-"""Which candidates have been delivered, so that a later vote cannot take them back.
+"""Which candidates have been delivered, so that a later vote cannot undo that.
 
 The core does not know what delivering means. For the merge queue, it is landing on a branch.
 """

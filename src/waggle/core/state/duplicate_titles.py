@@ -80,11 +80,13 @@ def find_similar_tasks(
     task_numbers = sorted(
         {n for _, _, numbers in sorted(postings)[:LOOKUP_STEMS_MAX] for n in numbers}
     )
-    title_trigrams, matches = extract_trigrams(title), []
+    title_trigrams = extract_trigrams(title)
+    matches = []
     for n in task_numbers:
         row = db.execute("SELECT id, at, coalesce(now, body) FROM task WHERE n=?", (n,)).fetchone()
-        other_title = task_add_decoder.decode(row[2]).title
+        task_id, at, body = row
+        other_title = task_add_decoder.decode(body).title
         percent = compute_jaccard_percent(title_trigrams, extract_trigrams(other_title))
-        if percent >= SIMILARITY_PERCENT_MIN and (row[1], row[0]) < before:
-            matches.append(Similar(id=row[0], title=other_title, percent=percent))
+        if percent >= SIMILARITY_PERCENT_MIN and (at, task_id) < before:
+            matches.append(Similar(id=task_id, title=other_title, percent=percent))
     return sorted(matches, key=lambda match: (-match.percent, match.id))[:SHOWN_MAX]

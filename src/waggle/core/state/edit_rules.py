@@ -37,16 +37,12 @@ def select_superseded_writes(
     for prefix in map(normalize_id_prefix, sorted(arguments - {"all"})):
         matches = [write_id for write_id in write_ids if write_id.startswith(prefix)]
         named_ids.add(require_unique_match(prefix, matches, "write to this task", _SEEN_HINT))
-    superseded = {
-        head.id: None
-        for name in names
-        for head in fields[name].heads
-        if include_all
-        or head.id == task
-        or head.by == writer
-        or head.id in named_ids
-        or is_bookkeeping(name, head)
-    }
+    superseded: dict[str, None] = {}
+    for name in names:
+        for head in fields[name].heads:
+            is_named = include_all or head.id in named_ids
+            if is_named or head.id == task or head.by == writer or is_bookkeeping(name, head):
+                superseded[head.id] = None
     return tuple(superseded)[:SUPERSEDED_MAX]
 
 

@@ -163,7 +163,8 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         for entry in entries:
-            body, body_json = entry.body, msgspec.json.encode(entry.body).decode()
+            body = entry.body
+            body_json = msgspec.json.encode(body).decode()
             if isinstance(body, EffectRequest):
                 at_ms = timestamp_to_millis(entry.at)
                 tables.db.execute(
@@ -224,14 +225,19 @@ def find_rejection_reason(db: sqlite3.Connection, request: RecordedRequest) -> s
     """Return a coordinator's reason for not executing a request, or an empty string."""
     query = "SELECT body FROM effect_end WHERE effect=? AND run=? ORDER BY at DESC LIMIT 1"
     row = db.execute(query, (request.body.effect, request.rejection_attempt_id)).fetchone()
-    return "" if row is None else decode_json(row[0], EffectEnd).said
+    if row is None:
+        return ""
+    return decode_json(row[0], EffectEnd).said
 
 
 def find_first_done_outcome(db: sqlite3.Connection, effect: str) -> tuple[str, EffectEnd] | None:
     """Return the oldest `done` outcome of an effect, with the replica that reported it."""
     rows = db.execute("SELECT replica, body FROM effect_end WHERE effect=? ORDER BY at", (effect,))
-    outcomes = ((replica, decode_json(body, EffectEnd)) for replica, body in rows)
-    return next((outcome for outcome in outcomes if outcome[1].state == "done"), None)
+    for replica, body in rows:
+        outcome = decode_json(body, EffectEnd)
+        if outcome.state == "done":
+            return replica, outcome
+    return None
 
 
 def list_reports(db: sqlite3.Connection) -> list[RecordedReport]:

@@ -113,12 +113,10 @@ def _parse_fact_line(line: bytes) -> FactLine:
         parsed = json.loads(line, parse_int=str, parse_float=str)
         if not isinstance(parsed, dict):
             raise ValueError("the line is not a JSON object") from None  # noqa: TRY004 - invalid data
-        boolean_names = {True: "true", False: "false"}
-        normalized = {
-            key: boolean_names[value] if isinstance(value, bool) else value
-            for key, value in parsed.items()
-        }
-        return msgspec.convert(normalized, FactLine)
+        for key, value in parsed.items():
+            if isinstance(value, bool):
+                parsed[key] = str(value).lower()
+        return msgspec.convert(parsed, FactLine)
 
 
 def _read_as_utf8(file: BinaryIO) -> bytes:
@@ -132,13 +130,16 @@ def _read_as_utf8(file: BinaryIO) -> bytes:
 def _split_input(data: bytes) -> Iterable[bytes]:
     """Return the text of each fact in `data`; raise `invalid` or InputLimitError."""
     stream = io.BytesIO(data)
-    is_document = _JSON_DOCUMENT_START.match(stream.readline(ENTRY_BYTES_MAX))
-    items = _split_json_document(data) if is_document else None
-    if (data.count(b"\n") if items is None else len(items)) > IMPORT_FACTS_MAX:
-        noun = "lines" if items is None else "facts"
-        raise InputLimitError(f"it exceeds the limit of {IMPORT_FACTS_MAX:,} {noun}")
+    first_line = stream.readline(ENTRY_BYTES_MAX)
+    if _JSON_DOCUMENT_START.match(first_line):
+        items = _split_json_document(data)
+        if len(items) > IMPORT_FACTS_MAX:
+            raise InputLimitError(f"it exceeds the limit of {IMPORT_FACTS_MAX:,} facts")
+        return map(bytes, items)
+    if data.count(b"\n") > IMPORT_FACTS_MAX:
+        raise InputLimitError(f"it exceeds the limit of {IMPORT_FACTS_MAX:,} lines")
     stream.seek(0)
-    return stream if items is None else map(bytes, items)
+    return stream
 
 
 def _split_json_document(text: bytes) -> Sequence[bytes | msgspec.Raw]:
@@ -148,20 +149,24 @@ def _split_json_document(text: bytes) -> Sequence[bytes | msgspec.Raw]:
     try:
         if not _JSON_DOCUMENT_START.match(text):
             return list(islice(_split_concatenated_json(text.decode()), IMPORT_FACTS_MAX + 1))
-        document = msgspec.json.decode(text, type=list[msgspec.Raw] | _ExportDocument)
+        document: list[msgspec.Raw] | _ExportDocument = msgspec.json.decode(
+            text, type=list[msgspec.Raw] | _ExportDocument
+        )
     except (ValueError, RecursionError) as error:
         raise WaggleError(
             "invalid",
             f"the file is not a list of facts: {_describe_parse_error(error)}; nothing was changed",
             "Use JSON Lines, as written by `waggle fact export`.",
         ) from error
-    items: list[msgspec.Raw] = document.facts if isinstance(document, _ExportDocument) else document
-    return items
+    if isinstance(document, _ExportDocument):
+        return document.facts
+    return document
 
 
 def _split_concatenated_json(text: str) -> Iterator[bytes]:
     """Yield the source text of each JSON value in a sequence of them."""
-    end, raw_decode = 0, json.JSONDecoder().raw_decode
+    raw_decode = json.JSONDecoder().raw_decode
+    end = 0
     while start := _NON_SPACE.search(text, end):
         end = raw_decode(text, start.start())[1]
         yield text[start.start() : end].encode()

@@ -55,7 +55,9 @@ def select_superseded_fact_ids(
     Another agent's head is superseded only by name, because a writer that has not seen it cannot
     have judged it. Raises `limit` if there are more names than an entry can hold.
     """
-    own_heads = [head.id for head in register.heads if head.writer == writer] if register else []
+    own_heads = []
+    if register:
+        own_heads = [head.id for head in register.heads if head.writer == writer]
     chosen = list(dict.fromkeys(names))
     if len(chosen) > SUPERSEDES_MAX:
         raise WaggleError(

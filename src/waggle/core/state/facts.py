@@ -161,10 +161,8 @@ def validate_entity_or_attribute(kind: str, text: str) -> None:
 
 def resolve_fact_id(db: sqlite3.Connection, entity: str, attribute: str, prefix: str) -> str:
     """Expand an id prefix to a fact id in one register. Raises `not_found` or `ambiguous`."""
-    matches, description = (
-        FACTS.find_ids_by_prefix(db, entity, attribute, prefix),
-        "fact of this entity and attribute",
-    )
+    matches = FACTS.find_ids_by_prefix(db, entity, attribute, prefix)
+    description = "fact of this entity and attribute"
     hint = "Run `waggle fact history ENTITY ATTRIBUTE --json` to see the full ids."
     return require_unique_match(prefix, matches, description, hint)
 

@@ -69,7 +69,8 @@ DIGESTS: Mapping[str, str] = {
 
 def fold_edits(tables: Tables, entries: Iterable[tuple[Entry, TaskEdit]]) -> set[str]:
     """Fold edits and return the tasks whose fields may have changed."""
-    writes, tasks = [], set()
+    writes = []
+    tasks = set()
     for entry, body in entries:
         if entry.id in {body.task, *body.over}:
             continue  # only a forged `was` makes an entry name itself
@@ -88,12 +89,15 @@ def fold_edits(tables: Tables, entries: Iterable[tuple[Entry, TaskEdit]]) -> set
 def _get_mark(edit: TaskEdit) -> str | None:
     if edit.sandboxed:
         return "sandbox"
-    return "order" if edit.orders_effect else None
+    if edit.orders_effect:
+        return "order"
+    return None
 
 
 def fold_removals(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskRemove]]) -> set[str]:
     """Fold removals and return the tasks that they name."""
-    rows, tasks = [], set()
+    rows = []
+    tasks = set()
     for entry, body in entries:
         tasks.add(body.task)
         rows += [(body.task, entry_id, entry.writer) for entry_id in (body.task, *body.over)]
@@ -127,14 +131,14 @@ def read_sole_edits(
     It is if the field has one edit, which has replaced the add and which anyone may make. For the
     others the value is None, and `read_edited_fields` decides.
     """
-    return {
-        (task, field): None
-        if write is None
-        or field == "depends"
-        or (field == "state" and not _is_progress_report(write))
-        else write
-        for (task, field), write in _FIELDS.read_sole_writes(db, fields, tasks).items()
-    }
+    edits = _FIELDS.read_sole_writes(db, fields, tasks)
+    for (task, field), write in edits.items():
+        if write is None:
+            continue
+        # An invited worker may not make these edits; see `_drop_overreaching_writes`.
+        if field == "depends" or (field == "state" and not _is_progress_report(write)):
+            edits[task, field] = None
+    return edits
 
 
 def read_edited_fields(
@@ -241,12 +245,8 @@ def find_edits_surviving_removal(
     `fields` must include all edited fields. The latest edit comes first. An empty list means that
     the task is removed.
     """
-    removed_ids = {
-        entry_id
-        for (entry_id,) in db.execute(
-            "SELECT id FROM task_removed WHERE task=?", (task,)
-        ).fetchall()
-    }
+    rows = db.execute("SELECT id FROM task_removed WHERE task=?", (task,)).fetchall()
+    removed_ids = {entry_id for (entry_id,) in rows}
     if task not in removed_ids:
         return None
 

@@ -65,17 +65,17 @@ CREATE TABLE file_offer(candidate TEXT, path TEXT, id TEXT, replica TEXT NOT NUL
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         """Store a batch of saves and offers."""
-        rows = [
-            (body.path, entry.at, entry.id, entry.replica, body.base, body.text)
-            for entry in entries
-            if isinstance(body := entry.body, FileSave)
-        ]
-        tables.db.executemany("INSERT OR IGNORE INTO file_save VALUES(?,?,?,?,?,?)", rows)
-        offers = [
-            (body.candidate, body.path, entry.id, entry.replica, body.base, body.text)
-            for entry in entries
-            if isinstance(body := entry.body, FileOffer)
-        ]
+        saves = []
+        offers = []
+        for entry in entries:
+            body = entry.body
+            if isinstance(body, FileSave):
+                saves.append((body.path, entry.at, entry.id, entry.replica, body.base, body.text))
+            elif isinstance(body, FileOffer):
+                offers.append(
+                    (body.candidate, body.path, entry.id, entry.replica, body.base, body.text)
+                )
+        tables.db.executemany("INSERT OR IGNORE INTO file_save VALUES(?,?,?,?,?,?)", saves)
         tables.db.executemany("INSERT OR IGNORE INTO file_offer VALUES(?,?,?,?,?,?)", offers)
 
 

@@ -86,9 +86,12 @@ CREATE TABLE agent_member(replica TEXT, name TEXT, joined_at INTEGER NOT NULL DE
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         """Keep each agent's last join and leave. Ids break ties, which occur only in forks."""
-        joins, leaves = [], []
+        joins = []
+        leaves = []
         for entry in entries:
-            key, by, body = (entry.replica, entry.by.name, entry.at, entry.id), entry.by, entry.body
+            by = entry.by
+            body = entry.body
+            key = (entry.replica, by.name, entry.at, entry.id)
             if isinstance(body, Join):
                 roles = msgspec.json.encode(body.roles).decode()
                 joins.append((*key, by.session, by.model, by.vendor, roles, body.lease))

@@ -26,7 +26,8 @@ class WorkPause(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
 
     def get_bytes_to_sign(self, space: str) -> bytes:
         """Return the bytes that the operator signs. Only the last field may have newlines."""
-        fields = (space, "resume" if self.over else "pause", str(self.made), self.reason)
+        action = "resume" if self.over else "pause"
+        fields = (space, action, str(self.made), self.reason)
         return "\n".join(("waggle work", *fields)).encode()
 
 
@@ -79,9 +80,12 @@ def find_active_pause(db: sqlite3.Connection) -> Pause | None:
     row = db.execute(
         "SELECT paused, made, by, reason FROM work_pause ORDER BY made DESC, paused DESC, operator"
     ).fetchone()
-    if row is None or not row[0]:
+    if row is None:
         return None
-    return Pause(made=row[1], by=row[2], reason=row[3])
+    is_paused, made, by, reason = row
+    if not is_paused:
+        return None
+    return Pause(made=made, by=by, reason=reason)
 
 
 def get_last_pause_or_resume_ms(db: sqlite3.Connection) -> int:

@@ -69,7 +69,9 @@ class ArrivalHistory(Struct, frozen=True, kw_only=True):
         mean, deviation, longest = self._compute_interval_stats()
         lateness = now_s - self.last_s - max(2 * mean, longest)
         tail = math.erfc(lateness / deviation / math.sqrt(2)) / 2
-        return PHI_MAX if tail <= 10**-PHI_MAX else max(0.0, -math.log10(tail))
+        if tail <= 10**-PHI_MAX:
+            return PHI_MAX
+        return max(0.0, -math.log10(tail))
 
     def _compute_interval_stats(self) -> tuple[float, float, float]:
         """Return the mean, deviation and maximum of the intervals, in seconds."""
@@ -77,9 +79,8 @@ class ArrivalHistory(Struct, frozen=True, kw_only=True):
             mean = self.lease_s / 3
             return mean, max(DEVIATION_S_MIN, DEVIATION_MIN * mean), 0.0
         mean = math.fsum(self.intervals) / len(self.intervals)
-        variance = math.fsum((interval - mean) ** 2 for interval in self.intervals) / len(
-            self.intervals
-        )
+        squared_errors = ((interval - mean) ** 2 for interval in self.intervals)
+        variance = math.fsum(squared_errors) / len(self.intervals)
         deviation = max(DEVIATION_S_MIN, DEVIATION_MIN * mean, math.sqrt(variance))
         return mean, deviation, max(self.intervals)
 
@@ -112,9 +113,8 @@ class FailureDetector(Generic[A]):
     def restore_intervals(self, agent: A, intervals_ms: Iterable[int]) -> None:
         """Load an agent's intervals from an earlier process, for use from its next arrival."""
         if len(self._restored_intervals) < AGENTS_MAX:
-            self._restored_intervals[agent] = tuple(interval / 1000 for interval in intervals_ms)[
-                -INTERVAL_WINDOW:
-            ]
+            intervals = tuple(interval / 1000 for interval in intervals_ms)
+            self._restored_intervals[agent] = intervals[-INTERVAL_WINDOW:]
 
     def record_arrival(self, agent: A, now_s: float, lease_s: float) -> None:
         """Record the arrival of a new heartbeat."""
@@ -221,52 +221,67 @@ def _compute_presence(
     detector_state: DetectorState | None,
     now_ms: int,
 ) -> Presence:
-    joined = timestamp_to_millis(member.joined) if member and not member.has_left else 0
+    joined = 0
+    if member and not member.has_left:
+        joined = timestamp_to_millis(member.joined)
     last_seen = max(
         _zero_time_if_in_future(joined, now_ms), _get_last_heartbeat_ms(received, now_ms)
     )
-    lease = received.heartbeat.lease if received else member.lease if member else 0
-    until = last_seen + lease * 1000 if last_seen else 0
-    since = max(joined, received.heartbeat.since) if received else joined
+    heartbeat = None
+    since = joined
+    lease = member.lease if member else 0
+    if received:
+        heartbeat = received.heartbeat
+        since = max(joined, heartbeat.since)
+        lease = heartbeat.lease
+    until = 0
+    if last_seen:
+        until = last_seen + lease * 1000
     # Ignore the detector's state if a heartbeat has arrived since it was computed.
-    current = (
-        detector_state
-        if detector_state and received and received.received_ms <= detector_state.received_ms
-        else None
-    )
+    current = None
+    phi_milli = None
+    if detector_state and received and received.received_ms <= detector_state.received_ms:
+        current = detector_state
+        phi_milli = detector_state.phi_milli
     state: State = "alive"
+    level = 0
     if member is not None and member.has_left and last_seen <= timestamp_to_millis(member.left):
-        state, since = "left", timestamp_to_millis(member.left)
+        state = "left"
+        since = timestamp_to_millis(member.left)
     elif now_ms > until:
-        state, since = "lapsed", until
+        state = "lapsed"
+        since = until
     elif current is not None and current.level:
-        state, since = "suspect", current.received_ms
+        state = "suspect"
+        since = current.received_ms
+        level = current.level
     return Presence(
         replica=agent_key[0],
         name=agent_key[1],
         state=state,
         since=since,
         has_returned=state in {"alive", "suspect"} and _has_returned_after_expiry(joined, received),
-        level=current.level if current and state == "suspect" else 0,
-        phi_milli=detector_state.phi_milli if detector_state and current else None,
+        level=level,
+        phi_milli=phi_milli,
         last_seen=last_seen,
         until=until,
         member=member,
-        heartbeat=received.heartbeat if received else None,
+        heartbeat=heartbeat,
     )
 
 
 def _get_last_heartbeat_ms(received: ReceivedHeartbeat | None, now_ms: int) -> int:
-    return (
-        _zero_time_if_in_future(min(received.heartbeat.at, received.received_ms), now_ms)
-        if received
-        else 0
-    )
+    if received is None:
+        return 0
+    lease_start_ms = min(received.heartbeat.at, received.received_ms)
+    return _zero_time_if_in_future(lease_start_ms, now_ms)
 
 
 def _zero_time_if_in_future(at_ms: int, now_ms: int) -> int:
     """Return `at_ms`, or 0 if it is in the future, which means that a clock was wrong."""
-    return at_ms if at_ms <= now_ms + DRIFT_MS_MAX else 0
+    if at_ms > now_ms + DRIFT_MS_MAX:
+        return 0
+    return at_ms
 
 
 def _has_returned_after_expiry(joined: int, received: ReceivedHeartbeat | None) -> bool:

@@ -47,7 +47,9 @@ def _fits_in_entry(text: str) -> bool:
 
 def build_prompt_attachment(prompt: str) -> Mapping[str, bytes]:
     """Return the file with the full prompt to attach to its entry, if the prompt was truncated."""
-    return {} if _fits_in_entry(prompt) else {_PROMPT_FILE: prompt.encode()}
+    if _fits_in_entry(prompt):
+        return {}
+    return {_PROMPT_FILE: prompt.encode()}
 
 
 def save_oversized_prompt_locally(space: LocalSpace, task: str, prompt: str) -> None:
@@ -62,8 +64,9 @@ def load_trusted_note(space: LocalSpace, task: Task) -> str:
     """Return the note on `task`, or "" if it has none or an untrusted device wrote it."""
     view = space.read_snapshot()
     note = read_task_fields(view.db, task.id, "note")["note"].latest_head
-    has_trusted_note = note.decoded_value and view.trusts(note.by)
-    return str(note.decoded_value) if has_trusted_note else ""
+    if note.decoded_value and view.trusts(note.by):
+        return str(note.decoded_value)
+    return ""
 
 
 def find_untrusted_editor(space: LocalSpace, task: str) -> str | None:
@@ -91,8 +94,10 @@ def load_full_prompt(space: LocalSpace, task: Task) -> str:
         if cached.startswith(start):  # otherwise it has since been edited on another device
             return cached
     prompt_field = read_task_fields(space.refresh_view(), task.id)["prompt"].latest_head
-    content = read_entry_file(space, prompt_field.by, prompt_field.at, _PROMPT_FILE)
-    return content.decode() if content.decode().startswith(start) else task.prompt
+    attached = read_entry_file(space, prompt_field.by, prompt_field.at, _PROMPT_FILE).decode()
+    if attached.startswith(start):
+        return attached
+    return task.prompt
 
 
 def read_entry_file(space: LocalSpace, writer: str, at: int, name: str) -> bytes:

@@ -75,7 +75,7 @@ def compute_default_attempts(lead: int) -> int:
 
 
 def require_reachable_lead(lead: int, attempts: int) -> None:
-    """Raise `usage` unless so many `attempts` are allowed, and can give an answer that `lead`."""
+    """Raise `usage` unless `attempts` is within the limit and is enough to reach `lead`."""
     if attempts > SAMPLES_MAX:
         raise _refuse(f"--attempts must be at most {SAMPLES_MAX}", "Ask for fewer.")
     if not 0 < lead <= attempts:
@@ -106,4 +106,6 @@ def is_counted(body: TaskAdd) -> bool:
 
 def list_named_voters(body: TaskAdd) -> tuple[str, ...]:
     """Return the voters that the user has named for `body`."""
-    return () if is_counted(body) else body.electorate
+    if is_counted(body):
+        return ()
+    return body.electorate

@@ -122,7 +122,9 @@ class Registers(Generic[W]):
         self, name: str, make_write: Callable[[Row], W], index: SearchIndex | None = None
     ) -> None:
         """Define the tables' queries. `make_write` converts a row to the readers' type."""
-        self._name, self._make_write, self._index = name, make_write, index
+        self._name = name
+        self._make_write = make_write
+        self._index = index
         joins = f"JOIN {name}_register r ON r.n = f.register {build_name_join_sql('w', 'f.writer')}"
         self._select_all = f"SELECT {_COLUMNS} FROM {name} f {joins}"
         # Without the hint, SQLite scans a register's history, because it is in result order.
@@ -175,7 +177,8 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
 
     def fold_writes(self, tables: Tables, writes: Sequence[RegisterWrite]) -> None:
         """Fold a batch. A write that the same batch supersedes never enters the index."""
-        db, name = tables.db, self._name
+        db = tables.db
+        name = self._name
         last_number = self._get_last_row_number(db)
         registers = self._ensure_register_numbers(db, writes)
         edges: dict[tuple[str, int], int] = {}
@@ -188,7 +191,8 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         rows = []
         for write in writes:
             key = write.id, registers[write.subject, write.attribute]
-            until, writer = edges.get(key, ALWAYS), tables.intern_name(write.writer)
+            until = edges.get(key, ALWAYS)
+            writer = tables.intern_name(write.writer)
             rows.append(
                 (*key, write.at, until, writer, hash_value(write.value), write.value, write.extra)
             )
@@ -239,7 +243,10 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         numbers: dict[tuple[str, str], int] = {}
         for key in dict.fromkeys((write.subject, write.attribute) for write in writes):
             row = db.execute(query, key).fetchone()
-            numbers[key] = row[0] if row else db.execute(insert, key).lastrowid or 0
+            if row:
+                numbers[key] = row[0]
+            else:
+                numbers[key] = db.execute(insert, key).lastrowid or 0
         return numbers
 
     def _get_last_row_number(self, db: sqlite3.Connection) -> int:
@@ -287,12 +294,16 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
 
         With the timestamp `as_of`, only the writes up to that time are considered.
         """
-        query, values = self._select_heads, list[str | int]()
+        query = self._select_heads
+        values: list[str | int] = []
         if as_of is not None:
-            query, values = f"{self._select_all} WHERE f.at <= ? AND f.until > ?", [as_of, as_of]
-        query, values = f"{query} AND r.subject = ?", [*values, subject]
+            query = f"{self._select_all} WHERE f.at <= ? AND f.until > ?"
+            values = [as_of, as_of]
+        query += " AND r.subject = ?"
+        values.append(subject)
         if attribute is not None:
-            query, values = f"{query} AND r.attribute = ?", [*values, attribute]
+            query += " AND r.attribute = ?"
+            values.append(attribute)
         rows = db.execute(f"{query} ORDER BY r.attribute, {_LATEST_FIRST}", values)
         return {name: register for (_, name), register in self._group_into_registers(rows)}
 
@@ -318,20 +329,22 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         )
         concurrent = count = 0
         for _, writes in groupby(rows, key=itemgetter(0)):
-            longest = longest_other = (
-                0,
-                0,
-            )  # the longest-lived write, and the longest-lived with another value
+            longest_until = 0  # of the longest-lived write so far
+            longest_hash = 0
+            other_until = 0  # of the longest-lived write with another value than that one
             for _, at, until, value_hash in writes:
-                concurrent += (longest_other if longest[1] == value_hash else longest)[0] > at
                 count += 1
-                if until >= longest[0]:
-                    longest, longest_other = (
-                        (until, value_hash),
-                        longest if longest[1] != value_hash else longest_other,
-                    )
-                elif longest[1] != value_hash and until > longest_other[0]:
-                    longest_other = (until, value_hash)
+                if value_hash == longest_hash:
+                    concurrent += other_until > at
+                    longest_until = max(longest_until, until)
+                    continue
+                concurrent += longest_until > at
+                if until >= longest_until:
+                    other_until = longest_until
+                    longest_until = until
+                    longest_hash = value_hash
+                else:
+                    other_until = max(other_until, until)
         return concurrent, count
 
     def count_registers(self, db: sqlite3.Connection) -> int:
@@ -363,19 +376,19 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         self, db: sqlite3.Connection, subject: str, attribute: str | None = None, limit: int = -1
     ) -> list[W]:
         """Return up to `limit` writes to a subject or one of its attributes, latest first."""
-        query, values = f"SELECT n FROM {self._name}_register WHERE subject = ?", [subject]
+        query = f"SELECT n FROM {self._name}_register WHERE subject = ?"
+        values = [subject]
         if attribute is not None:
-            query, values = f"{query} AND attribute = ?", [subject, attribute]
-        rows = [
-            row
-            for register in db.execute(query, values).fetchall()
-            for row in db.execute(
-                f"{self._select_all} WHERE f.register = ? ORDER BY {_LATEST_FIRST} LIMIT ?",
-                (*register, limit),
-            )
-        ]
-        rows.sort(key=itemgetter(6, 5, 0), reverse=True)
-        return [self._make_write(row) for row in (rows if limit < 0 else rows[:limit])]
+            query += " AND attribute = ?"
+            values.append(attribute)
+        history = f"{self._select_all} WHERE f.register = ? ORDER BY {_LATEST_FIRST} LIMIT ?"
+        rows: list[Row] = []
+        for (register,) in db.execute(query, values).fetchall():
+            rows.extend(db.execute(history, (register, limit)))
+        rows.sort(key=itemgetter(6, 5, 0), reverse=True)  # as in _LATEST_FIRST
+        if limit >= 0:
+            rows = rows[:limit]
+        return [self._make_write(row) for row in rows]
 
     def read_write_ids(self, db: sqlite3.Connection, subject: str) -> set[str]:
         """Return the ids of all writes to a subject and those they supersede, even if absent."""
@@ -415,7 +428,11 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
             WHERE r.attribute IN (SELECT value FROM json_each(?)) AND {condition} GROUP BY r.n""",
             (encode_json_array(attributes), ids),
         )
-        return {(row[1], row[2]): self._make_write(row[:-1]) if row[-1] else None for row in rows}
+        writes: dict[tuple[str, str], W | None] = {}
+        for row in rows:
+            is_sole = row[-1]
+            writes[row[1], row[2]] = self._make_write(row[:-1]) if is_sole else None
+        return writes
 
     def filter_written_subjects(self, db: sqlite3.Connection, subjects: Iterable[str]) -> set[str]:
         """Return those of `subjects` that have been written to."""

@@ -65,18 +65,9 @@ def list_replicas(space: LocalSpace) -> list[Replica]:
     for replica in sorted({own, *scans, *mentioned}):
         scan = scans.get(replica, _EMPTY_SCAN)
         accepted_count = admitted[replica].seq if replica in admitted else 0
-        decision, invited = decisions.effective.get(replica), decisions.invited.get(replica)
-        reason: HoldReason | None = None
-        if accepted_count < scan.head.seq:
-            limit = scan.limits.limit
-            distrust: HoldReason = "distrusted" if decision or invited else "unlisted"
-            reason = (
-                distrust
-                if accepted_count == limit
-                else "future"
-                if scan.wake_timestamp
-                else "forked"
-            )
+        decision = decisions.effective.get(replica)
+        invited = decisions.invited.get(replica)
+        reason = _find_hold_reason(scan, accepted_count, is_listed=bool(decision or invited))
         replicas.append(
             Replica(
                 replica=replica,
@@ -96,9 +87,22 @@ def list_replicas(space: LocalSpace) -> list[Replica]:
     return replicas
 
 
+def _find_hold_reason(scan: LogScan, accepted_count: int, *, is_listed: bool) -> HoldReason | None:
+    """Return why only `accepted_count` entries of a log are accepted, or None if all are."""
+    if accepted_count >= scan.head.seq:
+        return None
+    if accepted_count == scan.limits.limit:
+        return "distrusted" if is_listed else "unlisted"
+    if scan.wake_timestamp:
+        return "future"
+    return "forked"
+
+
 def _classify_fork(scan: LogScan, *, is_proven: bool) -> Literal["no", "open", "settled", "heard"]:
     if scan.forked:
         return "open"
     if scan.has_multiple_histories:
         return "settled"
-    return "heard" if is_proven else "no"
+    if is_proven:
+        return "heard"
+    return "no"

@@ -1,4 +1,4 @@
-"""Retirement: which devices have finished for good, so that they can be hidden and archived.
+"""Retirement: which devices have finished, so that they can be hidden and archived.
 
 A retirement covers a log up to one entry. A device that writes beyond it is active again, so
 retiring a device never silences it.
@@ -89,5 +89,7 @@ def get_retired_replicas(db: sqlite3.Connection) -> frozenset[str]:
           group_concat(replica, ' ') FILTER (WHERE retired >= coalesce(accepted, 1))
         FROM retirement {ACCEPTED_SEQ_JOIN_SQL}"""
     ).fetchone()
-    invited = pools.get_invited_replicas(db) if finished else frozenset()
-    return invited.intersection((finished or "").split()).union((retired or "").split())
+    replicas = frozenset((retired or "").split())
+    if finished:
+        replicas |= pools.get_invited_replicas(db).intersection(finished.split())
+    return replicas

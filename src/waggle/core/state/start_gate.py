@@ -19,7 +19,7 @@ class StartBlock(Struct, frozen=True):
     reason: str
     """The cause, and what ends it."""
     is_pause: bool = False
-    """Whether the operator asked for it. Otherwise this device lacks part of the picture."""
+    """Whether the operator asked for it. Otherwise this device lacks some entries."""
 
 
 def find_start_block(space: LocalSpace) -> StartBlock | None:
@@ -50,7 +50,7 @@ def explain_held_entries(space: LocalSpace) -> str:
 def has_authority(space: LocalSpace, replica: str) -> bool:
     """Return whether nothing may start while entries of `replica` are missing.
 
-    A stranger or an invited worker must not be able to stop every other device.
+    An untrusted device or an invited worker must not be able to stop every other device.
     """
     view = space.read_snapshot()
     is_trusted = view.trusts(replica)
@@ -59,7 +59,7 @@ def has_authority(space: LocalSpace, replica: str) -> bool:
 
 
 def _explain_held_log(replica: Replica) -> str:
-    """Return why entries of `replica` are not applied, or "" if the operator has ruled them out."""
+    """Return why entries of `replica` are not applied, or "" if the operator distrusts them."""
     device = shorten_id(replica.replica)
     if replica.held_back == "distrusted":
         return ""

@@ -247,18 +247,23 @@ def encode_field_value(body: TaskAdd | TaskEdit, field: Field) -> str | None:
     Equal values have equal encodings: labels and dependencies are sets, and a state is paired with
     its candidate.
     """
+    value: object
     if field == "state":
-        state = "open" if isinstance(body, TaskAdd) else body.state
-        value: object = UNSET
-        if state is not UNSET:
-            value = [state, None if isinstance(body, TaskAdd) else body.result]
-    elif field == "note":
-        value = "" if isinstance(body, TaskAdd) else body.note
+        if isinstance(body, TaskAdd):
+            value = ["open", None]
+        elif body.state is UNSET:
+            return None
+        else:
+            value = [body.state, body.result]
+    elif field == "note" and isinstance(body, TaskAdd):
+        value = ""
     else:
         value = getattr(body, field)
-        if isinstance(value, tuple):
-            value = _sort_unique(value)
-    return None if value is UNSET else msgspec.json.encode(value).decode()
+    if value is UNSET:
+        return None
+    if isinstance(value, tuple):
+        value = _sort_unique(value)
+    return msgspec.json.encode(value).decode()
 
 
 # --- Work paths of a task's test runs ------------------------------------------------------------
@@ -310,6 +315,12 @@ _DEFERRABLE_FIELDS = ("base", "tests", "setup", "results", "folder")
 def fill_unset_fields(db: sqlite3.Connection, task: str, by: str, body: TaskAdd) -> TaskAdd:
     """Return a task's add body, with unset fields filled from its device's latest bound."""
     unset_fields = [name for name in _DEFERRABLE_FIELDS if not getattr(body, name)]
-    bound = find_latest_task_bound_entry(db, task, get_writer_replica(by)) if unset_fields else None
-    values = {name: getattr(bound, name) for name in unset_fields} if bound else {}
-    return msgspec.structs.replace(body, **values) if any(values.values()) else body
+    if not unset_fields:
+        return body
+    bound = find_latest_task_bound_entry(db, task, get_writer_replica(by))
+    if bound is None:
+        return body
+    values = {name: getattr(bound, name) for name in unset_fields}
+    if not any(values.values()):
+        return body
+    return msgspec.structs.replace(body, **values)

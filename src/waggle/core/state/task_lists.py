@@ -109,10 +109,13 @@ def list_tasks(
     ids: Iterable[str] | None = None,
 ) -> list[Task]:
     """Return up to `limit` (-1 for all) tasks that match every filter, by priority and age."""
-    conditions = [] if removed else ["visible = 1"]
-    values: list[object] = [*labels]
+    conditions = []
+    values: list[object] = []
+    if not removed:
+        conditions.append("visible = 1")
     if state is not None:
-        conditions, values = [*conditions, "state = ?"], [state, *labels]
+        conditions.append("state = ?")
+        values.append(state)
     if conflicts:
         conditions.append("conflicts > 0")
     if not steps:
@@ -120,7 +123,7 @@ def list_tasks(
     condition = " AND ".join(conditions or ["1"]) + _LABEL_FILTER * len(labels)
     has_id, id_list = build_filter_sql("id", ids)
     query = f"SELECT {COLUMNS} FROM task WHERE {condition} AND {has_id} {_ORDER} LIMIT ?"
-    return [row_to_task(db, row) for row in db.execute(query, (*values, id_list, limit))]
+    return [row_to_task(db, row) for row in db.execute(query, (*values, *labels, id_list, limit))]
 
 
 def iter_task_ids(db: sqlite3.Connection) -> Iterator[str]:

@@ -100,9 +100,9 @@ HAS_TARGET = """instr(body, '"onto":')"""
 WANTS_ANSWER = """instr(body, '"wants_answer":')"""
 WANTS_ATTEMPTS = """instr(body, '"attempts":')"""
 IS_STEP = """instr(body, '"step":')"""
-STEP, STEP_KEY, CHAIN = (
-    f"json_extract(body, '$.{name}')" for name in ("step", "step_key", "chain")
-)
+STEP = "json_extract(body, '$.step')"
+STEP_KEY = "json_extract(body, '$.step_key')"
+CHAIN = "json_extract(body, '$.chain')"
 
 SCHEMA = f"""
 CREATE TABLE task(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, by TEXT NOT NULL,
@@ -247,18 +247,24 @@ def find_default_task(
     devices apply. Otherwise, anyone who pushed a task last, or removed the last one, could have a
     different candidate applied.
     """
-    trusted_json, newest = view.trusted_json, None
+    trusted_json = view.trusted_json
+    newest = None
+    newest_at = -1
     for condition in ("visible = 1", f"visible = 0 AND NOT {fields.build_removed_by_sql('?1')}"):
         rows = view.db.execute(
             f"SELECT {COLUMNS} FROM task INDEXED BY task_at WHERE {condition} AND at > ?2"
             " ORDER BY at DESC, id DESC",
-            (trusted_json, newest.at if newest else -1),
+            (trusted_json, newest_at),
         )
-        accepted = (
-            row for row in rows if view.trusts(row[1]) and (accepts is None or accepts(row[0]))
-        )
-        newest = next((row_to_task(view.db, row) for row in accepted), newest)
-    return newest or (None if accepts else next(iter(list_visible_tasks(view.db, 1)), None))
+        for row in rows:
+            task_id, by = row[:2]
+            if view.trusts(by) and (accepts is None or accepts(task_id)):
+                newest = row_to_task(view.db, row)
+                newest_at = newest.at
+                break
+    if newest or accepts:
+        return newest
+    return next(iter(list_visible_tasks(view.db, 1)), None)
 
 
 def is_removed_by(db: sqlite3.Connection, task: Task, replicas: Iterable[str]) -> bool:
@@ -372,7 +378,9 @@ def _apply_edits(body: TaskAdd, edits: Fields) -> TaskAdd:
     for field in ("labels", "depends"):
         if field in changes:
             changes[field] = tuple(sorted({*changes[field]}))  # type: ignore[misc] # lists of strings
-    return msgspec.structs.replace(body, **changes) if changes else body
+    if not changes:
+        return body
+    return msgspec.structs.replace(body, **changes)
 
 
 class TaskChanges(Struct, frozen=True):
@@ -396,7 +404,10 @@ def insert_tasks(
     existing_ids = {task for (task,) in db.execute(query, (encode_json_array(by_id),))}
     new_entries = [pair for pair in by_id.values() if pair[0].id not in existing_ids]
     (last_number,) = db.execute("SELECT coalesce(max(n), 0) FROM task").fetchone()
-    rows, deps, labels, stem_rows = [], [], [], []
+    rows = []
+    deps = []
+    labels = []
+    stem_rows = []
     for n, (entry, body) in enumerate(new_entries, last_number + 1):
         current = _apply_edits(body, {})
         current_json = None if current == body else _encode_body(current)
@@ -437,8 +448,11 @@ def _refresh_task(db: sqlite3.Connection, task: str, changes: TaskChanges) -> No
     n, by, at, added, current, old_state, was_visible = row
     body = task_add_decoder.decode(added)
     edits = read_edited_fields(db, task, by, at, body)
-    before, after = task_add_decoder.decode(current), _apply_edits(body, edits)
-    state = msgspec.json.decode(edits["state"].latest_head.value)[0] if "state" in edits else "open"
+    before = task_add_decoder.decode(current)
+    after = _apply_edits(body, edits)
+    state = "open"
+    if "state" in edits:
+        state = msgspec.json.decode(edits["state"].latest_head.value)[0]
     visible = int(find_edits_surviving_removal(db, task, edits) != [])
     conflicts = sum(register.has_conflict for register in edits.values())
     current_json = None if after == body else _encode_body(after)
@@ -446,14 +460,13 @@ def _refresh_task(db: sqlite3.Connection, task: str, changes: TaskChanges) -> No
         "UPDATE task SET now=?, priority=?, state=?, visible=?, conflicts=? WHERE n=?",
         (current_json, after.priority, state, visible, conflicts, n),
     )
-    was_open, is_open = was_visible and old_state == "open", visible and state == "open"
+    was_open = was_visible and old_state == "open"
+    is_open = visible and state == "open"
     if (was_open, before.title) != (is_open, after.title):
         # Only open tasks are reported as similar.
-        stem_sets = (
-            hash_title_stems(item.title) if is_indexed else ()
-            for item, is_indexed in ((before, was_open), (after, is_open))
-        )
-        _replace_index_rows(db, "task_word", "word", n, *stem_sets)
+        old_stems = hash_title_stems(before.title) if was_open else ()
+        new_stems = hash_title_stems(after.title) if is_open else ()
+        _replace_index_rows(db, "task_word", "word", n, old_stems, new_stems)
     if before.labels != after.labels:
         _replace_index_rows(db, "task_label", "label", n, before.labels, after.labels)
     if before.depends != after.depends:
@@ -474,11 +487,10 @@ def _replace_index_rows(
     new: Iterable[object],
 ) -> None:
     """Replace a task's rows in a (column, n) table with those for `new`."""
-    old_values, new_values = set(old), set(new)
-    removed_rows, added_rows = (
-        [(value, n) for value in old_values - new_values],
-        [(value, n) for value in new_values - old_values],
-    )
+    old_values = set(old)
+    new_values = set(new)
+    removed_rows = [(value, n) for value in old_values - new_values]
+    added_rows = [(value, n) for value in new_values - old_values]
     db.executemany(f"DELETE FROM {table} WHERE {column}=? AND n=?", removed_rows)
     db.executemany(f"INSERT OR IGNORE INTO {table} VALUES(?,?)", added_rows)
 

@@ -79,8 +79,9 @@ def _expand_device_id(prefix: str, devices: Iterable[str]) -> str:
         return prefix
     matches = [device for device in devices if device.startswith(prefix)]
     if len(matches) != 1:
+        code = "ambiguous" if matches else "not_found"
         raise WaggleError(
-            "ambiguous" if matches else "not_found",
+            code,
             f"the task was not added: --voter names the device {prefix}, which matches "
             f"{len(matches)} of the devices known here",
             "Run `waggle sync`, and take its id from `waggle members`. A name without a device "
