@@ -62,7 +62,8 @@ def archive_logs(
     archive_ref = remote.get_archive_dir(space.name) + ARCHIVE_NAME
     head = mirror.refs.get(archive_ref)
     reader = ArchiveReader(space.objects)
-    archived = reader.read_logs({archive_ref: head} if head else {})
+    archives = {archive_ref: head} if head else {}
+    archived = reader.read_logs(archives)
     new_logs = {replica: oid for replica, oid in logs.items() if archived.get(replica) != oid}
     if new_logs:
         head_after = write_archive(space.objects, head, new_logs, space.runtime.now_ms())
@@ -99,7 +100,9 @@ def _confirm_archive(
     advertised = transport.list_refs(remote, [archive_ref])
     if isinstance(advertised, RemoteProblem):
         return advertised
-    return None if advertised.get(archive_ref) == head else _make_race_failure()
+    if advertised.get(archive_ref) != head:
+        return _make_race_failure()
+    return None
 
 
 def _make_race_failure() -> RemoteProblem:

@@ -28,7 +28,9 @@ def find_locally_filtered_log(space: LocalSpace, replica: str) -> str | None:
     if oid is None or len(tips) != 1 or oid == tips[0][0]:
         return None
     logs = SegmentReader(space.objects)
-    return oid if get_claimed_last_seq(logs, oid) and not logs.is_signed(oid) else None
+    if get_claimed_last_seq(logs, oid) and not logs.is_signed(oid):
+        return oid
+    return None
 
 
 def find_intact_chain(space: LocalSpace, replica: str, tip: Tip, copy: str) -> str | None:
@@ -76,7 +78,8 @@ def sign_own_log_again(space: LocalSpace, tip: Tip, intact: str, copy: str) -> s
         detached = _list_candidate_commits(segments) - kept
     record_removed_commits(space.store_dir, detached | set(uncommitted))
     # After a crash, the ref must not hold a signed chain other than the journal's.
-    space.objects.refs.set_ref(format_log_ref(*log), copy if intact == tip[0] else intact)
+    interim_tip = copy if intact == tip[0] else intact
+    space.objects.refs.set_ref(format_log_ref(*log), interim_tip)
     journal.replace_segments(space.name, signed)
     space.objects.refs.set_ref(format_log_ref(*log), signed)
     record_removed_commits(space.store_dir, {copy})

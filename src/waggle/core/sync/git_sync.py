@@ -158,9 +158,8 @@ class GitSync:
                 self.transport.cancel()
                 raise
         # A send that reached its remotes has just committed the journal.
-        if not (
-            remote_syncs and all(item.only_sends and item.round.checked for item in remote_syncs)
-        ):
+        has_committed = all(item.only_sends and item.round.checked for item in remote_syncs)
+        if not remote_syncs or not has_committed:
             self._commit_journal_or_raise(remote_syncs)
         replica = self.space.replica
         reports = tuple(map(self._build_remote_report, remote_syncs))
@@ -178,9 +177,12 @@ class GitSync:
         mirror = load_mirror(self.space.store_dir, remote, self.space.name)
         tips = mirror.get_refs_under(remote.get_ref_dir(self.space.name))
         # The first sync with a remote fetches first, to notice logs under another prefix.
-        sends_first = remote.can_push and tips and send_check.has_unsent_entries(self.space, tips)
-        remote_sync = self._make_remote_sync(remote, "send_first" if sends_first else "fetch_first")
-        remote_sync.mirror, remote_sync.round.remote_tips = mirror, tips
+        order: Order = "fetch_first"
+        if remote.can_push and tips and send_check.has_unsent_entries(self.space, tips):
+            order = "send_first"
+        remote_sync = self._make_remote_sync(remote, order)
+        remote_sync.mirror = mirror
+        remote_sync.round.remote_tips = tips
         return remote_sync
 
     def _make_remote_sync(self, remote: Remote, order: Order) -> RemoteSync:
@@ -238,21 +240,22 @@ class GitSync:
                     submit_next_job(remote_sync, None)
 
     def _build_remote_report(self, remote_sync: RemoteSync) -> Exchanged:
+        own = self.space.journal.replica
+        own_seq = send_check.get_seq_on_remote(self.space, own, remote_sync.round.remote_tips)
+        heartbeats = HeartbeatsExchanged()
+        if not remote_sync.only_sends:
+            heartbeats = remote_sync.heartbeats.build_report()
         return Exchanged(
             remote=remote_sync.remote.name,
             fetched=remote_sync.round.fetched,
             received=dict(remote_sync.received),
             pushed=tuple(sorted(remote_sync.round.pushed)),
-            own=send_check.get_seq_on_remote(
-                self.space, self.space.journal.replica, remote_sync.round.remote_tips
-            ),
+            own=own_seq,
             takes=remote_sync.remote.can_push,
             untaken=tuple(sorted(remote_sync.rejected)),
             findings=tuple(remote_sync.findings.values()),
             trouble=remote_sync.round.error,
-            beats=HeartbeatsExchanged()
-            if remote_sync.only_sends
-            else remote_sync.heartbeats.build_report(),
+            beats=heartbeats,
             checked=remote_sync.round.checked,
         )
 

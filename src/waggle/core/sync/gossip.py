@@ -76,7 +76,8 @@ class Gossip:
         if replica != self.space.replica:
             after = 0  # a new identity has started its own log
         while signed_lines := self._sign_own_lines(after, SEGMENT_ENTRIES_MAX):
-            message, after = wire.encode_message(signed_lines), signed_lines.head.seq
+            message = wire.encode_message(signed_lines)
+            after = signed_lines.head.seq
             self._last_published = (self.space.replica, after)
             yield message
 
@@ -165,11 +166,8 @@ class Gossip:
         self.counters[f"frame: {outcome}"] += 1
         if outcome != "gap":
             return []
-        return [
-            self._build_request(
-                node, message.replica, self._get_verified_tip_and_seq(message.replica)[1]
-            )
-        ]
+        _, verified_seq = self._get_verified_tip_and_seq(message.replica)
+        return [self._build_request(node, message.replica, verified_seq)]
 
     def trim_live_buffer(self) -> None:
         """Drop the lines that git has delivered, after comparing them with its segments."""
@@ -216,7 +214,10 @@ class Gossip:
     def _get_verified_tip_and_seq(self, replica: str) -> tuple[str | None, int]:
         """Return a log's newest verified segment and its last seq, or (None, 0) if forked."""
         tips = self.space.journal.get_tips(self.space.name, replica)
-        return tips[0][:2] if len(tips) == 1 else (None, 0)
+        if len(tips) != 1:
+            return None, 0
+        oid, seq, _ = tips[0]
+        return oid, seq
 
     # --- responding -------------------------------------------------------------------------------
 
@@ -232,8 +233,11 @@ class Gossip:
             return []
         oid, committed_seq = self._get_verified_tip_and_seq(request.replica)
         is_own = request.replica == self.space.journal.replica
-        messages, after = [], request.after
-        signed_lines = self._sign_own_lines(after, request.limit) if is_own else None
+        messages = []
+        after = request.after
+        signed_lines = None
+        if is_own:
+            signed_lines = self._sign_own_lines(after, request.limit)
         if signed_lines is None and oid is not None and after < committed_seq:
             messages = encode_segments(
                 self.space, request.replica, self._list_segments_after(oid, after)
@@ -291,7 +295,9 @@ def _collect_tree_objects(
     objects: Objects, tree: str
 ) -> tuple[tuple[bytes, ...], tuple[bytes, ...]]:
     """Return the bytes of a tree and of all trees and blobs under it."""
-    trees, blobs, pending_trees = [], [], [tree]
+    trees = []
+    blobs = []
+    pending_trees = [tree]
     while pending_trees:
         data = objects.read_bytes(pending_trees.pop(), SEGMENT_OBJECT_BYTES_MAX)
         trees.append(data)
@@ -321,7 +327,10 @@ def ingest_segment(space: LocalSpace, segment: SegmentMessage) -> IngestOutcome:
         return "refused"  # the caller counts it; the sender could be anyone
     with hold_lock(space.store_dir, "seal"):
         tips = space.journal.get_tips(space.name, segment.replica)
-        oid, seq = (tips[0][0], tips[0][1]) if tips else (None, 0)
+        oid = None
+        seq = 0
+        if tips:
+            oid, seq, _ = tips[0]
         if statement.last <= seq:
             return "old"
         parents = parse_commit_parents(segment.commit)

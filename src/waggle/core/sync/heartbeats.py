@@ -119,9 +119,10 @@ class GitHeartbeatSync:
         try:
             yield
         except WaggleError as error:
-            self._error = make_remote_failure(
-                "busy" if error.code == "busy" else "broken", error.message
-            )
+            if error.code == "busy":
+                self._error = make_remote_failure("busy", error.message)
+            else:
+                self._error = make_remote_failure("broken", error.message)
 
     def get_fetch_prefixes(self) -> list[str]:
         """Return the ref prefix to fetch in addition to that of the logs, if any."""
@@ -151,10 +152,8 @@ class GitHeartbeatSync:
         signed = get_own_signed_record(self._space, self._heartbeats)
         if signed is not None:
             self._ref = f"{self._ref_prefix}{signed.replica}"
-            self._remote_oid, self._local_oid = (
-                remote_records.get(signed.replica),
-                _commit_own_record(self._space, signed),
-            )
+            self._local_oid = _commit_own_record(self._space, signed)
+            self._remote_oid = remote_records.get(signed.replica)
         self._heartbeats.record_exchange(self._track, self._now_ms)
 
     def _adopt_remote_record(self, name: str, oid: str) -> MergeResult:
@@ -191,7 +190,8 @@ class GitHeartbeatSync:
         """Record the push outcome of our heartbeat ref and return those of the other refs."""
         outcome = outcomes.get(self._ref)
         if outcome is not None and self._local_oid is not None:
-            self._error, self._pushed = outcome.failure, outcome.failure is None
+            self._error = outcome.failure
+            self._pushed = outcome.failure is None
         if self._pushed and self._local_oid is not None and self._remote_oid != self._local_oid:
             self._remote_oid = self._local_oid
         return {ref: ref_outcome for ref, ref_outcome in outcomes.items() if ref != self._ref}
@@ -239,7 +239,8 @@ def _read_record_file(objects: Objects, oid: str) -> bytes:
 
 def _commit_own_record(space: LocalSpace, signed: SignedHeartbeats) -> str:
     """Commit this replica's record deterministically, update its ref, and return the commit."""
-    objects, name = space.objects, f"{REFS}/{space.name}/{signed.replica}"
+    objects = space.objects
+    name = f"{REFS}/{space.name}/{signed.replica}"
     latest = max((heartbeat.at for heartbeat in decode_record(signed.body).beats), default=0)
     oid = objects.write_commit(
         encode_commit(
@@ -322,7 +323,8 @@ class LiveHeartbeats:
         mtime_ns = self._get_mtime_ns()
         if mtime_ns == self._last_mtime_ns and now_s < self._next_read_s:
             return []
-        self._last_mtime_ns, self._next_read_s = mtime_ns, now_s + CHECK_INTERVAL_S
+        self._last_mtime_ns = mtime_ns
+        self._next_read_s = now_s + CHECK_INTERVAL_S
         signed = self._call_or_default(
             lambda: get_own_signed_record(self._space, self._heartbeats), None
         )
@@ -334,7 +336,9 @@ class LiveHeartbeats:
 
     def get_messages_to_resend(self) -> list[bytes]:
         """Return the last published message, for daemons that missed it or joined late."""
-        return [] if self._last_published is None else [wire.encode_message(self._last_published)]
+        if self._last_published is None:
+            return []
+        return [wire.encode_message(self._last_published)]
 
     def _get_mtime_ns(self) -> int:
         try:
@@ -386,7 +390,8 @@ class LiveHeartbeats:
         levels = {agent: suspicion.level for agent, suspicion in suspicions.items()}
         if levels == self._levels and (now_s < self._next_save_s or not levels):
             return
-        self._levels, self._next_save_s = levels, now_s + SAVE_INTERVAL_S
+        self._levels = levels
+        self._next_save_s = now_s + SAVE_INTERVAL_S
         self._call_or_default(lambda: self._save_suspicions(suspicions), None)
 
     def _save_suspicions(self, suspicions: Mapping[AgentKey, Suspicion]) -> None:

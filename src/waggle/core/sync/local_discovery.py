@@ -34,7 +34,8 @@ LOCK_WAIT_MS = 5000
 SAME_NAME_MAX = 8
 PROBE_TIMEOUT_S = 0.5
 """The timeout for a local connection. Even a suspended daemon's socket accepts immediately."""
-_SOCKET_SUFFIX, _PORT_SUFFIX = ".sock", ".port"
+_SOCKET_SUFFIX = ".sock"
+_PORT_SUFFIX = ".port"
 _LOOPBACK = "127.0.0.1"
 
 
@@ -121,11 +122,9 @@ def _prune_and_list_live_endpoints(directory: str) -> tuple[str, ...]:
 def _get_endpoint_if_listening(path: str) -> str | None:
     """Return the endpoint that a file stands for, or None if nothing is listening on it."""
     if path.endswith(_SOCKET_SUFFIX):
-        return (
-            _format_unix_endpoint(path)
-            if _is_valid_socket_path(path) and _is_listening(socket.AF_UNIX, path)
-            else None
-        )
+        if _is_valid_socket_path(path) and _is_listening(socket.AF_UNIX, path):
+            return _format_unix_endpoint(path)
+        return None
     if path.endswith(_PORT_SUFFIX):
         try:
             with open(path, encoding="ascii") as file:

@@ -192,14 +192,15 @@ class _RemoteSchedule:
         """Return whether the sync that starts now also receives.
 
         New local entries bring a sync forward only to send. The sync after that one receives, so
-        that a steady writer still hears from the others.
+        that a steady writer still gets the others' entries.
         """
         self._only_sent = now < self._receive_s and not self._only_sent
         return not self._only_sent
 
     def expedite(self) -> None:
         """Schedule the next sync as early as the rate limit allows, for new local entries."""
-        self._idle_count, self.next_sync_s = 0, min(self.next_sync_s, self._earliest_s)
+        self._idle_count = 0
+        self.next_sync_s = min(self.next_sync_s, self._earliest_s)
         self.has_news.set()
 
     def reschedule_after_sync(
@@ -208,7 +209,10 @@ class _RemoteSchedule:
         """Schedule the next sync. `client_count` (devices times spaces) shares the limit."""
         has_changes = self._only_sent or any(result.received or result.pushed for result in results)
         failure = next((result.trouble for result in results if result.trouble is not None), None)
-        self._idle_count = 0 if has_changes else min(self._idle_count + 1, IDLE_INTERVALS_MAX)
+        if has_changes:
+            self._idle_count = 0
+        else:
+            self._idle_count = min(self._idle_count + 1, IDLE_INTERVALS_MAX)
         doublings = self._backoff.adjust_after_sync(failure).doublings
         self._backoff = Backoff(
             base_interval_s=compute_sync_interval_s(self._address, client_count),
@@ -216,7 +220,10 @@ class _RemoteSchedule:
         )
         delay_s = self._backoff.compute_delay_s(jitter)
         self._earliest_s = now + delay_s
-        self.next_sync_s = now + delay_s * (1 if failure else 1 + self._idle_count)
+        intervals = 1
+        if failure is None:
+            intervals += self._idle_count
+        self.next_sync_s = now + delay_s * intervals
         self._receive_s = self.next_sync_s
 
 
@@ -251,7 +258,8 @@ class StepRunner:
 
     async def run(self, step: Callable[[], bool]) -> None:
         """Run steps until canceled or one raises. A step returns whether to run another."""
-        self._step, self._failed = step, asyncio.get_running_loop().create_future()
+        self._step = step
+        self._failed = asyncio.get_running_loop().create_future()
         try:
             while not self._failed.done():
                 self.wake()
@@ -284,7 +292,8 @@ class SyncDaemon:
     @asynccontextmanager
     async def serve(self) -> AsyncIterator[SyncDaemon]:
         """Run within this context. Raises `busy` if this replica already has a daemon."""
-        loop, runner = asyncio.get_running_loop(), StepRunner()
+        loop = asyncio.get_running_loop()
+        runner = StepRunner()
         async with AsyncExitStack() as stack:
             spaces = [stack.enter_context(self._open_space(name)) for name in self.config.spaces]
             first_space = spaces[0]
@@ -381,7 +390,8 @@ class SyncDaemon:
 
         The peer queues nothing for spaces that are not served.
         """
-        events, queries = self.peer.take_events(), self.peer.take_queries()
+        events = self.peer.take_events()
+        queries = self.peer.take_queries()
         for event in events:
             if event.kind == TOPIC_HEARTBEAT:
                 self._live_heartbeats[event.space].receive_message(
@@ -408,10 +418,9 @@ def load_live_settings(config: Config, environ: Mapping[str, str]) -> LiveSettin
 
     By default, this user's clones on this machine discover each other through a private directory.
     """
+    table = {} if config.local_only else config.live
     try:
-        settings = convert_settings_to_struct(
-            {} if config.local_only else config.live, LiveSettings
-        )
+        settings = convert_settings_to_struct(table, LiveSettings)
     except ValueError as error:
         message = f"config.toml, [live]: {error}"
         raise WaggleError("invalid", message, "Correct that setting.") from error
@@ -444,8 +453,11 @@ def create_daemon(
     Raises `invalid` or `environment` for bad settings.
     """
     with open_space(spaces[0]) as space:
-        git, config = space.objects.git, space.config
-        remotes = () if offline else _resolve_remotes(space, remote_names, cwd)
+        git = space.objects.git
+        config = space.config
+        remotes = []
+        if not offline:
+            remotes = _resolve_remotes(space, remote_names, cwd)
         daemon_config = DaemonConfig(
             project=config.project or compute_project_id(git),
             live=load_live_settings(config, environ),

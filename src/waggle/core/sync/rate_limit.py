@@ -88,9 +88,10 @@ class Backoff(Struct, frozen=True, kw_only=True):
                 base_interval_s=self.base_interval_s, doublings=max(0, self.doublings - 1)
             )
         doublings = self.doublings
-        if self.interval_s < (
-            OFFLINE_INTERVAL_S_MAX if failure.kind in {"offline", "slow"} else INTERVAL_S_MAX
-        ):
+        interval_s_max = INTERVAL_S_MAX
+        if failure.kind in {"offline", "slow"}:
+            interval_s_max = OFFLINE_INTERVAL_S_MAX
+        if self.interval_s < interval_s_max:
             doublings += 2 if failure.kind == "limited" else 1
         requested_s = min(failure.wait_s, INTERVAL_S_MAX)
         while self.base_interval_s * (1 << doublings) < requested_s:

@@ -17,12 +17,11 @@ def drop_unreachable_remotes(
 
     Raise `unreachable` if none is left, or with `send`, none that accepts pushes.
     """
-    unreachable = {
-        exchanged.remote
-        for exchanged in report.remotes
-        if exchanged.trouble
-        and not (exchanged.fetched or exchanged.pushed or (send and exchanged.checked))
-    }
+    unreachable = set()
+    for exchanged in report.remotes:
+        was_reached = exchanged.fetched or exchanged.pushed or (send and exchanged.checked)
+        if exchanged.trouble and not was_reached:
+            unreachable.add(exchanged.remote)
     reachable = [remote for remote in remotes if remote.name not in unreachable]
     if unreachable and not any(remote.can_push or not send for remote in reachable):
         raise _build_unreachable_error(report)

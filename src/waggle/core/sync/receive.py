@@ -328,7 +328,8 @@ class _MirrorVerifier:
         update, was_refused = self._verify_chain(name, oid)
         disposition: Disposition = "kept"
         if was_refused:
-            disposition = "cut" if update.findings[0].what == CUT_MARKER else "kept"
+            if update.findings[0].what == CUT_MARKER:
+                disposition = "cut"
         elif update.status == "stopped" and (update.final or not update.findings):
             # If git has lost what it just fetched, nothing is known about the remote's ref.
             disposition = self._handle_unverified_copy(name, oid)
@@ -396,7 +397,8 @@ class _MirrorVerifier:
         """
         tips = self.space.journal.get_tips(self.space.name, name)
         if len(tips) != 1:
-            return "replaced" if name == self.own_replica and not tips else "kept"
+            is_own_empty_log = name == self.own_replica and not tips
+            return "replaced" if is_own_empty_log else "kept"
         tip = tips[0][0]
         intact = find_intact_chain(self.space, name, tips[0], oid)
         comparison = classify_rewrite(self.logs, intact, oid) if intact else "other"
@@ -447,9 +449,9 @@ def _count_segments_within_limit(
     if not segments:
         return 0
     oid, first, last = segments[-1]
-    size = (
-        objects.measure_new_objects([oid], [base] if base else []) or 0
-    )  # if unreadable, verification reports it
+    bases = [base] if base else []
+    # If the size cannot be measured, verification reports the unreadable object.
+    size = objects.measure_new_objects([oid], bases) or 0
     if size <= bytes_max:
         return len(segments)
     if len(segments) == 1:
@@ -464,7 +466,9 @@ def _count_segments_within_limit(
 
 
 def _make_rejected_finding(remote: Remote, name: str, failure: RemoteProblem) -> Finding:
-    summary = "the log was rejected" if failure.kind == "large" else "git rejected the log"
+    summary = "git rejected the log"
+    if failure.kind == "large":
+        summary = "the log was rejected"
     return Finding(
         replica=name[:80], seq=0, what=f"{remote.name}: {summary}: {failure.text}", kind="refused"
     )
@@ -506,12 +510,14 @@ def _update_replica_refs(
     The refs keep the objects alive if a remote drops them. This also repairs a crash between
     updating a tip and its ref. A log whose tip is `archived` in this repository needs no ref.
     """
-    moves, redundant = [], {}
+    moves = []
+    redundant = {}
     ref_dir = format_log_ref(space.name, "")
     for replica, tips in space.journal.get_all_tips(space.name).items():
         if len(tips) != 1 or replica == space.journal.replica:
             continue
-        name, tip = ref_dir + replica, tips[0][0]
+        name = ref_dir + replica
+        tip = tips[0][0]
         current = local_refs.get(name)
         if archived.get(replica) == tip and current in {None, tip}:
             if current:

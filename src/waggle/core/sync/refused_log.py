@@ -132,16 +132,13 @@ class _Prober:
     def find_refused(self, parts: Sequence[_Part]) -> list[_Part]:
         """Return the `parts` that the remote refuses. Raise an error if there are none."""
         failure = self._push_parts(())
-        refused = (
-            [] if failure else bisect_refused(parts, lambda some: bool(self._push_parts(some)))
-        )
-        if refused:
-            return refused
-        problem = (
-            f"refuses even an empty log ({failure.text})"
-            if failure
-            else "refuses this log, but none of its entries or candidates on its own"
-        )
+        if failure:
+            problem = f"refuses even an empty log ({failure.text})"
+        else:
+            refused = bisect_refused(parts, lambda some: bool(self._push_parts(some)))
+            if refused:
+                return refused
+            problem = "refuses this log, but none of its entries or candidates on its own"
         raise WaggleError(
             "not_allowed",
             f"{_UNCHANGED}: {self._remote.name} {problem}",
@@ -190,7 +187,8 @@ class _Prober:
 
 def _read_unsent_entries(space: LocalSpace, name: str, sent_seq: int) -> list[UnsentEntry]:
     """Return this replica's committed entries after `sent_seq` in the space called `name`."""
-    logs, log = SegmentReader(space.objects), (name, space.journal.replica)
+    logs = SegmentReader(space.objects)
+    log = (name, space.journal.replica)
     unsent = list[UnsentEntry]()
     for tip, _, _ in space.journal.get_tips(*log)[:1]:
         for segment in logs.walk_forward(tip, *log):
@@ -209,7 +207,8 @@ def _read_unsent_entries(space: LocalSpace, name: str, sent_seq: int) -> list[Un
 def continue_without_refused(space: LocalSpace, refused_logs: Mapping[str, RefusedLog]) -> None:
     """Switch the store to a new replica whose logs lack the refused parts, given by space."""
     with hold_lock(space.store_dir, "seal"):
-        journal, runtime = space.journal, space.runtime
+        journal = space.journal
+        runtime = space.runtime
         journal.reload_replica()
         # The logs are read again, because other processes may have extended them.
         kept = {

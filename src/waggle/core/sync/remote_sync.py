@@ -89,26 +89,40 @@ class RemoteSync:
 
     def build_status(self, own_seq: int, now_ms: int) -> RemoteStatus:
         """Return the status to save for a remote that has `own_seq` of this replica's entries."""
-        error, tips = self.round.error, self.round.remote_tips
-        failure_kind = error.kind if error else "refused" if self.rejected else None
+        error = self.round.error
+        tips = self.round.remote_tips
+        failure_kind: str | None = None
+        next_step = ""
+        done_ms = 0
+        if error:
+            failure_kind = error.kind
+            if error.refusal:
+                next_step = error.next_step
+        elif self.rejected:
+            failure_kind = "refused"
+        else:
+            done_ms = now_ms
         status = RemoteStatus(
             tried_ms=now_ms,
-            done_ms=0 if failure_kind else now_ms,
+            done_ms=done_ms,
             trouble=failure_kind,
-            next_step=error.next_step if error and error.refusal else "",
+            next_step=next_step,
             replica=self._space.journal.replica,
             own=own_seq,
             logs=len(tips),
             takes=self.remote.can_push,
             own_tips={name: tips[name] for name in list_own_replicas(self._space) if name in tips},
         )
-        saved = self._read_saved_status() if self.only_sends else None
+        if not self.only_sends:
+            return status
+        saved = self._read_saved_status()
         if saved is None:
             return status
         # A send keeps what only earlier syncs have found out.
-        own = saved.own if saved.replica == status.replica and not self.round.checked else own_seq
-        logs, done_ms = max(saved.logs, status.logs), saved.done_ms or status.done_ms
-        return replace(status, own=own, logs=logs, done_ms=done_ms)
+        if saved.replica == status.replica and not self.round.checked:
+            own_seq = saved.own
+        logs = max(saved.logs, status.logs)
+        return replace(status, own=own_seq, logs=logs, done_ms=saved.done_ms or done_ms)
 
     def _read_saved_status(self) -> RemoteStatus | None:
         statuses = read_raw_remote_statuses(self._space.store_dir, self._space.name)

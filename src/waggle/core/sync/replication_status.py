@@ -50,12 +50,8 @@ def _get_status_path(store_dir: str, subdir: str, space: str) -> str:
 
 def load_acknowledgements(store_dir: str, space: str) -> dict[str, Acknowledgement]:
     """Return the acknowledgements by replica. There are none if no daemon ever ran here."""
-    return (
-        read_cache_file(
-            _get_status_path(store_dir, ACKNOWLEDGEMENTS_DIR, space), dict[str, Acknowledgement]
-        )
-        or {}
-    )
+    path = _get_status_path(store_dir, ACKNOWLEDGEMENTS_DIR, space)
+    return read_cache_file(path, dict[str, Acknowledgement]) or {}
 
 
 def save_acknowledgements(
@@ -75,7 +71,8 @@ def compute_replication_ranges(
 
     `remotes` and `replicas` give, for each one, the sequence number up to which it has the log.
     """
-    remote_seqs, replica_seqs = list(remotes), list(replicas)
+    remote_seqs = list(remotes)
+    replica_seqs = list(replicas)
     ends = sorted({min(seq, head) for seq in [*remote_seqs, *replica_seqs, head] if seq > 0})
     return [
         Part(
@@ -115,21 +112,17 @@ class RemoteStatus(Struct, frozen=True, kw_only=True):
 
 def load_remote_statuses(space: LocalSpace) -> dict[str, RemoteStatus]:
     """Return the saved status of each remote, upgrading records from earlier versions."""
-    saved = read_raw_remote_statuses(space.store_dir, space.name)
-    return {
-        name: status if status.replica else _upgrade_status(space, name, status)
-        for name, status in saved.items()
-    }
+    statuses = read_raw_remote_statuses(space.store_dir, space.name)
+    for name, status in statuses.items():
+        if not status.replica:
+            statuses[name] = _upgrade_status(space, name, status)
+    return statuses
 
 
 def read_raw_remote_statuses(store_dir: str, space: str) -> dict[str, RemoteStatus]:
     """Return the saved statuses by remote name, as stored. There are none before the first sync."""
-    return (
-        read_cache_file(
-            _get_status_path(store_dir, REMOTE_STATUS_DIR, space), dict[str, RemoteStatus]
-        )
-        or {}
-    )
+    path = _get_status_path(store_dir, REMOTE_STATUS_DIR, space)
+    return read_cache_file(path, dict[str, RemoteStatus]) or {}
 
 
 def _upgrade_status(space: LocalSpace, name: str, status: RemoteStatus) -> RemoteStatus:
@@ -171,9 +164,10 @@ def merge_statuses(
     }
     for name, status in new.items():
         previous = saved.get(name)
-        merged[name] = (
-            replace(status, done_ms=previous.done_ms) if previous and status.trouble else status
-        )
+        if previous and status.trouble:
+            merged[name] = replace(status, done_ms=previous.done_ms)
+        else:
+            merged[name] = status
     return merged
 
 

@@ -64,7 +64,9 @@ class RoundActions:
         self, remote_sync: RemoteSync, job_result: GitJobResult | None
     ) -> GitJob | None:
         """Advance a round with the result of its last job. Return its next job, if it has one."""
-        result = None if job_result is None else self._apply_job_result(remote_sync, job_result)
+        result = None
+        if job_result is not None:
+            result = self._apply_job_result(remote_sync, job_result)
         while True:
             action = remote_sync.round.next_action(result, remote_sync.read_pushable_tips(result))
             if isinstance(action, Receive):
@@ -97,8 +99,11 @@ class RoundActions:
         if isinstance(result, PushResult):
             self.space.runtime.on_crash_point("pushed")
             pushed = self._apply_push_result(remote_sync, result)
-            send, remote_sync.conditional_send = remote_sync.conditional_send, None
-            return self._commit_if_accepted(send, pushed) if send else pushed
+            send = remote_sync.conditional_send
+            remote_sync.conditional_send = None
+            if send:
+                return self._commit_if_accepted(send, pushed)
+            return pushed
         self.space.runtime.on_crash_point("fetched")
         if isinstance(result, dict):
             return self._check_and_commit(remote_sync, result)
@@ -116,8 +121,10 @@ class RoundActions:
         self, send: send_check.ConditionalSend, result: PushResult
     ) -> ConditionalPushResult:
         outcome = result.refs.get(send.tip.replica)
-        if outcome is None or outcome.failure is not None:
-            return ConditionalPushResult(failure=outcome.failure if outcome else result.failure)
+        if outcome is None:
+            return ConditionalPushResult(failure=result.failure)
+        if outcome.failure is not None:
+            return ConditionalPushResult(failure=outcome.failure)
         self.committed += self.space.commit_prepared_tip(send.tip)
         return ConditionalPushResult(accepted=send.accepted)
 

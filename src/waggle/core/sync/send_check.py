@@ -66,9 +66,9 @@ def list_own_replicas(space: LocalSpace) -> list[str]:
 
 def get_hidden_replicas(space: LocalSpace, *, send_only: bool) -> frozenset[str]:
     """Return the replicas whose logs are not transferred. A send does not fold new entries."""
-    return (
-        load_decisions(space.view.db).distrusted if send_only else space.get_distrusted_replicas()
-    )
+    if send_only:
+        return load_decisions(space.view.db).distrusted
+    return space.get_distrusted_replicas()
 
 
 def read_own_tips(space: LocalSpace) -> dict[str, str]:
@@ -86,7 +86,9 @@ def has_unsent_entries(space: LocalSpace, remote_tips: Mapping[str, str]) -> boo
 def get_seq_on_remote(space: LocalSpace, replica: str, remote_tips: Mapping[str, str]) -> int:
     """Return how many entries of a log `remote_tips` has, or 0 if its commit is not verified."""
     oid = remote_tips.get(replica)
-    return get_verified_seq(space.journal, space.objects, (space.name, replica), oid) if oid else 0
+    if not oid:
+        return 0
+    return get_verified_seq(space.journal, space.objects, (space.name, replica), oid)
 
 
 def check_own_logs(
@@ -107,9 +109,9 @@ def check_own_logs(
         for name in listed_tips
         if "/" in name or not get_seq_on_remote(space, name, listed_tips)
     )
-    was_rolled_back = get_seq_on_remote(space, own, listed_tips) < get_seq_on_remote(
-        space, own, previous_tips
-    )
+    listed_seq = get_seq_on_remote(space, own, listed_tips)
+    previous_seq = get_seq_on_remote(space, own, previous_tips)
+    was_rolled_back = listed_seq < previous_seq
     may_be_archived = has_archive and own not in listed_tips
     was_filtered = find_locally_filtered_log(space, own) is not None
     return OwnLogsResult(

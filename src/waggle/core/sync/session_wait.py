@@ -23,7 +23,9 @@ def get_view_token(space: LocalSpace) -> str:
 def get_own_log_session_token(space: LocalSpace) -> str:
     """Return a session token for this replica's own log, which is what a write reports."""
     seq, entry_id, _ = space.journal.get_head(space.name)
-    return encode_token({space.journal.replica: (seq, entry_id)} if seq else {})
+    if not seq:
+        return encode_token({})
+    return encode_token({space.journal.replica: (seq, entry_id)})
 
 
 def wait_for_token(
@@ -38,7 +40,8 @@ def wait_for_token(
     Raise `behind` on timeout, or immediately if a local log has a different history.
     """
     required = decode_token(session_token)
-    deadline, intervals = now_s() + seconds, iter_poll_intervals()
+    deadline = now_s() + seconds
+    intervals = iter_poll_intervals()
     while missing := find_missing_entries(space, required):
         remaining_s = deadline - now_s()
         if remaining_s <= 0:
@@ -59,9 +62,9 @@ def find_missing_entries(
             if not space.view.is_reappended(id_prefix):
                 missing[replica] = (seq, id_prefix)
             continue
-        entry_id = (
-            head.id if head.seq == seq else space.get_accepted_entries().get_id_at(replica, seq)
-        )
+        entry_id: str | None = head.id
+        if head.seq != seq:
+            entry_id = space.get_accepted_entries().get_id_at(replica, seq)
         if entry_id is None or entry_id[:ID_PREFIX_CHARS] != id_prefix:
             raise WaggleError(
                 "behind",

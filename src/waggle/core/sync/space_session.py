@@ -127,6 +127,8 @@ class Executors:
                 space.close()
 
 
+PENDING_REQUESTS_MAX = 4 * CONCURRENT_REQUESTS_MAX
+"""The number of logs for which a request is in flight or waits for a thread."""
 PENDING_RESPONSES_MAX = 32
 """The number of unsent responses, each of which can be as large as the wire format allows."""
 PENDING_SEGMENT_BYTES_MAX = 32 * 1024 * 1024
@@ -187,9 +189,8 @@ class SpaceSession:
 
     def trim_live_buffer(self) -> None:
         """Drop the buffered entries that git has delivered since the last call. Not urgent."""
-        journal_state = (
-            self.space.journal.get_change_token()
-        )  # includes how far git has delivered each log
+        # The token includes how far git has delivered each log.
+        journal_state = self.space.journal.get_change_token()
         if journal_state != self._trimmed_state:
             self._trimmed_state = journal_state
             self.gossip.trim_live_buffer()
@@ -201,14 +202,15 @@ class SpaceSession:
 
     def _save_acknowledgements(self) -> None:
         """Record how much of this replica's log each daemon has, for `waggle status`."""
-        space, own = self.space, self.space.journal.replica
+        space = self.space
+        own = space.journal.replica
         saved = replication_status.load_acknowledgements(space.store_dir, space.name)
         now_ms = space.runtime.now_ms()
-        updates = {
-            node: Acknowledgement(seq=heads[own], at_ms=now_ms)
-            for node, heads in self.gossip.acknowledged.items()
-            if own in heads and heads[own] != (saved[node].seq if node in saved else 0)
-        }
+        updates = {}
+        for node, heads in self.gossip.acknowledged.items():
+            saved_seq = saved[node].seq if node in saved else 0
+            if own in heads and heads[own] != saved_seq:
+                updates[node] = Acknowledgement(seq=heads[own], at_ms=now_ms)
         if updates:
             replication_status.save_acknowledgements(
                 space.store_dir, space.name, {**saved, **updates}
@@ -271,11 +273,10 @@ class SpaceSession:
     def _start_one_request_per_log(self, requests: Sequence[AddressedRequest]) -> None:
         """Send at most one request per log at a time, as its response may cover the rest."""
         for request in requests:
-            if (
-                request.request.replica not in self._requested_logs
-                and len(self._requested_logs) < 4 * CONCURRENT_REQUESTS_MAX
-            ):
-                self._requested_logs.add(request.request.replica)
+            replica = request.request.replica
+            has_room = len(self._requested_logs) < PENDING_REQUESTS_MAX
+            if has_room and replica not in self._requested_logs:
+                self._requested_logs.add(replica)
                 self._executors.start_task(self._send_request(request))
 
     async def _send_request(self, request: AddressedRequest) -> None:

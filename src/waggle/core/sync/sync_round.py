@@ -146,27 +146,36 @@ class SyncRound:
         if isinstance(result, OwnLogsResult):
             return self._handle_check_result(result, tips)
         if isinstance(result, FetchResult):
-            self.error, self.fetched = result.failure, result.failure is None
+            self.error = result.failure
+            self.fetched = result.failure is None
             return Receive()
-        if isinstance(result, ReceiveResult):
-            self.remote_tips, self._diverged = dict(result.remote_tips), result.diverged
-            self._invalid_refs, self._has_extra_refs = (
-                dict(result.invalid_refs),
-                result.has_extra_refs,
-            )
-        elif isinstance(result, PushResult):
-            handle = self._handle_send_result if self.is_sending else self._handle_push_result
-            return handle(result, tips)
+        if isinstance(result, PushResult):
+            if self.is_sending:
+                return self._handle_send_result(result, tips)
+            return self._handle_push_result(result, tips)
+        return self._plan_next_transfer(result, tips)
+
+    def _plan_next_transfer(self, result: ReceiveResult | None, tips: LocalTips) -> _Action:
+        """Return the first action of the round, or the push of whatever the remote lacks."""
+        if result is not None:
+            self.remote_tips = dict(result.remote_tips)
+            self._diverged = result.diverged
+            self._invalid_refs = dict(result.invalid_refs)
+            self._has_extra_refs = result.has_extra_refs
         elif not self._has_started:
             self._has_started = True
             return self._choose_first_action(tips)
         # Another remote may have made this store take a new identity, whose log this one lacks.
-        return self._plan_send(tips) if self.is_sending else self._plan_push(tips)
+        if self.is_sending:
+            return self._plan_send(tips)
+        return self._plan_push(tips)
 
     def _choose_first_action(self, tips: LocalTips) -> _Action:
         if not self.is_sending:
             return Fetch()
-        return CheckOwnLogs() if tips.own in self._hidden else ConditionalPush()
+        if tips.own in self._hidden:
+            return CheckOwnLogs()
+        return ConditionalPush()
 
     def _handle_conditional_push_result(
         self, result: ConditionalPushResult, tips: LocalTips
@@ -225,7 +234,9 @@ class SyncRound:
         return self._finish_sending()
 
     def _finish_sending(self) -> Fetch | Done:
-        return Done() if self.order == "send_only" else self._stop_sending()
+        if self.order == "send_only":
+            return Done()
+        return self._stop_sending()
 
     def _stop_sending(self) -> Fetch:
         self.is_sending = False
@@ -234,13 +245,17 @@ class SyncRound:
     def _plan_push(self, tips: LocalTips) -> Push | Done:
         if self.error is not None or not self._accepts_logs:
             return Done()
-        push, send_failure = self._compute_ref_updates(tips), None
+        push = self._compute_ref_updates(tips)
+        send_failure = None
         if self._send_failure and self._send_failure[0] in push.refs.keys() - push.expected.keys():
             # The host has just refused this push, and asking again would only add to its load.
             refused, send_failure = self._send_failure
-            others = {name: oid for name, oid in push.refs.items() if name != refused}
-            push = Push(refs=others if send_failure.refusal else {}, expected=push.expected)
-            self._has_extra_refs = self._has_extra_refs and bool(send_failure.refusal)
+            others = {}
+            if send_failure.refusal:
+                others = {name: oid for name, oid in push.refs.items() if name != refused}
+            else:
+                self._has_extra_refs = False
+            push = Push(refs=others, expected=push.expected)
         if not push.refs and not self._has_extra_refs:
             self.error = send_failure
             return Done()
@@ -256,7 +271,8 @@ class SyncRound:
         return push
 
     def _compute_ref_updates(self, tips: LocalTips) -> Push:
-        refs, expected = {}, {}
+        refs = {}
+        expected = {}
         occupied = {name.partition("/")[0] for name in self.remote_tips if "/" in name}
         for replica, oid in tips.logs.items():
             is_own = replica == tips.own

@@ -31,9 +31,11 @@ def try_push(git: Git, store_dir: str, remotes: Sequence[Remote], commit: str) -
     """
     # As in a log segment, the commit is only a parent, so its workflows cannot run.
     arguments = ("commit-tree", "--no-gpg-sign", EMPTY_TREE, "-p", commit, "-m", "waggle probe")
-    probe, refusal = git.run_text(*arguments, env=NEUTRAL_AUTHOR), ""
+    probe = git.run_text(*arguments, env=NEUTRAL_AUTHOR)
+    refusal = ""
     transport = Transport(git.git_dir, git.environ, TIMEOUT_S)
-    for index, remote in enumerate(item for item in remotes if item.can_push):
+    targets = [remote for remote in remotes if remote.can_push]
+    for index, remote in enumerate(targets):
         ref = f"{remote.prefix}/probe-{probe[:16]}"
         result = transport.push(remote, {ref: probe})
         failure = result.failure or result.refs[ref].failure
@@ -41,7 +43,7 @@ def try_push(git: Git, store_dir: str, remotes: Sequence[Remote], commit: str) -
             transport.delete_probe_ref(remote, ref)
         elif failure.refusal and "workflow" in failure.text.lower():
             refusal = f"{remote.name} refuses it: {failure.text}"
-        elif not (failure.refusal or index):
+        elif index == 0 and not failure.refusal:
             return None
     write_cache_file(get_trial_path(store_dir, commit), msgspec.json.encode(refusal))
     return refusal

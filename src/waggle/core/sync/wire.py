@@ -91,11 +91,9 @@ def parse_key(text: str) -> MessageKey | None:
     space, replica, topic = parts[2:]
     if not (is_hex(space, SPACE_KEY_CHARS) and is_replica_id(replica)):
         return None
-    return (
-        MessageKey(space, replica, topic)
-        if topic in (*PUBLISHED_TOPICS, TOPIC_REQUEST, TOPIC_PRESENCE)
-        else None
-    )
+    if topic not in (*PUBLISHED_TOPICS, TOPIC_REQUEST, TOPIC_PRESENCE):
+        return None
+    return MessageKey(space, replica, topic)
 
 
 VERSION = 1
@@ -206,9 +204,9 @@ def decode_message(data: bytes) -> Message | None:
         message = decoder.decode(memoryview(data)[2:])
         if isinstance(message, SignedLines):
             check_message_limits(message)
-        validate_space_name(
-            message.head.space if isinstance(message, SignedLines) else message.space
-        )
+            validate_space_name(message.head.space)
+        else:
+            validate_space_name(message.space)
     except WaggleError as error:
         raise WireError(error.message) from error
     except (ValueError, RecursionError) as error:  # msgspec.DecodeError is a ValueError

@@ -469,11 +469,13 @@ class ZenohSession:
             self._declared.append(entity)
 
     def _declare_publisher(self, key: MessageKey) -> None:
+        priority = zenoh.Priority.DATA
+        if key.topic == TOPIC_SEGMENT:  # segments are large and not urgent, so lines go first
+            priority = zenoh.Priority.DATA_LOW
         publisher = self._zenoh.declare_publisher(
             key.to_key_expr(),
             congestion_control=zenoh.CongestionControl.DROP,
-            # Lines take priority over segments, which are large and not urgent.
-            priority=zenoh.Priority.DATA_LOW if key.topic == TOPIC_SEGMENT else zenoh.Priority.DATA,
+            priority=priority,
             express=False,
             allowed_destination=zenoh.Locality.REMOTE,
         )
