@@ -22,23 +22,25 @@ from waggle.base.utils.text import (
     wrap_line,
 )
 from waggle.core.log.journal.config import format_unknown_settings
-from waggle.core.sync import session_wait
 from waggle.interfaces import system
 from waggle.interfaces.cli import click_app
-from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import COMPLETION_VARIABLE, AnyOperation, encode_result
 from waggle.interfaces.commands.parameters import ParsedCommand
 from waggle.interfaces.system import forward_output, print_line
 
 if TYPE_CHECKING:
     from waggle.core.events import Event
+    from waggle.interfaces.commands.context import Context
 
-ContextFactory = Callable[..., Context]
+ContextFactory = Callable[..., "Context"]
 """Creates a command's context from the common options (`space`, `key`, `acting` and so on)."""
 
 
 def _create_local_context(**options: Any) -> Context:  # noqa: ANN401 - passed on to Context
     """Create a context in the current directory."""
+    # The version and most usage errors need no space, whose modules are slow to import.
+    from waggle.interfaces.commands.context import Context
+
     context = Context(
         cwd=system.get_cwd(), environ=os.environ, runtime=system.create_runtime(), **options
     )
@@ -116,6 +118,8 @@ class SessionOptions(Struct, frozen=True, kw_only=True):
         deadline = system.monotonic_s() + min(self.wait, context.max_wait_s)
         for token in self.after:
             remaining_s = max(0.0, deadline - system.monotonic_s())
+            from waggle.core.sync import session_wait
+
             session_wait.wait_for_token(
                 context.space, token, remaining_s, system.monotonic_s, system.sleep_s
             )
@@ -125,13 +129,13 @@ class SessionOptions(Struct, frozen=True, kw_only=True):
 
         A write command that opened no space, such as `race --list-agents`, wrote nothing.
         """
+        from waggle.core.sync import session_wait
+
         if self.wants_token:
             return session_wait.get_view_token(context.space)
-        return (
-            session_wait.get_own_log_session_token(context.space)
-            if operation.writes and context.has_open_space
-            else None
-        )
+        if operation.writes and context.has_open_space:
+            return session_wait.get_own_log_session_token(context.space)
+        return None
 
 
 def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:

@@ -483,13 +483,14 @@ class Context:
         among queue tasks.
         """
         from waggle.core.votes import candidates
-        from waggle.core.votes.ballot import find_candidate_by_agent
 
         try:
             return candidates.resolve_id(self.space.refresh_view(), normalize_id_prefix(name))
         except WaggleError as error:
             if error.code == "ambiguous":
                 raise
+            from waggle.core.votes.ballot import find_candidate_by_agent  # slow to import
+
             task_id = task or self.resolve_task(None, with_candidates=True).id
             candidate_id = find_candidate_by_agent(self.space.read_snapshot(), task_id, name)
             if candidate_id is None and error.code == "invalid":

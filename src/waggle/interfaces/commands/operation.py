@@ -18,6 +18,7 @@ from importlib import import_module
 from operator import or_
 from types import FunctionType, NoneType
 from typing import (
+    TYPE_CHECKING,
     Annotated,
     Any,
     Concatenate,
@@ -34,8 +35,10 @@ from typing import (
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.interfaces.commands.context import Context, ProgressStyle, RaceAccess
 from waggle.interfaces.commands.registry import OPERATIONS
+
+if TYPE_CHECKING:
+    from waggle.interfaces.commands.context import Context, ProgressStyle, RaceAccess
 
 P = ParamSpec("P")
 R = TypeVar("R", bound=Struct)
