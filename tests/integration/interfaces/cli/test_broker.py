@@ -617,7 +617,7 @@ def test_other_users_are_rejected(race: BrokeredRace) -> None:
 
 IDLE_RACE = """\
 import os, socket, sys, time
-from waggle import system
+from waggle.interfaces import system
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
 from waggle.core.log.format.entry import Agent
