@@ -1,9 +1,9 @@
 """What every other package uses. It knows nothing of logs or agents.
 
-errors      the error types, and their exit statuses
-utils       general helpers
-git         access to the repository and its remotes
-secretscan  detects secrets in text
+errors        the error types, and their exit statuses
+utils         general helpers
+git           access to the repository and its remotes
+secretscan    detects secrets in text
 shared_types  plain types that both the interfaces and the coding product use
 """
 
