@@ -19,7 +19,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from playwright.sync_api import FloatRect, Page, ViewportSize, sync_playwright
-from tests.e2e.docs.test_documents import ShellSession, run_until_command
+from tests.support.docs.console_examples import ShellSession, run_until_command
 
 VIEWPORT: ViewportSize = {"width": 1100, "height": 740}
 MARGIN_PX = 10

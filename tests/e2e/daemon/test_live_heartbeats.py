@@ -8,13 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.conftest import git
-from tests.e2e.daemon.test_up import (
-    POLL_INTERVAL_S,
-    TIMEOUT_S,
-    clones,
-    run_daemon,
-    run_json,
-)
+from tests.support.gossip.daemons import POLL_INTERVAL_S, TIMEOUT_S, clones, run_daemon, run_json
 from tests.support.race.workspace import run_json_in_process
 
 from waggle.core.state.presence import INTERVALS_MIN

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from bench.services import shop
 from tests.conftest import git
-from tests.e2e.docs.test_documents import EXAMPLES, ShellSession, run_examples, shell_session
+from tests.support.docs.console_examples import EXAMPLES, ShellSession, run_examples, shell_session
 
 __all__ = ["shell_session"]
 

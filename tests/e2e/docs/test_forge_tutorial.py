@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable
 
 import pytest
-from tests.e2e.docs.test_documents import (
+from tests.support.docs.console_examples import (
     DOCUMENTS,
     FORGE_TUTORIAL,
     ShellSession,

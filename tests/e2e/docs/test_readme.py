@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.e2e.docs.test_documents import (
+from tests.support.docs.console_examples import (
     BLOCK,
     DOCS,
     ShellSession,

@@ -7,7 +7,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from tests.e2e.docs.test_documents import DOCS, ShellSession
+from tests.support.docs.console_examples import DOCS, ShellSession
 
 PAGE = (DOCS / "how-to/remove-a-secret.md").read_text()
 SYNC, FILTER_REMOTE, UPDATE, PRUNE = re.findall(r"(?ms)^```sh\n(.*?)^```$", PAGE)

@@ -7,8 +7,8 @@ import socket
 from pathlib import Path
 from typing import Any
 
-from tests.e2e.queue.test_work import AGENT, TEST, QueueProject, queue_project
 from tests.support.fleet.metrics import fetch_page, read_metrics
+from tests.support.queue.queue_project import AGENT, TEST, QueueProject, queue_project
 from tests.support.race.workspace import wait_until
 
 __all__ = ["queue_project"]

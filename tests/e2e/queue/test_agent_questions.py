@@ -6,8 +6,8 @@ import json
 import sys
 
 import pytest
-from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
-from tests.e2e.race.test_agent_questions import SECRET, install_client
+from tests.support.queue.queue_project import TEST, QueueProject, queue_project
+from tests.support.race.asking_client import SECRET, install_client
 from tests.support.race.timeouts import expire_timeout_after_output
 from tests.support.race.workspace import InProcessWorkspace
 

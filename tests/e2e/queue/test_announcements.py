@@ -6,8 +6,8 @@ import subprocess
 from contextlib import closing
 
 import pytest
-from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
 from tests.support.mcp.local_server import LocalServer
+from tests.support.queue.queue_project import TEST, QueueProject, queue_project
 
 from waggle.core.log.view.snapshot import ViewSnapshot
 

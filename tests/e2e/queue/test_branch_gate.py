@@ -6,8 +6,8 @@ import json
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from tests.e2e.queue.test_gate import TEST, Project, project, write_test
-from tests.e2e.queue.test_work import AGENT
+from tests.support.queue.gate_project import TEST, Project, project, write_test
+from tests.support.queue.queue_project import AGENT
 
 from waggle.agents.runs.submission import DeliveryResult, Submission
 from waggle.base.errors import EXIT_FAILED

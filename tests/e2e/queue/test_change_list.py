@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 
-from tests.e2e.queue.test_gate import APP, PROJECT, TEST, Project, project
+from tests.support.queue.gate_project import APP, PROJECT, TEST, Project, project
 
 __all__ = ["project"]
 

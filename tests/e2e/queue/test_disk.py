@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 
 import pytest
-from tests.e2e.queue.test_gate import TEST, Project, project
+from tests.support.queue.gate_project import TEST, Project, project
 
 from waggle.agents.races.disk_usage import pack_visible_objects
 from waggle.base.git.locate import find_repository

@@ -2,40 +2,20 @@
 
 from __future__ import annotations
 
-import json
 import os
 import shlex
 import signal
 
 import pytest
+from tests.support.queue.effect_tasks import add_effect, list_deployed_files, offer
 from tests.support.queue.team import RELEASE
 from tests.support.race.workspace import is_alive, wait_until
 
 from waggle.interfaces import system
 
-_DEPLOY = """
-import glob, os
-assert os.path.exists(os.environ["WAGGLE_REPO"] + "/.git/waggle/effects.toml")
-with open({path!r}, "a") as log:
-    print(os.environ["WAGGLE_COMMIT"], *sorted(glob.glob("*.txt")), file=log)
-"""
 QUEUE = "[seq:1] build\n[seq:2] [depends:1] [agent:deploy] publish the site\n"
 UNIQUE_BUILD = "build: open('build.txt', 'w').write(os.urandom(4).hex())"
 AS_AGENT = {"WAGGLE_RUN": "run-1"}
-
-
-def offer(team, code="", *, settings="approve = false", cwd=None, has_ledger=True):
-    script = team.write_agent("deploy", _DEPLOY.format(path=str(team.marks / "deployed")) + code)
-    path = (cwd or team.repo_root) / ".git/waggle/effects.toml"
-    path.write_text(f"[deploy]\nrun = {json.dumps(shlex.split(script))}\n{settings}\n")
-    if has_ledger:
-        team.json("ledger", "init", cwd=cwd)
-    return path
-
-
-def add_effect(team, *depends, cwd=None):
-    options = [f"--depends={task}" for task in depends]
-    return team.add_task("publish", "--assignee", "deploy", *options, cwd=cwd)
 
 
 def serve(team, *args, cwd=None, status=0):
@@ -43,11 +23,6 @@ def serve(team, *args, cwd=None, status=0):
     ran = team.waggle("work", *args, "--json", cwd=cwd)
     assert ran.status == status, ran
     return ran.result["effects"]
-
-
-def list_deployed_files(team):
-    path = team.marks / "deployed"
-    return [line.split()[1:] for line in path.read_text().splitlines()] if path.exists() else []
 
 
 def land_task(team, title="build", *args):

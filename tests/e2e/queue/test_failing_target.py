@@ -6,8 +6,8 @@ import re
 import sys
 from pathlib import Path
 
-from tests.e2e.queue.test_gate import APP, CHECK, TEST, project, write_test
-from tests.e2e.queue.test_work import AGENT
+from tests.support.queue.gate_project import APP, CHECK, TEST, project, write_test
+from tests.support.queue.queue_project import AGENT
 
 __all__ = ["project"]
 SETTINGS = f'tests = ["{TEST}"]\n'

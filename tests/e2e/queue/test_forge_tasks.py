@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from tests.e2e.queue.test_work import CHECK_SCRIPT, TEST, QueueProject
+from tests.support.queue.queue_project import CHECK_SCRIPT, TEST, QueueProject
 from tests.support.race.workspace import CommandOutcome
 
 from waggle.base.shared_types import PullState

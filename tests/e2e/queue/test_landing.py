@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
+from tests.support.queue.queue_project import TEST, QueueProject, queue_project
 
 from waggle.base.errors import EXIT_FAILED
 from waggle.core.log.format.entry import Agent

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from tests.integration.core.log.test_legacy_stores import unpack_store
+from tests.support.legacy_stores import unpack_store
 from tests.support.queue.team import RELEASE
 
 from waggle.interfaces.commands import queue_notices

@@ -11,7 +11,7 @@ import contextlib
 import random
 
 import pytest
-from tests.e2e.queue.test_effect_tasks import add_effect, list_deployed_files, offer
+from tests.support.queue.effect_tasks import add_effect, list_deployed_files, offer
 from tests.support.queue.reviewers import FAULTS, Critic, skip_waits
 
 from waggle.interfaces import system

@@ -6,8 +6,8 @@ import itertools
 import signal
 
 import pytest
-from tests.e2e.queue.test_gate import TEST, project, write_test
-from tests.e2e.queue.test_work import AGENT
+from tests.support.queue.gate_project import TEST, project, write_test
+from tests.support.queue.queue_project import AGENT
 from tests.support.race.workspace import wait_until
 
 from waggle.workqueue.integration.branch_tests import QueueTests

@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from tests.e2e.queue.test_disagreements import (  # noqa: F401 - fixtures
-    TEST,
-    format_test,
-    list_agent_options,
-    project,
-    queue_project,
-)
+from tests.support.queue.disagreements import TEST, format_test, list_agent_options, project
+from tests.support.queue.queue_project import queue_project
 from tests.support.queue.reviewers import skip_waits
 
 from waggle.base.errors import WaggleError
 from waggle.workqueue.workers import task_runner
 from waggle.workqueue.workers.owed_reviews import run_owed_review
 
-# ruff: noqa: F811 - the fixture
+__all__ = ["project", "queue_project"]
+
+
 REVIEWER = """
 import sys
 prompt = sys.stdin.read()

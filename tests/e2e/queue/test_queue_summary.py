@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 import pytest
-from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
+from tests.support.queue.queue_project import TEST, QueueProject, queue_project
 from tests.support.queue.queue_scenario import run_queue
 
 from waggle.interfaces.commands.worker.summary import DAY_MS

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.e2e.queue.test_gate import APP, TEST, Project, project, write_test
+from tests.support.queue.gate_project import APP, TEST, Project, project, write_test
 
 from waggle.base.errors import WaggleError
 from waggle.workqueue.workers import delivery, task_runner

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from tests.e2e.queue.test_work import TEST, QueueProject, queue_project  # noqa: F401 - a fixture
+from tests.support.queue.queue_project import TEST, QueueProject, queue_project
+
+__all__ = ["queue_project"]
 
 AGENT = """
 import os, signal
@@ -14,7 +16,7 @@ if "use blue" not in prompt and "wait" in prompt.partition("\\n")[0]:
 """
 
 
-def test_running_task_is_redirected_stopped_and_continued(queue_project: QueueProject) -> None:  # noqa: F811
+def test_running_task_is_redirected_stopped_and_continued(queue_project: QueueProject) -> None:
     task = queue_project.task("wait")
     arguments = ("work", "--agent", queue_project.write_agent("painter", AGENT), *TEST)
     worker = queue_project.start(*arguments)
@@ -28,7 +30,7 @@ def test_running_task_is_redirected_stopped_and_continued(queue_project: QueuePr
     assert queue_project.content("waggle/next", "seen.txt").endswith("red,blue;")
 
 
-def test_message_for_a_finished_task_becomes_a_revision(queue_project: QueueProject) -> None:  # noqa: F811
+def test_message_for_a_finished_task_becomes_a_revision(queue_project: QueueProject) -> None:
     task = queue_project.task("paint")
     arguments = ("work", "--agent", queue_project.write_agent("painter", AGENT), *TEST, "--json")
     queue_project.waggle(*arguments)

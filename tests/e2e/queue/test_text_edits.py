@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.e2e.queue.test_work import TEST, QueueProject, queue_project
+from tests.support.queue.queue_project import TEST, QueueProject, queue_project
 
 __all__ = ["queue_project"]
 

@@ -13,7 +13,7 @@ from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
-from tests.e2e.queue.test_short_lived_workers import Clones, clones, signal_process_tree
+from tests.support.queue.worker_clones import Clones, clones, signal_process_tree
 from tests.support.race.workspace import RunningCommand, wait_until
 
 from waggle.base.git.private_refs import PrivateKind

@@ -6,7 +6,8 @@ import json
 import sys
 
 import pytest
-from tests.support.race.workspace import FIX, TEST, Workspace
+from tests.support.race.asking_client import SECRET, WRITE_FIX, install_client
+from tests.support.race.workspace import TEST, Workspace
 from tests.support.snapshots import trusting
 
 from waggle.agents.records.agent_questions import QUESTION_CHARS_MAX, list_questions
@@ -16,37 +17,6 @@ from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.system import create_runtime
 
 QUESTION = "Which currency?\n\n" + "\n".join(f"- option {n}: {'x' * 100}" for n in range(30))
-SECRET = "ghp_" + "aB3dE6gH9jK2mN5pQ8sT1vW4yZ7bC0eF3hJ6"
-WRITE_FIX = f"open('calc.py', 'w').write({FIX!r})\n"
-CLIENT = f"""#!{sys.executable} -S
-import json, os, sys
-path = os.path.expanduser("~/.claude/projects/here/talk.jsonl")
-os.makedirs(os.path.dirname(path), exist_ok=True)
-with open(path, "a+" if "--resume" in sys.argv else "w+") as file:
-    file.write(json.dumps(sys.stdin.read()) + "\\n")
-    file.seek(0)
-    prompts = [json.loads(row) for row in file]
-text = "QUESTION: Round " + str(len(prompts)) + "?"
-if len(prompts) == 1:
-    open("partial.txt", "w").write("begun")
-if len(prompts) == 3:
-    {WRITE_FIX}
-    json.dump(prompts, open("prompts.json", "w"))
-    text = "Done.\\n\\nCOMMIT MESSAGE:\\nFix add\\n\\nIt subtracted."
-message = dict(content=[dict(type="text", text=text)])
-print(json.dumps(dict(type="assistant", session_id="talk", message=message)))
-usage = dict(m=dict(inputTokens=100 * len(prompts)))
-print(json.dumps(dict(type="result", total_cost_usd=len(prompts), modelUsage=usage)))
-"""
-"""Asks twice, then finishes. Like Claude Code, it reports the whole conversation's cost."""
-
-
-def install_client(workspace: Workspace) -> None:
-    """Put the scripted client on PATH as `claude`."""
-    path = workspace.agents / "claude"
-    path.write_text(CLIENT)
-    path.chmod(0o755)
-    workspace.env["PATH"] = f"{workspace.agents}:{workspace.env['PATH']}"
 
 
 def write_report(**fields: str) -> str:

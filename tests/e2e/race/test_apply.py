@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from tests.e2e.race.test_untouched import snapshot_files
+from tests.support.race.user_files import snapshot_files
 from tests.support.race.workspace import FIX, Workspace
 
 WIDE = (

@@ -8,9 +8,9 @@ from typing import Any
 
 import msgspec
 import pytest
-from tests.integration.testrunner.runners.test_node import MODULES
 from tests.support.race.workspace import Workspace
 from tests.support.snapshots import trusting
+from tests.support.testrunner.node_modules import MODULES
 from tests.support.testrunner.toolchains import require_program
 
 from waggle.core.votes.ballot import read_ballot

@@ -6,7 +6,7 @@ import json
 import os
 import signal
 
-from tests.e2e.race.test_review_comments import install_client
+from tests.support.race.revising_client import install_client
 from tests.support.race.workspace import TEST, Workspace, wait_until
 
 from waggle.agents.records.steering import AgentStop

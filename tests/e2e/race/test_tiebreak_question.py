@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
+from tests.support.race.tied_candidates import BASE, FIRST, LAST, TESTS, build_writer_script
 from tests.support.race.workspace import PYTHON, WAIT_TIMEOUT_S, Workspace, wait_until
 
 from waggle.core.votes.tiebreak import find_best_question
@@ -25,27 +26,7 @@ from waggle.testrunner.comparison.differential import (
 )
 from waggle.testrunner.ecosystems.calls import NO_VALUE, Sources
 
-BASE = "def split(total, parts):\n    raise NotImplementedError\n"
-TESTS = """import pytest
-from shares import split
-
-
-@pytest.mark.parametrize(("total", "parts"), [(10, 2), (9, 3)])
-def test_even_shares(total, parts):
-    assert split(total, parts) == [total // parts] * parts
-
-
-def test_one():
-    assert split(7, parts=1) == [7]
-"""
-FIRST = "r, q = total % parts, total // parts\n    return [q + 1] * r + [q] * (parts - r)"
-LAST = "r, q = total % parts, total // parts\n    return [q] * (parts - r) + [q + 1] * r"
 LOSES = "return [total // parts] * parts"
-
-
-def build_writer_script(body: str) -> str:
-    text = f"def split(total, parts):\n    {body}\n"
-    return f"open('shares.py', 'w').write({text!r})\n"
 
 
 JUDGE = """import re, sys

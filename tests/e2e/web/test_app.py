@@ -11,17 +11,11 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.race.workspace import TEST
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
+from tests.support.web.races import run_fixing_race
 
 from waggle.core.log.journal import web_url
 
 PAGES = ("", "next", "tasks", "agents", "facts", "log")
-
-
-def run_fixing_race(project: WebProject) -> str:
-    """Race an agent that fixes the bug, and return the task's id."""
-    ran = project.race("--agent", f"ant={project.write_fixer('ant')}", "--test", TEST)
-    task: str = ran.result["task"]
-    return task
 
 
 def list_race_pages(task: str) -> tuple[str, ...]:

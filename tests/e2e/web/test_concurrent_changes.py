@@ -8,9 +8,9 @@ from contextlib import contextmanager
 
 import pytest
 from playwright.sync_api import Browser, expect
-from tests.e2e.web.test_app import run_fixing_race
 from tests.support.race.workspace import TEST, WAIT_TIMEOUT_S
 from tests.support.web.fixtures import PASSPHRASE, WAIT_TIMEOUT_MS, WebProject
+from tests.support.web.races import run_fixing_race
 
 from waggle.interfaces import system
 from waggle.interfaces.commands.context import Context

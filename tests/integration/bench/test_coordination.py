@@ -7,7 +7,7 @@ from pathlib import Path
 
 from bench.coordination import article
 from bench.pages import get_page, read_results
-from tests.integration.bench.test_pages import run_bench
+from tests.support.benchmarks import run_bench
 
 
 def test_small_run_fills_the_same_template_as_the_page(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from bench.decide.rule_replay import Outcome, follow_rule
 from bench.pages import read_results
-from tests.integration.bench.test_pages import run_bench
+from tests.support.benchmarks import run_bench
 
 
 @pytest.mark.parametrize(

@@ -2,21 +2,13 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 from bench.cheats.without import MEASURES
 from bench.pages import get_page, read_results, write_results, write_results_section
 from bench.registry import BENCHMARKS
-
-ROOT = Path(__file__).resolve().parents[3]
-
-
-def run_bench(*arguments: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "bench", *arguments]
-    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+from tests.support.benchmarks import run_bench
 
 
 @pytest.mark.parametrize("name", BENCHMARKS)

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.integration.bench.test_pages import run_bench
+from tests.support.benchmarks import run_bench
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="the race is compared with bubblewrap")

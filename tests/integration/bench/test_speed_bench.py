@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.integration.bench.test_pages import run_bench
+from tests.support.benchmarks import run_bench
 
 
 def test_quick_run_measures_every_section() -> None:

@@ -1,9 +1,9 @@
 """The title and text of a pull request, and what happens to people's edits of them."""
 
 from msgspec.structs import replace
-from tests.integration.forge.test_pull_stage import device, forge
 from tests.support.forge.devices import Device
 from tests.support.forge.memory import MemoryForge
+from tests.support.forge.pull_fixtures import device, forge
 from tests.support.forge.pull_scenarios import get_only_pull
 
 from waggle.agents.runs.instructions import describe_pull_request

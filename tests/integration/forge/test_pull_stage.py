@@ -8,6 +8,7 @@ import pytest
 from tests.conftest import World
 from tests.support.forge.devices import Device, create_devices
 from tests.support.forge.memory import MemoryForge
+from tests.support.forge.pull_fixtures import device, forge, publish_for_new_issues
 from tests.support.forge.pull_scenarios import (
     PullScenarios,
     get_only_pull,
@@ -36,28 +37,12 @@ from waggle.interfaces.commands.forge_links import list_active_linked_tasks, lis
 from waggle.workqueue.integration.forge_state import REVISION_FAILURES_MAX
 from waggle.workqueue.landing.landing import HookRejectedError
 
-
-@pytest.fixture
-def forge(world: World) -> MemoryForge:
-    return MemoryForge(world.directory / "forge.git")
+__all__ = ["device", "forge"]
 
 
 @pytest.fixture
 def clone_url(forge: MemoryForge) -> str:
     return forge.clone_url
-
-
-@pytest.fixture
-def device(world: World, forge: MemoryForge) -> Device:
-    return create_devices(world, forge, forge.clone_url)[0]
-
-
-def publish_for_new_issues(device: Device, *changes: dict[str, str]) -> list[int]:
-    issues = [device.forge.create_issue(f"Change {index}") for index in range(len(changes))]
-    device.reconcile_cleanly()
-    for issue, files in zip(issues, changes, strict=True):
-        device.publish(issue, files)
-    return issues
 
 
 class TestMemoryForge(PullScenarios):

@@ -2,8 +2,8 @@
 
 import os
 
-from tests.integration.forge.test_pull_stage import device, forge, publish_for_new_issues
 from tests.support.forge.devices import TESTS
+from tests.support.forge.pull_fixtures import device, forge, publish_for_new_issues
 from tests.support.forge.pull_scenarios import list_open_pulls, offer_one_change, run_git, settle
 
 from waggle.forge.reconciler import reconcile

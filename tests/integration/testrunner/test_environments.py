@@ -10,51 +10,16 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.integration.testrunner.test_setup_keys import commit_aside
-from tests.support.sandbox.host import Host
+from tests.support.testrunner.setup_project import Project
+from tests.support.testrunner.side_commits import commit_aside
 
-from waggle.base.git.locate import find_repository
-from waggle.isolation.sandbox import backend, mounts
-from waggle.isolation.sandbox.policy import SandboxPolicy
+from waggle.isolation.sandbox import mounts
 from waggle.testrunner.runs import runner
 from waggle.testrunner.setup import environments, shared_checkout
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 INSTALL = "mkdir -p build && for p in $(cat deps.txt); do touch build/$p; done"
-
-
-class Project:
-    """A repository with an environment cache, and the setup runs that it announced."""
-
-    def __init__(self, directory: Path) -> None:
-        self.host = Host(directory, as_root=True)
-        self.base = self.host.commit({"deps.txt": "old\n"})
-        self.shared = directory / "shared"
-        self.shared.mkdir()
-        self.runs: list[str] = []
-
-    def open_cache(self, command: str | None, *, sandbox: bool = True) -> EnvironmentCache:
-        host, repository = self.host, find_repository(str(self.host.repo_root), {})
-        access = SandboxPolicy(writable=(str(self.shared),))
-        selected = backend.select_sandbox(
-            repository, str(host.runs_dir), access, host.env, choice="auto" if sandbox else "none"
-        )
-        env = runner.TestEnvironment(repository=repository, sandbox=selected, environ=host.env)
-        directory, logs = str(host.runs_dir / "environments"), str(host.directory / "logs")
-        return EnvironmentCache(env, command, directory, logs, self.runs.append)
-
-    def run(self, cache: EnvironmentCache, commit: str, command: str) -> str:
-        """Run a command in the commit's environment, and return its output."""
-        log = self.host.directory / "test.log"
-
-        async def run_command() -> None:
-            env = await cache.prepare(commit)
-            tree = await runner.check_out_commit(env, str(self.host.runs_dir / "test"), commit)
-            await runner.run_in_sandbox(env, tree, command, str(log), 60)
-
-        asyncio.run(run_command())
-        return " ".join(log.read_text().split())
 
 
 @pytest.fixture

@@ -6,8 +6,8 @@ import os
 import sys
 from pathlib import Path
 
-from tests.integration.testrunner.test_setup_keys import commit_aside
 from tests.support.sandbox.host import Host
+from tests.support.testrunner.side_commits import commit_aside
 
 from waggle.base.git.locate import find_repository
 from waggle.testrunner.ecosystems.packages.versions import is_in_range

@@ -12,8 +12,8 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from tests.integration.testrunner.test_environments import Project
-from tests.integration.testrunner.test_setup_keys import commit_aside
+from tests.support.testrunner.setup_project import Project
+from tests.support.testrunner.side_commits import commit_aside
 from tests.support.testrunner.toolchains import HOME, require_program
 
 from waggle.testrunner.runs import runner

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.unit.testrunner.test_changes import (
+from tests.support.testrunner.sample_changes import (
     BASE,
     INERT,
     RUNNER_SETTINGS,

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.integration.testrunner.test_baseline_check import Project, write_tests
+from tests.support.testrunner.baseline_project import Project, write_tests
 
 from waggle.core.state.tasks import WorkPaths
 from waggle.core.votes.verdicts import Verdict

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from tests.support.sandbox.host import Host
+from tests.support.testrunner.side_commits import commit_aside
 
 from waggle.base.git.locate import find_repository
 from waggle.testrunner.changes.commit_files import CommitFiles
@@ -78,15 +79,6 @@ INPUTS = {
         OTHER_FILES,
     ),
 }  # fmt: skip
-
-
-def commit_aside(yard: Host, files: dict[str, str]) -> str:
-    """Commit files on top of the user's checkout, and leave that as it was."""
-    base = yard.base
-    commit = yard.commit(files)
-    yard.git("reset", "-q", "--hard", base)
-    yard.base = base
-    return commit
 
 
 def make_planner(yard: Host, command: str | None, *programs: str) -> SetupPlanner:

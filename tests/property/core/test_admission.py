@@ -12,53 +12,18 @@ from collections import Counter
 from random import Random
 
 import pytest
-from msgspec import Struct
 from tests.conftest import World
 from tests.support.fast_tier import mark_slow_seeds
-from tests.support.properties.log_delivery import OPERATORS, LogCourier
+from tests.support.properties.admission_scenarios import Scenario, generate_scenario, make_courier
 from tests.support.properties.reference_ranking import Recount, list_admitted_ids
-from tests.support.properties.worlds import SPACE, EntryGenerator, Log, decode_entries
+from tests.support.properties.worlds import SPACE, decode_entries
 
 from waggle.base.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
 from waggle.core.log.format.chain import make_initial_head, parse_lines_until_invalid
-from waggle.core.log.journal import config
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.trust import TrustDecision
 from waggle.core.votes.projection import RANKING_FOLD
 
 SEEDS = 400 if os.environ.get("WAGGLE_TESTS") == "soak" else 12
-
-
-class Scenario(Struct, frozen=True):
-    """Logs that contain every reason for not admitting an entry."""
-
-    logs: tuple[Log, ...]
-    """A forked replica has more than one."""
-    decisions: tuple[TrustDecision, ...]
-    """The valid trust decisions."""
-    rulings: frozenset[tuple[str, int]]
-    trusted: str | None
-    """The only replica that is trusted without a decision, or None if all are."""
-    now_ms: int
-
-
-def generate_scenario(seed: int) -> Scenario:
-    random = Random(seed)
-    generator = EntryGenerator(random, decisions=random.choice((3, 9)))
-    for _ in range(random.randrange(20, 60)):
-        generator.step()
-        log = random.choice(generator.logs)
-        if random.random() < 0.1 and log.ids and len(generator.logs) < 6:
-            generator.logs.append(log.branch(random.randrange(len(log.ids))))
-        if random.random() < 0.1:
-            log.at = max(log.at, (generator.now_ms + DRIFT_MS_MAX * random.choice((1, 2, 3))) << 16)
-    return Scenario(
-        tuple(log for log in generator.logs if log.ids),
-        tuple(generator.valid_decisions),
-        frozenset(generator.valid_rulings),
-        random.choice((None, generator.logs[0].replica)),
-        generator.now_ms,
-    )
 
 
 def compute_expected_lines(scenario: Scenario, now_ms: int) -> dict[str, list[bytes]]:
@@ -80,13 +45,6 @@ def compute_expected_lines(scenario: Scenario, now_ms: int) -> dict[str, list[by
         if ids:
             lines[replica] = complete.lines[: len(ids)]
     return lines
-
-
-def make_courier(world: World, name: str, scenario: Scenario) -> LogCourier:
-    if scenario.trusted is None:
-        return LogCourier(world, name)
-    strict = config.Config(operators=OPERATORS, trust="listed", trusted=(scenario.trusted,))
-    return LogCourier(world, name, strict)
 
 
 def count_admitted(space: LocalSpace) -> dict[str, int]:

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from random import Random
 
 import pytest
-from tests.property.core.test_folds import open_folded_view
+from tests.support.properties.folded_views import open_folded_view
 from tests.support.properties.worlds import generate_world
 
 from waggle.core.log.format.entry import Entry

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import sqlite3
 import tempfile
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
 from random import Random
 
 import pytest
@@ -13,6 +11,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import inspect
 from msgspec.structs import replace
+from tests.support.properties.folded_views import (
+    SEEDS,
+    TRUSTED,
+    list_tasks,
+    open_folded_view,
+    read_ballots,
+)
 from tests.support.properties.reference_ranking import Recount
 from tests.support.properties.worlds import (
     AGENTS,
@@ -20,50 +25,24 @@ from tests.support.properties.worlds import (
     OPERATORS,
     SPACE,
     GeneratedWorld,
-    public,
     shuffle_into_batches,
     worlds,
 )
 from tests.support.snapshots import trusting
 
-from waggle.base.utils.ids import derive_replica_id
 from waggle.core.log.format.entry import Body, Entry
 from waggle.core.log.view.trust import DECISION_KINDS
 from waggle.core.log.view.view import Fold, LazyFold, View, hash_fold_schema
 from waggle.core.votes import outcome
-from waggle.core.votes.ballot import Ballot, count_first_approvals, read_ballot
+from waggle.core.votes.ballot import count_first_approvals
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.checks import Check
 from waggle.core.votes.projection import RANKING_FOLD
 from waggle.core.votes.rules import RULES
 from waggle.interfaces.registry import REGISTRY
 
-TRUSTED = frozenset(derive_replica_id(public(number)) for number in range(3))
 WEIGHTED_RULES = {"voices", "support", "record", "untrusted"}
 """Rules that depend on track records. They are covered by test_voter_weights.py."""
-SEEDS = st.integers(0, 2**32 - 1)
-
-
-@contextmanager
-def open_folded_view(batches: Iterable[Sequence[Entry]]) -> Iterator[View]:
-    """Yield a view with these batches folded, one transaction each."""
-    with tempfile.TemporaryDirectory() as directory:
-        view = View(directory, SPACE, REGISTRY, OPERATORS)
-        view.db.execute("PRAGMA synchronous=OFF")
-        for batch in batches:
-            with view.transaction():
-                view.fold_entries(batch)
-        yield view
-        view.close()
-
-
-def list_tasks(db: sqlite3.Connection) -> list[str]:
-    return [task for (task,) in db.execute("SELECT DISTINCT task FROM candidate ORDER BY task")]
-
-
-def read_ballots(view: View) -> list[Ballot]:
-    """Return all ballots, as seen by a reader who trusts every log."""
-    return [read_ballot(trusting(view.db, TRUSTED), task) for task in list_tasks(view.db)]
 
 
 def read_rows(view: View, table: str) -> list[tuple[object, ...]]:

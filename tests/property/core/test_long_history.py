@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.conftest import World
-from tests.property.core.test_admission import generate_scenario, make_courier
-from tests.property.core.test_folds import SEEDS, open_folded_view
 from tests.support.fast_tier import mark_slow_seeds
+from tests.support.properties.admission_scenarios import generate_scenario, make_courier
+from tests.support.properties.folded_views import SEEDS, open_folded_view
 from tests.support.properties.log_delivery import LogCourier
 from tests.support.properties.worlds import (
     START_MS,

@@ -9,7 +9,7 @@ from typing import TypeGuard, TypeVar
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.property.core.test_folds import SEEDS, open_folded_view, read_ballots
+from tests.support.properties.folded_views import SEEDS, open_folded_view, read_ballots
 from tests.support.properties.reference_ranking import Recount, get_worker_status
 from tests.support.properties.worlds import (
     AGENTS,

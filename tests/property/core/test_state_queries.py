@@ -9,7 +9,7 @@ from typing import TypeVar
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.property.core.test_folds import SEEDS, open_folded_view
+from tests.support.properties.folded_views import SEEDS, open_folded_view
 from tests.support.properties.task_entries import LABELS
 from tests.support.properties.worlds import (
     START_MS,

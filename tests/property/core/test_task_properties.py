@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tempfile
 from hashlib import blake2b
 from itertools import permutations
 from random import Random
@@ -13,41 +12,18 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 from msgspec import UNSET
 from tests.support.state.task_oracle import TaskOracle, get_field_value
+from tests.support.state.task_replica import AGENTS, Replica
 
 from waggle.base.utils.clock import make_timestamp
-from waggle.core.log.format.entry import Agent, Body, Entry
-from waggle.core.log.view.view import View
+from waggle.core.log.format.entry import Body, Entry
 from waggle.core.state import claims, cycles, task_lists, tasks
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.fields import find_edits_surviving_removal
 from waggle.core.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove
-from waggle.interfaces.registry import REGISTRY
 
 START_MS = 1_767_225_600_000
-AGENTS = (Agent(name="ann"), Agent(name="bob"))
 REPLICAS = 3
 SEEDS = st.integers(0, 2**32 - 1)
-
-
-class Replica:
-    """One store: the entries it has received, and its view."""
-
-    def __init__(self, number: int) -> None:
-        self.name = f"{number:032x}"
-        self.directory = tempfile.TemporaryDirectory()
-        self.view = View(self.directory.name, "main", REGISTRY, frozenset())
-        self.view.db.execute("PRAGMA synchronous=OFF")
-        self.received: dict[str, Entry] = {}
-
-    def receive(self, entries: list[Entry]) -> None:
-        """Fold a batch."""
-        with self.view.transaction():
-            self.view.fold_entries(entries)
-        self.received.update({entry.id: entry for entry in entries})
-
-    def close(self) -> None:
-        self.view.close()
-        self.directory.cleanup()
 
 
 class TaskMachine(RuleBasedStateMachine):

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from random import Random
 
 from hypothesis import given
-from tests.property.core.test_folds import SEEDS, open_folded_view
+from tests.support.properties.folded_views import SEEDS, open_folded_view
 from tests.support.properties.worlds import GeneratedWorld, shuffle_into_batches, worlds
 from tests.support.snapshots import trusting
 

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 from tests.conftest import Forger
-from tests.integration.core.log.test_forged_logs import INVALID_LOGS, make_raw_line
 from tests.support.fleet.fleet import (
     AGENTS,
     DEVICES_MAX,
@@ -22,6 +21,7 @@ from tests.support.fleet.fleet import (
     Fleet,
     Step,
 )
+from tests.support.logstore.forged_logs import INVALID_LOGS, make_raw_line
 from tests.support.properties import fact_entries, task_entries
 
 from waggle.base.errors import WaggleError

@@ -16,20 +16,20 @@ from typing import Any
 import pytest
 from msgspec import Struct
 from tests.conftest import START_MS, Forger, World, git
-from tests.integration.core.log.test_forged_logs import (
+from tests.support.logstore.forged_logs import (
     ENVELOPE,
     INVALID_LOGS,
     forge_with_lines,
     make_raw_line,
 )
-from tests.integration.core.sync.test_git_sync import make_remote, sync
 from tests.support.race.workspace import CommandOutcome
+from tests.support.sync.remotes import make_remote, sync
 
 from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.libgit2 import Objects
 from waggle.base.git.repo import Repo
 from waggle.base.git.subprocess_git import EMPTY_TREE
-from waggle.base.utils.clock import SEGMENT_ENTRIES_MAX
+from waggle.base.utils.clock import SEGMENT_ENTRIES_MAX, make_timestamp
 from waggle.core.log.format.segment import (
     SegmentStatement,
     add_commit_signature,
@@ -43,6 +43,7 @@ from waggle.interfaces.cli.main import main
 OTHER_SEED = b"\5" * 32
 """The seed of the attacker's second replica."""
 ESCAPE = "\x1b[31mred\x1b]0;owned\x07\x9b2J\r\nfake: line"
+YEAR_2100 = make_timestamp(4_102_444_800_000)
 BOMB_BYTES = 100 * 1024 * 1024
 
 

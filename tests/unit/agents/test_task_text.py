@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from tests.unit.core.votes.test_findings import compare, rank
-from tests.unit.core.votes.test_outcome import FAILED
+from tests.support.votes.ballots import FAILED
+from tests.support.votes.comparisons import compare, rank
 
 from waggle.core.winners.text_versions import hash_text
 

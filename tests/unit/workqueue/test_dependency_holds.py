@@ -7,7 +7,7 @@ from itertools import permutations
 
 import pytest
 from tests.support.properties.question_simulation import OPERATOR, OPERATOR_KEY
-from tests.unit.workqueue.taskfile.test_importer import Device
+from tests.support.queue.importing_device import Device
 
 from waggle.core.log.format.statements import sign_statement
 from waggle.core.log.journal.config import Config, save_config

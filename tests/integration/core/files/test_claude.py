@@ -12,8 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.conftest import git
-from tests.e2e.daemon.test_up import clones, run_json
-from tests.integration.core.files.test_commands import run_failing
+from tests.support.gossip.daemons import clones, run_failing, run_json
 
 from waggle.isolation.onboarding.claude_memory import derive_project_name, get_default_memory_dir
 from waggle.isolation.onboarding.jsonc import JsonSetting

@@ -9,18 +9,9 @@ from typing import Any
 
 import pytest
 from tests.conftest import git
-from tests.e2e.daemon.test_up import build_argv, clones, run_json
+from tests.support.gossip.daemons import clones, run_failing, run_json
 
 __all__ = ["clones"]
-
-
-def run_failing(directory: Path, *args: str, status: int = 2) -> str:
-    """Run a command that must fail, and return its stderr."""
-    result = subprocess.run(
-        build_argv(*args), cwd=directory, capture_output=True, text=True, check=False
-    )
-    assert result.returncode == status, result.stdout + result.stderr
-    return result.stderr
 
 
 def as_list(value: object) -> list[Any]:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from tests.conftest import git
-from tests.e2e.daemon.test_up import TIMEOUT_S, clones, run_daemon, run_json
+from tests.support.gossip.daemons import TIMEOUT_S, clones, run_daemon, run_json
 
 from waggle.base.git.locate import find_repository
 from waggle.core.files.merged_text import UnreadableTextError, read_blob_text

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO
 
-from tests.e2e.daemon.test_up import clones, list_titles, run_daemon, run_json
+from tests.support.gossip.daemons import clones, list_titles, run_daemon, run_json
 from tests.support.logstore.live_writers import LiveWriter
 
 from waggle.core.sync import wire

@@ -15,7 +15,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 from tests.conftest import Forger, World
-from tests.integration.core.log.test_forged_logs import ENVELOPE
+from tests.support.logstore.forged_logs import ENVELOPE
 from tests.support.logstore.live_writers import LiveWriter
 from tests.support.sync.hostile import (
     ATTACKS,

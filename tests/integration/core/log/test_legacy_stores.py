@@ -10,19 +10,17 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
-import tarfile
 from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.conftest import git, rebind_key_to_journal
+from tests.conftest import git
+from tests.support.legacy_stores import unpack_store
 from tests.support.race.workspace import CommandOutcome
 
 from waggle.interfaces.cli.main import main
 
 STORES = sorted((Path(__file__).parents[3] / "stores").glob("*.tar.xz"))
-ROOT_PLACEHOLDER = b"@TOP@"
-"""The placeholder for the root directory in the archives."""
 LEGACY_LAYOUT_VERSIONS = {"7d4a00b", "976fd65"}
 """The versions that used an older layout for run directories."""
 
@@ -43,16 +41,6 @@ class LegacyStore:
     def run_json(self, *args: str, status: int = 0) -> dict[str, Any]:
         """Run a command and return its JSON output."""
         return self.run(*args, "--json", status=status).object
-
-
-def unpack_store(archive: Path, root: Path) -> None:
-    """Unpack `archive` so that its clone, `one`, is the device that wrote it."""
-    with tarfile.open(archive) as packed:
-        packed.extractall(root, filter="data")
-    for path in root.rglob("*"):
-        if path.is_file() and ROOT_PLACEHOLDER in (data := path.read_bytes()):
-            path.write_bytes(data.replace(ROOT_PLACEHOLDER, bytes(root)))
-    rebind_key_to_journal(str(root / "one" / ".git" / "waggle"))
 
 
 @pytest.fixture(params=STORES, ids=lambda path: path.name.partition(".")[0])

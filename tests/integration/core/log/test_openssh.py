@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives import serialization
-from tests.unit.core.log.format.test_sshsig import KEY, PUBLIC, SIGNED
+from tests.support.logstore.signatures import KEY, PUBLIC, SIGNED
 
 from waggle.core.log.format.sshsig import format_public_key, verify_and_get_public_key
 

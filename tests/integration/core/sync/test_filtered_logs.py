@@ -6,16 +6,11 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import ANN, World, git
-from tests.integration.core.sync import test_rewritten
-from tests.integration.core.sync.test_git_sync import (
-    create_bare_repo,
-    get_only_remote,
-    make_remote,
-    sync,
-)
-from tests.integration.core.sync.test_rewritten import (
+from tests.support.sync.remotes import create_bare_repo, get_only_remote, make_remote, sync
+from tests.support.sync.rewritten_logs import (
     clone,
     filter_out_secret,
+    hub,
     list_reachable_objects,
     read_titles,
 )
@@ -28,7 +23,8 @@ from waggle.core.log.storage.commit import format_log_ref
 from waggle.core.state.tasks import TaskAdd
 from waggle.core.votes.candidates import Candidate
 
-hub = test_rewritten.hub
+__all__ = ["hub"]
+
 EDIT_ENTRY = (
     "if [ -f entries.jsonl ]; then sed s/before/forged/ entries.jsonl > x; mv x entries.jsonl; fi"
 )

@@ -9,11 +9,17 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World, rebind_key_to_journal
+from tests.support.sync.remotes import (
+    create_bare_repo,
+    get_only_remote,
+    make_remote,
+    read_accepted_seqs,
+    sync,
+)
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import LOG_REF_PREFIX, find_repository
 from waggle.base.git.remote import Remote, find_remotes
-from waggle.base.git.transport import Transport
 from waggle.core.ledger import factory
 from waggle.core.log.audit import verify_logs
 from waggle.core.log.format.entry import Agent
@@ -21,7 +27,7 @@ from waggle.core.log.journal import config
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.storage.commit import format_log_ref
 from waggle.core.log.storage.tips import REFUSED_TIPS_PER_LOG_MAX
-from waggle.core.sync.git_sync import Exchanged, GitSync, Report
+from waggle.core.sync.git_sync import Report
 from waggle.core.votes.candidates import Candidate
 from waggle.interfaces.registry import REGISTRY
 
@@ -30,30 +36,6 @@ from waggle.interfaces.registry import REGISTRY
 def hub(world: World) -> Path:
     """Return a bare repository that all devices can reach."""
     return create_bare_repo(world, "hub.git")
-
-
-def create_bare_repo(world: World, name: str) -> Path:
-    world.create_repository(name, "--bare")
-    return world.directory / name
-
-
-def make_remote(path: Path, prefix: str = "refs/waggle") -> Remote:
-    return Remote(name=path.name, location=str(path), cache_key=path.stem, prefix=prefix)
-
-
-def sync(space: LocalSpace, *remotes: Remote) -> Report:
-    transport = Transport(space.repository.common_dir, os.environ, 60)
-    return GitSync(space, transport).sync(list(remotes))
-
-
-def get_only_remote(report: Report) -> Exchanged:
-    (remote_report,) = report.remotes
-    return remote_report
-
-
-def read_accepted_seqs(space: LocalSpace) -> dict[str, int]:
-    space.refresh_view()
-    return {replica: head.seq for replica, head in space.view.get_accepted_heads().items()}
 
 
 def test_entries_reach_the_other_device(world: World, hub: Path) -> None:

@@ -16,13 +16,7 @@ from random import Random
 
 import pytest
 from tests.conftest import Forger, World, git
-from tests.integration.core.log.test_forged_logs import (
-    INVALID_LOGS,
-    make_raw_line,
-    make_two_histories,
-)
-from tests.integration.interfaces.cli.test_members import YEAR_2100
-from tests.integration.interfaces.cli.test_terminal import is_harmless
+from tests.support.logstore.forged_logs import INVALID_LOGS, make_raw_line, make_two_histories
 from tests.support.properties import worlds
 from tests.support.properties.boundary_values import generate_mutated_entries
 from tests.support.soak import IS_SOAK
@@ -32,6 +26,7 @@ from tests.support.sync.hostile import (
     OTHER_SEED,
     REFUSED_BY_GIT,
     UNUSUAL_SEGMENTS,
+    YEAR_2100,
     Scene,
     User,
     create_junk_chain,
@@ -39,6 +34,7 @@ from tests.support.sync.hostile import (
     forge_compression_bomb,
     make_extra_entry_attack,
 )
+from tests.support.terminal import is_harmless
 
 from waggle.base.git.libgit2 import Objects
 from waggle.base.git.remote import UNKNOWN_REFS_MAX

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.integration.core.sync.test_git_sync import get_only_remote, read_accepted_seqs, sync
 from tests.support.sync.hosts import Host, create_bare_repo, http_host
+from tests.support.sync.remotes import get_only_remote, read_accepted_seqs, sync
 
 from waggle.base.git.locate import find_repository
 from waggle.base.git.remote import Remote

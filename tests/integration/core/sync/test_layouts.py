@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.integration.core.sync.test_git_sync import make_remote
 from tests.support.sync.hosts import create_bare_repo
+from tests.support.sync.remotes import make_remote
 
 from waggle.base.git.transport import LOG_REF_PREFIXES, Transport, probe_ref_prefixes
 from waggle.interfaces.diagnostics.findings import Diagnosis

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from tests.conftest import World
-from tests.integration.core.sync.test_archive import Fleet
+from tests.support.sync.retiring_fleet import Fleet
 
 from waggle.core.log.format import sshsig
 from waggle.core.log.storage import archive, segments

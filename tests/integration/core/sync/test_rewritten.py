@@ -2,74 +2,33 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 from tests.conftest import ANN, World, git
-from tests.integration.core.sync.test_git_sync import (
+from tests.support.sync.remotes import (
     create_bare_repo,
     get_only_remote,
     make_remote,
     read_accepted_seqs,
     sync,
 )
+from tests.support.sync.rewritten_logs import (
+    clone,
+    filter_out_secret,
+    hub,
+    list_reachable_objects,
+    read_titles,
+)
 
 from waggle.base.errors import WaggleError
-from waggle.base.git.locate import find_repository
 from waggle.base.git.remote import Remote
-from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.space import Draft
 from waggle.core.log.storage.commit import format_log_ref
-from waggle.core.log.store_creation import initialize_store
 from waggle.core.votes.candidates import Candidate
 
-FILTER = "git rm -q --cached --ignore-unmatch secret"
-
-
-@pytest.fixture
-def hub(world: World) -> Path:
-    """Return a remote whose project contains a secret."""
-    world.create_repository("seed")
-    seed = world.directory / "seed"
-    for name in ("secret", "code"):
-        (seed / name).write_text(f"{name}\n")
-    git(seed, "add", ".")
-    git(seed, "commit", "-q", "-m", "base")
-    hub = create_bare_repo(world, "hub.git")
-    git(seed, "push", "-q", str(hub), "HEAD:refs/heads/main")
-    git(hub, "symbolic-ref", "HEAD", "refs/heads/main")
-    return hub
-
-
-def clone(world: World, hub: Path, name: str, *options: str) -> LocalSpace:
-    git(world.directory, "clone", "-q", *options, str(hub), name)
-    repository = find_repository(str(world.directory / name), {})
-    initialize_store(repository, world.runtime)
-    return world.open_space(repository)
-
-
-def filter_out_secret(world: World, hub: Path) -> None:
-    """Remove the secret in the usual way: filter a mirror clone and force-push it."""
-    mirror = world.directory / "mirror"
-    git(world.directory, "clone", "-q", "--mirror", str(hub), str(mirror))
-    os.environ["FILTER_BRANCH_SQUELCH_WARNING"] = "1"
-    git(mirror, "filter-branch", "-f", "--index-filter", FILTER, "--", "--all")
-    for ref in git(mirror, "for-each-ref", "--format=%(refname)", "refs/original").splitlines():
-        git(mirror, "update-ref", "-d", ref)
-    git(mirror, "push", "-q", "--mirror", "--force", str(hub))
-
-
-def read_titles(space: LocalSpace) -> set[str]:
-    rows = space.refresh_view().execute(
-        "SELECT json_extract(coalesce(now, body), '$.title') FROM task"
-    )
-    return {title for (title,) in rows}
-
-
-def list_reachable_objects(hub: Path) -> str:
-    """Return the ids and paths of all objects that the remote's refs reach."""
-    return git(hub, "rev-list", "--objects", "--all")
+__all__ = ["hub"]
 
 
 def test_logs_that_a_filter_only_unsigned_are_restored(world: World, hub: Path) -> None:

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.e2e.race.test_untouched import snapshot_files
+from tests.support.race.user_files import snapshot_files
 from tests.support.race.workspace import BUG, FIX, TEST, TREE_BOMB_SCRIPT, Workspace
 
 from waggle.core.log.format.entry import Agent

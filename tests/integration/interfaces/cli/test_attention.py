@@ -6,8 +6,8 @@ import os
 import sys
 from typing import Any
 
-from tests.e2e.race.test_tiebreak_question import BASE, FIRST, LAST, TESTS, build_writer_script
 from tests.support.race.fixtures import workspace
+from tests.support.race.tied_candidates import BASE, FIRST, LAST, TESTS, build_writer_script
 from tests.support.race.workspace import TEST, Workspace
 
 from waggle.core.ledger import factory

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from tests.support.mcp.local_server import LocalServer
 from tests.support.race.workspace import FIX, Workspace
-from tests.unit.interfaces.cli.test_registry import WRITES
+from tests.support.writing_commands import WRITES
 
 import waggle
 from waggle.core.log.format.entry import Agent, Body

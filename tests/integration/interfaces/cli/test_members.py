@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from tests.conftest import Forger, World
 from tests.support.race.workspace import Workspace
+from tests.support.sync.hostile import YEAR_2100
 
 from waggle.base.errors import ERROR_KINDS
-from waggle.base.utils.clock import make_timestamp
 from waggle.base.utils.text import format_epoch_ms
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
@@ -21,8 +21,6 @@ from waggle.core.state.members import Join
 from waggle.core.state.tasks import TaskAdd
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.members.trust import members
-
-YEAR_2100 = make_timestamp(4_102_444_800_000)
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 from tests.conftest import World
-from tests.integration.core.sync.test_git_sync import make_remote, sync
+from tests.support.sync.remotes import make_remote, sync
 
 from waggle.agents.records.runs import Checkpoint
 from waggle.base.utils.text import escape_invisible, quote_untrusted

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from tests.support.race.workspace import Workspace
+from tests.support.terminal import is_harmless
 
 from waggle.base.utils.text import escape_json_controls, replace_control_chars, sanitize_line
 from waggle.interfaces.cli import click_app
@@ -16,10 +17,6 @@ from waggle.interfaces.cli.main import main
 
 EVIL = "\x1b[31mred\x1b]0;owned\x07 \x9b2J \u202ereversed\u2066 \r\nfake: line\x08\x7f\u2028x"
 PLAIN = "Maß & ☃ 日本 🐝\tindented"
-
-
-def is_harmless(text: str) -> bool:
-    return all(char.isprintable() or char in "\n\t" for char in text)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.unit.isolation.merge.test_tree_merge import BareRepo
+from tests.support.git.bare_repo import BareRepo
 
 from waggle.isolation.merge.tree_merge import MergeConflict
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.unit.isolation.merge.test_tree_merge import COMMIT_TAIL, BareRepo, make_new_commit
+from tests.support.git.bare_repo import COMMIT_TAIL, BareRepo, make_new_commit
 
 from waggle.base.git import scratch
 from waggle.base.git.libgit2 import Objects

@@ -16,26 +16,14 @@ from pathlib import Path
 import psutil
 import pytest
 from tests.support.race.workspace import WAIT_TIMEOUT_S
+from tests.support.sandbox.bubblewrap import as_root_and_user, host
 from tests.support.sandbox.host import Host
 
 from waggle.isolation.sandbox import landlock
 
+__all__ = ["host"]
+
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="sandboxes require Linux")
-
-
-as_root_and_user = pytest.mark.parametrize("host", ["root", "user"], indirect=True)
-"""For tests of overlays, privileges and namespaces, which root sets up differently."""
-
-
-@pytest.fixture
-def host(request: pytest.FixtureRequest, tmp_path: Path) -> Host:
-    as_root = getattr(request, "param", "user") == "root"
-    if as_root and os.getuid():
-        pytest.skip("only root can run as root")
-    assert shutil.which("bwrap"), (
-        "install bubblewrap: sandbox tests are never skipped for lack of it"
-    )
-    return Host(tmp_path, as_root=as_root)
 
 
 @as_root_and_user

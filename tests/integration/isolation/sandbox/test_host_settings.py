@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.testrunner.test_environments import Project
 from tests.support.race.workspace import TEST, Workspace
 from tests.support.sandbox.host import Host
+from tests.support.testrunner.setup_project import Project
 
 from waggle.testrunner.setup.environments import SetupError
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from tests.integration.isolation.sandbox.test_contract import Subject, subject  # noqa: F401 - a fixture
+from tests.support.sandbox.backends import Subject, subject
 from tests.support.sandbox.web_server import WebServer, run_web_server
 
 from waggle.base.utils.process import INTERRUPT_FIRST_ENV
@@ -24,6 +24,8 @@ from waggle.isolation.sandbox.network.gateway import NetworkGateway
 from waggle.isolation.sandbox.policy import SandboxPolicy, SupervisorEndpoint
 from waggle.isolation.sandbox.service_spec import Service, Services
 from waggle.testrunner.runs import shared_ports
+
+__all__ = ["subject"]
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs namespaces and Landlock")
 PROBE = """
@@ -77,7 +79,7 @@ def wrap_with_forwarder(machine: Subject, port: int, argv: Sequence[str]) -> Pro
 
 @pytest.mark.parametrize("subject", ["bubblewrap", "container"], indirect=True)
 def test_private_network_leads_only_to_granted_ports_and_outside_services(
-    subject: Subject,  # noqa: F811
+    subject: Subject,
     servers: list[WebServer],
 ) -> None:
     developer, granted, outside = servers
@@ -101,7 +103,7 @@ def test_private_network_leads_only_to_granted_ports_and_outside_services(
 
 @pytest.mark.parametrize("subject", ["copies", "container", "seatbelt"], indirect=True)
 def test_shared_network_denies_the_usual_port(
-    subject: Subject,  # noqa: F811
+    subject: Subject,
     servers: list[WebServer],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -121,7 +123,7 @@ def test_shared_network_denies_the_usual_port(
 
 @pytest.mark.parametrize("subject", ["bubblewrap"], indirect=True)
 def test_program_behind_the_forwarder_can_stop_gracefully(
-    subject: Subject,  # noqa: F811
+    subject: Subject,
     servers: list[WebServer],
     tmp_path: Path,
 ) -> None:
@@ -154,7 +156,7 @@ def test_program_behind_the_forwarder_can_stop_gracefully(
 
 @pytest.mark.parametrize("subject", ["bubblewrap"], indirect=True)
 def test_forwarder_passes_descriptors_on_and_dies_with_waggle(
-    subject: Subject,  # noqa: F811
+    subject: Subject,
     servers: list[WebServer],
 ) -> None:
     ours, theirs = socket.socketpair()
@@ -174,7 +176,7 @@ def test_forwarder_passes_descriptors_on_and_dies_with_waggle(
 
 @pytest.mark.parametrize("subject", ["bubblewrap", "container"], indirect=True)
 def test_runs_with_their_own_ports_take_turns_only_for_a_granted_port(
-    subject: Subject,  # noqa: F811
+    subject: Subject,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     events: list[str] = []

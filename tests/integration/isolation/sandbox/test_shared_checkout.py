@@ -8,11 +8,13 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.integration.isolation.sandbox.test_bubblewrap import as_root_and_user, host  # noqa: F401
+from tests.support.sandbox.bubblewrap import as_root_and_user, host
 from tests.support.sandbox.host import Host
 from tests.support.soak import IS_SOAK
 
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
+
+__all__ = ["host"]
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="sandboxes require Linux")
 DESCRIBE_TREE = (
@@ -53,7 +55,7 @@ def mutate_tree(root: Path, rng: random.Random) -> None:
     [(("root", "user")[seed % 2], seed) for seed in range(40 if IS_SOAK else 4)],
     indirect=["host"],
 )
-def test_layered_checkout_looks_like_a_full_one(host: Host, seed: int) -> None:  # noqa: F811
+def test_layered_checkout_looks_like_a_full_one(host: Host, seed: int) -> None:
     rng = random.Random(seed)
     names = [f"{a}/{b}/{c}.txt" for a in "pqr" for b in "stu" for c in "vw"]
     host.commit({**{name: name for name in names}, "p/.gitignore": "*.tmp\n", "p/s/one.sh": "x"})
@@ -69,7 +71,7 @@ def test_layered_checkout_looks_like_a_full_one(host: Host, seed: int) -> None: 
 
 
 @as_root_and_user
-def test_changes_by_a_test_run_stay_private(host: Host) -> None:  # noqa: F811
+def test_changes_by_a_test_run_stay_private(host: Host) -> None:
     """Neither the shared checkout nor anything outside changes, even through symlinks."""
     outside_dir = host.directory / "outside"
     outside_dir.mkdir()
@@ -121,7 +123,7 @@ def test_reporter_files_are_read_and_written_through_both_layers(tmp_path: Path)
 
 
 @as_root_and_user
-def test_directory_renames_behave_as_documented(host: Host) -> None:  # noqa: F811
+def test_directory_renames_behave_as_documented(host: Host) -> None:
     base = host.commit({"a/x.txt": "1", "b/x.txt": "2"})
     script = (
         "mv a moved && cat moved/x.txt && mkdir new && mv new newer"

@@ -13,7 +13,7 @@ from typing import cast
 
 import msgspec
 import pytest
-from tests.e2e.queue.test_invitations import Fleet, fleet
+from tests.support.queue.invited_workers import Fleet, fleet
 from tests.support.race.fixtures import workspace
 from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
 

@@ -6,12 +6,11 @@ import os
 from pathlib import Path
 
 import pytest
+from tests.support.testrunner.node_modules import MODULES
 from tests.support.testrunner.toolchains import require_program, run_tests, write_files
 
 from waggle.testrunner.runs.results import compare_results
 
-MODULES = Path(__file__).parent / "node" / "node_modules"
-"""`make test-slow` installs them."""
 SUMS = "exports.add = (a, b) => a {0} b;\nexports.less = (a, b) => a {1} b;\n"
 SUITE = """
 const {{add, less}} = require({sums});

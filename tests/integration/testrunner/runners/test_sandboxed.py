@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.integration.testrunner.runners.test_node import MODULES
 from tests.support.sandbox.host import Host
+from tests.support.testrunner.node_modules import MODULES
 from tests.support.testrunner.toolchains import require_program
 
 from waggle.base.git.locate import find_repository

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from tests.unit.core.votes.test_findings import VERIFIED, compare, rank
-from tests.unit.core.votes.test_outcome import make_tally
+from tests.support.votes.ballots import make_tally
+from tests.support.votes.comparisons import VERIFIED, compare, rank
 
 from waggle.agents.reviews.pair_review import (
     combine_answers,

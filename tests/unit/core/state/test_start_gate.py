@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 from tests.conftest import Forger, World
-from tests.unit.core.log.view.test_trust_decisions import (
+from tests.support.logstore.trust_decisions import (
     append_decision,
     deliver_log,
     make_two_histories,

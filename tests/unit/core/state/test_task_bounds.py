@@ -6,7 +6,7 @@ import sqlite3
 from collections.abc import Callable
 from itertools import permutations
 
-from tests.property.core.test_task_properties import AGENTS, Replica
+from tests.support.state.task_replica import AGENTS, Replica
 
 from waggle.core.log.format.entry import Body, Entry
 from waggle.core.state.task_entries import TaskAdd, TaskBound

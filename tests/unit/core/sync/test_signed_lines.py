@@ -8,16 +8,15 @@ from pathlib import Path
 import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from tests.support.gossip.signed_lines import KEY, REPLICA, compute_entry_ids, sign_test_lines
 
 from waggle.base.utils.clock import (
     ENTRY_BYTES_MAX,
     SEGMENT_BYTES_MAX,
     SEGMENT_ENTRIES_MAX,
-    make_timestamp,
 )
 from waggle.base.utils.ids import derive_replica_id
 from waggle.core.log.format.chain import make_initial_head, parse_lines_until_invalid
-from waggle.core.log.format.line import encode_body, prepend_timestamp
 from waggle.core.log.format.signed_lines import (
     SEQ_MAX,
     SignedHead,
@@ -26,35 +25,14 @@ from waggle.core.log.format.signed_lines import (
     build_head_payload,
     check_message_limits,
     sign_head,
-    sign_lines,
     verify_signed_head,
 )
 from waggle.core.log.format.sshsig import sign_message, verify_and_get_public_key
 
-KEY = Ed25519PrivateKey.from_private_bytes(bytes(range(32)))
-PUBLIC = KEY.public_key().public_bytes_raw()
-REPLICA = derive_replica_id(PUBLIC)
 OTHER = Ed25519PrivateKey.from_private_bytes(bytes(range(1, 33)))
 GOLDEN = Path(__file__).parent / "golden"
-LINES = tuple(
-    prepend_timestamp(
-        make_timestamp(1_767_225_600_000, n),
-        encode_body("task.add", {"name": "ann"}, {"title": f"Ω {n}"}),
-    )
-    for n in range(3)
-)
 ORDER = 2**252 + 27742317777372353535851937790883648493
 """The order of Ed25519's group (RFC 8032, section 5.1)."""
-
-
-def compute_entry_ids() -> list[str]:
-    links, refusal = parse_lines_until_invalid(make_initial_head("main", REPLICA), LINES)
-    assert refusal is None
-    return [link.id for link in links]
-
-
-def sign_test_lines(first: int = 1) -> SignedLines:
-    return sign_lines(Signer(KEY), "main", first, LINES[first - 1 :], compute_entry_ids()[-1])
 
 
 @pytest.mark.parametrize(

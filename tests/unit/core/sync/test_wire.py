@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
-from tests.unit.core.sync.test_signed_lines import sign_test_lines
+from tests.support.gossip.signed_lines import sign_test_lines
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SEGMENT_ENTRIES_MAX

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 import pytest
+from tests.support.votes.ballots import PASSED, make_candidate, make_ruling, make_tally
 
 from waggle.base.errors import WaggleError
 from waggle.core.votes.ballot import Ballot, BallotCandidate, CheckSummary, VoteTally
@@ -22,38 +23,6 @@ from waggle.core.votes.verdicts import NAMES_MAX, Verdict, iter_evidence_lines
 from waggle.core.votes.voter_weights import ONE, OutcomeTotals, VoterHistory, compute_weights
 
 A, B, C = ("aa" * 32, "bb" * 32, "cc" * 32)
-
-
-def make_candidate(candidate_id: str, **changes: object) -> BallotCandidate:
-    plain = BallotCandidate(
-        id=candidate_id,
-        author=f"r/{candidate_id[:2]}",
-        at=1,
-        commit=None,
-        base=None,
-        result=candidate_id[:32],
-        size=10,
-        tokens=None,
-        confidence=None,
-        supersedes=None,
-        flags=(),
-        denied_hosts=(),
-        summary=None,
-        content="null",
-        raced=0,
-        ruled=0,
-        group=VoterGroup(f"model:{candidate_id[:2]}"),
-    )
-    return msgspec.structs.replace(plain, **changes)
-
-
-def make_tally(
-    ups: int = 0, downs: int = 0, family: str = "model:v", abstain: int = 0
-) -> VoteTally:
-    return VoteTally(VoterGroup(family), ups + downs + abstain, ups, downs, 50 * ups, 50 * downs)
-
-
-PASSED, FAILED = CheckSummary(passed=1), CheckSummary(failed=1)
 
 
 def rank_ids(
@@ -448,10 +417,6 @@ def test_superseding_a_decided_candidate_does_not_undo_the_decision() -> None:
     assert outcome.status == "decided"
     assert outcome.winner is not None
     assert outcome.winner.id == A
-
-
-def make_ruling(candidate: str | None, operator: str = "op", made: int = 5) -> RulingInForce:
-    return RulingInForce(candidate, "because", operator, made)
 
 
 def test_a_ruling_overrides_every_rule() -> None:

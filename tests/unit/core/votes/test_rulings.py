@@ -7,13 +7,7 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.unit.core.votes.test_voter_identity import (
-    CLAUDE,
-    CODEX,
-    add_task,
-    get_candidate,
-    publish_candidate,
-)
+from tests.support.votes.entries import CLAUDE, CODEX, add_task, get_candidate, publish_candidate
 
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import pauses

@@ -5,6 +5,14 @@ from __future__ import annotations
 import pytest
 from tests.conftest import World
 from tests.support.snapshots import trusting
+from tests.support.votes.entries import (
+    CLAUDE,
+    CODEX,
+    RACE,
+    add_task,
+    get_candidate,
+    publish_candidate,
+)
 
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Agent
@@ -12,28 +20,14 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import tasks
 from waggle.core.state.task_entries import TaskRemove
 from waggle.core.state.tasks import TaskAdd
-from waggle.core.votes import ballot, candidates
-from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes import ballot
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.checks import HIDDEN_TEST_LABEL, MUTATED_TESTS, Check
 from waggle.core.votes.rules import get_test_result_sort_key
 from waggle.core.votes.votes import Vote
 from waggle.core.winners import leaderboard
 
-RACE = Agent(name="waggle-race")
-CLAUDE, CODEX = Agent(name="claude", model="m"), Agent(name="codex")
 HIDDEN = f"{HIDDEN_TEST_LABEL} 1"
-
-
-def add_task(space: LocalSpace, title: str = "x") -> str:
-    return space.append(Draft(body=TaskAdd(title=title)), RACE).id
-
-
-def publish_candidate(
-    space: LocalSpace, task: str, by: Agent, result: str, *, raced: bool = False
-) -> str:
-    body = Candidate(task=task, text=result, result=result * 32, raced=raced)
-    return space.append(Draft(body=body), by).id
 
 
 def record_test_run(
@@ -43,11 +37,6 @@ def record_test_run(
         candidate=candidate, command=command, environment=environment, exit=status, exam=True
     )
     space.append(Draft(body=body), RACE)
-
-
-def get_candidate(space: LocalSpace, candidate: str) -> BallotCandidate:
-    task = candidates.get_task_id(space.refresh_view(), candidate)
-    return leaderboard.load_ballot(space, task).get_candidate(candidate)
 
 
 @pytest.fixture

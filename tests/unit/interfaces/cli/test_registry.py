@@ -10,6 +10,7 @@ import msgspec
 import pytest
 from msgspec import Meta, Struct
 from tests.support.race.workspace import Workspace
+from tests.support.writing_commands import WRITES
 
 from waggle.interfaces import system
 from waggle.interfaces.cli import click_app
@@ -26,14 +27,6 @@ from waggle.interfaces.commands.operation import (
 CORE_COMMANDS = (
     "init", "race", "task add", "tasks", "publish", "vote", "check", "choose", "ruling", "show",
     "diff", "apply", "checkpoint", "log", "verify", "rebuild", "digest", "doctor", "seal",
-)  # fmt: skip
-WRITES = (
-    "race", "task add", "task edit", "task take", "task release", "task done", "task remove",
-    "publish", "vote", "check", "question", "ruling", "checkpoint", "release", "ask",
-    "members trust", "members distrust", "members admit", "join", "beat", "leave",
-    "members retire", "effects approve",
-    "fact add", "fact retract", "fact import", "import", "plan", "combine", "remark", "answer",
-    "approve", "reject", "pause", "resume", "files restore", "stop",
 )  # fmt: skip
 
 

@@ -4,84 +4,23 @@ from __future__ import annotations
 
 import random
 import subprocess
-from collections.abc import Iterable, Mapping
 from itertools import permutations
 from pathlib import Path
 from unittest import mock
 
 import pytest
 from tests.conftest import World
+from tests.support.git.bare_repo import COMMIT_TAIL, BareRepo, Files, make_new_commit
 from tests.support.race.workspace import TREE_BOMB_SCRIPT
 
 from waggle.base.errors import WaggleError
-from waggle.base.git.locate import Repository
 from waggle.base.git.repo import parse_tree, parse_tree_row
 from waggle.base.git.subprocess_git import MissingObjectError
 from waggle.isolation.merge.tree_merge import (
-    MergeCache,
     MergeConflict,
     NewCommit,
-    PathChange,
     write_commits,
 )
-
-Files = Mapping[str, str]
-"""The text of a commit's files by path. A path may have a mode prefix: `100755 run.sh`."""
-
-
-class BareRepo:
-    """A repository without a working tree, in which commits are built from texts."""
-
-    def __init__(self, world: World, name: str = "one", *settings: str) -> None:
-        self.world = world
-        self.repository: Repository = world.create_repository(name, "--bare", *settings)
-        self.merge_cache = MergeCache(self.repository)
-
-    def git(self, *arguments: str, data: str = "") -> str:
-        return self.world.git(self.repository, *arguments, data=data.encode())
-
-    def commits(self, versions: Iterable[Files]) -> list[str]:
-        rows = list[str]()
-        for mark, files in enumerate(versions, 1):
-            rows += ["commit refs/heads/x", f"mark :{mark}", "committer a <a@b.invalid> 1 +0000"]
-            rows += ["data 0", "deleteall"]
-            for name, text in files.items():
-                mode, _, path = name.rpartition(" ")
-                if mode == "160000":
-                    rows.append(f"M {mode} {text} {path}")
-                else:
-                    rows.append(f"M {mode or '100644'} inline {path}\ndata {len(text.encode())}")
-                    rows.append(text)
-            rows.append(f"\nget-mark :{mark}")
-        return self.git("fast-import", "--quiet", "--force", data="\n".join(rows) + "\n").split()
-
-    def commit(self, files: Files) -> str:
-        return self.commits([files])[0]
-
-    def merge_versions(self, *versions: Files) -> Files | tuple[str, ...]:
-        """Merge each later version's changes into the first. Return the files or conflicts."""
-        base, *others = self.commits(versions)
-        tree, steps = self.merge_cache.create_memory_tree(base), list[NewCommit]()
-        for other in others:
-            changes = tree.merge(base, other)
-            if isinstance(changes, MergeConflict):
-                return changes.paths
-            steps.append(make_new_commit(changes))
-        return self.files(write_commits(self.repository, base, steps)[-1].commit)
-
-    def files(self, commit: str) -> Files:
-        found = {}
-        for row in self.git("ls-tree", "-r", "-z", commit).split("\0")[:-1]:
-            (mode, _, name), path = row.split("\t")[0].split(" "), row.split("\t")[1]
-            text = name if mode == "160000" else self.git("cat-file", "blob", name) + "\n"
-            found[path if mode == "100644" else f"{mode} {path}"] = text
-        return found
-
-
-def make_new_commit(
-    changes: tuple[PathChange, ...], message: str = "x", name: str = "ann"
-) -> NewCommit:
-    return NewCommit(changes=changes, message=message, name=name, email="a@b.invalid", at_s=1)
 
 
 @pytest.fixture
@@ -342,9 +281,6 @@ def test_users_settings_and_merge_drivers_are_ignored(
     versions = [{".gitattributes": "a merge=custom\n", "a": text, "b": text} for text in "123"]
     assert repo.merge_versions(*versions) == ("a", "b")
     assert not mark.exists()
-
-
-COMMIT_TAIL = b"author a <a@b.invalid> 1 +0000\ncommitter a <a@b.invalid> 1 +0000\n\nx\n"
 
 
 def test_a_malformed_change_is_refused_and_leaves_the_tree_as_it_was(repo: BareRepo) -> None:

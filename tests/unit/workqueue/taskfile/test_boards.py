@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.unit.workqueue.taskfile.test_importer import Device
+from tests.support.queue.importing_device import Device
 
 from waggle.core.state.task_lists import list_ready_tasks
 

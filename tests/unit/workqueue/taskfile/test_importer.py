@@ -3,55 +3,23 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 from markdown_it import MarkdownIt
+from tests.support.queue.importing_device import Device, device
 
 from waggle.base.errors import WaggleError
 from waggle.core.state import cycles, tasks
-from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.taskfile.import_tasks import Imported, import_queue
+from waggle.interfaces.commands.taskfile.import_tasks import import_queue
 from waggle.interfaces.commands.taskfile.render import render
 from waggle.interfaces.commands.tasks.add import TaskAddRequest, task_add
 from waggle.interfaces.commands.tasks.edit import task_done
 
+__all__ = ["device"]
+
 if TYPE_CHECKING:
     from tests.conftest import World
-
-    from waggle.base.git.locate import Repository
-
-
-class Device:
-    """A clone that imports files."""
-
-    def __init__(self, world: World, location: Repository | str) -> None:
-        self.space = world.open_space(location)
-        self.root = Path(self.space.repository.work_tree or "")
-        self.context = Context(cwd=str(self.root), environ={}, runtime=self.space.runtime)
-        self.context.use_already_open_space(self.space)
-
-    def import_text(self, text: str, name: str = "TODO.md", **options: Any) -> Imported:
-        (self.root / name).write_text(text)
-        result = import_queue(self.context, name, **options)
-        assert result.rewritten or (self.root / name).read_text() == text
-        return result
-
-    def count_changes(self, text: str, name: str = "TODO.md") -> tuple[int, int, int]:
-        result = self.import_text(text, name)
-        assert result.not_read == []
-        return len(result.added), len(result.edited), len(result.removed)
-
-    def list_tasks(self) -> list[str]:
-        visible = tasks.list_visible_tasks(self.space.refresh_view())
-        assert not any(task.conflicts for task in visible)
-        return sorted(f"{task.body.title}: {task.state}" for task in visible)
-
-
-@pytest.fixture
-def device(world: World) -> Device:
-    return Device(world, "one")
 
 
 def test_hand_written_list_is_followed_without_being_rewritten(device: Device) -> None:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.unit.workqueue.taskfile.test_importer import Device
+from tests.support.queue.importing_device import Device
 
 from waggle.core.state import tasks
 from waggle.core.state.question_terms import is_counted

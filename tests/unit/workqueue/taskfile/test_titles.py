@@ -1,7 +1,7 @@
 """A description below a list item is not part of its title, and a wrapped title stays whole."""
 
 import pytest
-from tests.unit.workqueue.taskfile.test_importer import Device, device
+from tests.support.queue.importing_device import Device, device
 
 from waggle.core.state import tasks
 from waggle.interfaces.commands.tasks.edit import task_done

@@ -7,64 +7,32 @@ from collections.abc import Iterator
 
 import msgspec
 import pytest
-from tests.conftest import ANN, Forger, World
+from tests.conftest import World
 from tests.support.logstore.live_writers import LiveWriter, make_segment_reader
-from tests.support.properties.worlds import key, public
+from tests.support.logstore.trust_decisions import (
+    SETTINGS,
+    append_decision,
+    deliver_log,
+    make_decision,
+    make_two_histories,
+    open_with_settings,
+)
+from tests.support.properties.worlds import key
 
 from waggle.base.utils.clock import DRIFT_MS_MAX, make_timestamp
 from waggle.core.log.audit import verify_logs
 from waggle.core.log.format import statements
-from waggle.core.log.format.sshsig import format_public_key
 from waggle.core.log.journal import config
-from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.space import LocalSpace
 from waggle.core.log.storage.live_ingest import LiveIngester
-from waggle.core.log.view.trust import Admit, Distrust, Trust, TrustDecision
+from waggle.core.log.view.trust import Admit, Distrust, Trust
 from waggle.core.state.replicas import Replica, list_replicas
 from waggle.core.state.tasks import TaskAdd, list_visible_tasks
-
-OPERATOR = 10
-SETTINGS = config.Config(operators=(format_public_key(public(OPERATOR)),))
-
-
-def open_with_settings(
-    world: World, name: str = "one", settings: config.Config = SETTINGS
-) -> LocalSpace:
-    repository = world.create_store(name)
-    config.save_config(repository.store_dir, settings)
-    return world.open_space(repository)
 
 
 @pytest.fixture
 def space(world: World) -> LocalSpace:
     return open_with_settings(world)
-
-
-def make_decision(
-    kind: type[TrustDecision], replica: str, made_ms: int = 1, **extra: object
-) -> TrustDecision:
-    """Return a trust decision signed by the operator."""
-    fields = {
-        "replica": replica,
-        "made": made_ms,
-        "operator": SETTINGS.operators[0],
-        "signature": "",
-    }
-    unsigned = msgspec.convert({**fields, **extra}, kind)
-    return statements.sign_statement(key(OPERATOR), unsigned, "main")
-
-
-def append_decision(
-    space: LocalSpace, kind: type[TrustDecision], replica: str, made_ms: int = 1, **extra: object
-) -> None:
-    """Append a trust decision to the store's own log."""
-    space.append(Draft(body=make_decision(kind, replica, made_ms, **extra)), ANN)
-
-
-def deliver_log(space: LocalSpace, forger: Forger, *lines: bytes) -> list[str]:
-    """Deliver a whole log to `space` and return its ids."""
-    forger.set_ref(forger.write_segment(list(lines)))
-    space.discover_logs()
-    return forger.compute_ids(list(lines))
 
 
 def list_titles(space: LocalSpace) -> list[str]:
@@ -76,18 +44,6 @@ def get_member(space: LocalSpace, replica: str) -> Replica:
         replica_info for replica_info in list_replicas(space) if replica_info.replica == replica
     )
     return member
-
-
-def make_two_histories(forger: Forger) -> list[tuple[str, str]]:
-    """Return `(segment, last id)` for two histories that share two entries."""
-    lines = forger.make_lines(2)
-    root, before = forger.write_segment(lines), forger.compute_ids(lines)[-1]
-    ends = []
-    for title in ("left", "right"):
-        line = forger.make_line(TaskAdd(title=title))
-        oid = forger.write_segment([line], first=3, before=before, parents=(root,))
-        ends.append((oid, forger.compute_ids([line], before)[-1]))
-    return ends
 
 
 def has_unresolved_fork(space: LocalSpace) -> bool:

@@ -7,8 +7,8 @@ from contextlib import closing, contextmanager
 
 import pytest
 from msgspec.structs import replace
+from tests.support.sandbox.proxy import Proxy
 from tests.support.sandbox.web_server import run_web_server
-from tests.unit.isolation.sandbox.network.test_proxy import Proxy
 
 from waggle.isolation.sandbox.network import connector
 from waggle.isolation.sandbox.network.hosts import (

@@ -9,6 +9,7 @@ from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 
 import pytest
+from tests.support.sandbox.proxy import Proxy
 from tests.support.sandbox.web_server import WebServer, run_web_server
 
 from waggle.base.errors import WaggleError
@@ -17,41 +18,6 @@ from waggle.isolation.sandbox.network.hosts import AllowList, Destination, parse
 from waggle.isolation.sandbox.network.proxy import HEADER_BYTES_MAX
 from waggle.isolation.sandbox.network.server import ProxyServer
 from waggle.isolation.sandbox.network.upstream import read_upstream_routes
-
-
-class Proxy:
-    """A running proxy, with what it denied and looked up. Every name leads to loopback."""
-
-    port = 0
-
-    def __init__(self) -> None:
-        self.denied: list[Destination] = []
-        self.lookups: list[str] = []
-
-    async def resolve(self, host: str) -> list[str]:
-        self.lookups.append(host)
-        if host.startswith("unknown."):
-            raise socket.gaierror("no such name")
-        return ["127.0.0.1"]
-
-    def connect(self) -> socket.socket:
-        return socket.create_connection(("127.0.0.1", self.port))
-
-    def send(self, request: str) -> str:
-        """Send `request`, and return everything up to the end of the connection."""
-        with self.connect() as client, client.makefile("rb") as reader:
-            client.sendall(request.encode())
-            return reader.read().decode()
-
-    def get(self, url: str) -> str:
-        return self.send(f"GET {url} HTTP/1.1\r\nHost: other.test\r\n\r\n")
-
-    def tunnel(self, authority: str) -> str:
-        """Open a tunnel, and send a request through it without waiting."""
-        return self.send(
-            f"CONNECT {authority} HTTP/1.1\r\nHost: x\r\n\r\n"
-            "GET /inner HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
-        )
 
 
 @contextmanager
