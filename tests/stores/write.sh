@@ -1,6 +1,6 @@
 #!/bin/sh
 # Create a small store with a given version of waggle, and archive it for
-# tests/integration/core/log/test_legacy_stores.py:
+# tests/integration/interfaces/cli/test_legacy_stores.py:
 #
 #     sh tests/stores/write.sh BIN NAME      # BIN contains that version's `waggle`; NAME is its commit
 #

@@ -15,15 +15,12 @@ from tests.support.properties.admission_scenarios import generate_scenario, make
 from tests.support.properties.folded_views import SEEDS, open_folded_view
 from tests.support.properties.log_delivery import LogCourier
 from tests.support.properties.worlds import (
-    START_MS,
     EntryGenerator,
     GeneratedWorld,
     shuffle_into_batches,
     worlds,
 )
 
-from waggle.agents.records import runs
-from waggle.agents.records.runs import RunEnd, RunPlan, RunUsage
 from waggle.base.utils.clock import DRIFT_MS_MAX
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.storage import segments
@@ -122,19 +119,3 @@ def test_edits_read_in_bulk_are_those_of_each_task(
             for name, register in tasks.read_task_fields(view.db, task).items()
             if register.latest_head.id != task
         }
-
-
-@pytest.mark.slow
-@given(
-    worlds(TaskAdd, RunPlan, RunPlan, RunEnd, RunUsage),
-    SEEDS,
-    st.integers(START_MS - 1, START_MS + 600),
-)
-def test_prices_are_those_of_the_full_usage(
-    world: GeneratedWorld, seed: int, since_ms: int
-) -> None:
-    with open_folded_view(shuffle_into_batches(Random(seed), world.entries)) as view:
-        prices = [usage.cost_microusd for usage in runs.list_run_usage(view.db, since_ms)]
-        assert sorted(runs.list_run_prices(view.db, since_ms)) == sorted(
-            price for price in prices if price is not None
-        )

@@ -2,66 +2,41 @@
 
 from __future__ import annotations
 
-import os
 from random import Random
-from typing import Any, cast
 
-import msgspec
 import pytest
 from tests.conftest import World
 from tests.support.fast_tier import mark_slow_seeds
+from tests.support.properties.invitations import (
+    FORGED,
+    NEW,
+    NIGHTLY,
+    OLD,
+    OUTSIDER,
+    SEEDS,
+    encode,
+    make_invite,
+    sign,
+    write,
+)
 from tests.support.properties.log_delivery import OPERATORS, LogCourier
-from tests.support.properties.worlds import SPACE, START_MS, Log, key, public
+from tests.support.properties.worlds import SPACE, START_MS, Log, key
 
 from waggle.base.utils.clock import ENTRY_BYTES_MAX
 from waggle.core.log.format.entry import Body
 from waggle.core.log.format.invitations import (
     KEPT_LOGS_MAX,
     Invitation,
-    Invite,
     Revoke,
     certify_replica,
     decode_secret,
     encode_secret,
 )
-from waggle.core.log.format.line import encode_body
-from waggle.core.log.format.sshsig import format_public_key
-from waggle.core.log.format.statements import StatementT, sign_statement
 from waggle.core.log.journal import config
 from waggle.core.log.view.trust import Distrust, Trust, get_trusted_replicas
 from waggle.core.state.members import Join
-from waggle.core.state.task_entries import FIELDS, State, TaskAdd, TaskEdit, TaskRemove
-from waggle.core.state.tasks import list_visible_tasks
-from waggle.workqueue.records.forge_entries import ForgeTask
 
-SEEDS = 200 if os.environ.get("WAGGLE_TESTS") == "soak" else 8
-OPERATOR, OUTSIDER = 10, 12
-OLD, NEW, NIGHTLY, FORGED = 20, 21, 22, 23
-"""The keys of four invitations. The revocation of `ci` lies between the first two."""
-CANDIDATE = "1" * 64
 UNSIGNED = {"operator": "", "signature": ""}
-
-
-def sign(statement: StatementT, signer: int = OPERATOR) -> StatementT:
-    return sign_statement(key(signer), statement, SPACE)
-
-
-def encode(body: Body) -> bytes:
-    return encode_body(body.KIND, {"name": "ann"}, msgspec.to_builtins(body))
-
-
-def write(log: Log, *bodies: Body, at_ms: int = START_MS - 1000) -> None:
-    log.at = log.at if log.ids else 0
-    for body in bodies:
-        log.append(at_ms << 16, encode(body))
-
-
-def make_invite(inviter: Log, number: int, pool: str, made: int) -> Invite:
-    public_key, expires = format_public_key(public(number)), START_MS - 500
-    return Invite(
-        pool=pool, public_key=public_key, expires=expires, replica=inviter.replica, made=made,
-        operator="", signature="",
-    )  # fmt: skip
 
 
 def make_revoke(pool: str, made: int, kept: dict[str, int], reason: str = "") -> Revoke:
@@ -121,74 +96,6 @@ def test_same_workers_are_trusted_in_any_arrival_order(seed: int, world: World) 
             digests.add(digest)
             space.rebuild_view()
     assert len(digests) == 1
-
-
-def test_readers_ignore_the_orders_of_a_worker(world: World) -> None:
-    lead, worker = Log(0), Log(1)
-    write(lead, sign(make_invite(lead, OLD, "ci", 1)), TaskAdd(title="real"))
-    task = lead.ids[-1]
-    issue = ForgeTask(title="issue", forge="gitea", repository="a/b", number=1)
-    write(
-        worker,
-        certify_replica(key(OLD), SPACE, worker.replica),
-        TaskAdd(title="planted"),
-        TaskEdit(task=task, over=(task,), title="changed"),
-        msgspec.structs.replace(issue, title="with a command", tests=("make",)),
-        issue,
-        msgspec.structs.replace(issue, title="urgent", priority=0),
-        TaskEdit(task=task, over=(task,), state="done", result=CANDIDATE),
-    )
-    courier = LogCourier(world, "store")
-    courier.deliver_all([lead, worker], Random(0))
-    tasks = list_visible_tasks(courier.space.refresh_view())
-    assert {(item.body.title, item.state) for item in tasks} == {
-        ("real", "done"),
-        ("issue", "open"),
-    }
-
-
-@pytest.mark.parametrize("seed", mark_slow_seeds(SEEDS, fast=2))
-def test_worker_changes_nothing_but_the_progress_of_open_tasks(seed: int, world: World) -> None:
-    random, lead, worker = Random(seed), Log(0), Log(1)
-    write(lead, sign(make_invite(lead, OLD, "ci", 1)), TaskAdd(title="first"))
-    write(worker, certify_replica(key(OLD), SPACE, worker.replica))
-    first, expected = lead.ids[-1], {"first": "open"}
-    orders: list[dict[str, Any]] = [
-        {"state": "dropped"}, {"state": "done"}, {"depends": ()}, {"priority": 0}, {"note": "a"},
-        {"labels": ("a",)}, {"assignee": "a"}, {"review": False}, {"title": "a"}, {"prompt": "a"},
-    ]  # fmt: skip
-    assert {name for order in orders for name in order} == {*FIELDS}
-    for fate in ("open", "finished", "dropped", "done", "removed", "restored"):
-        write(lead, TaskAdd(title=fate, depends=(first,), review=True))
-        seen = [task := lead.ids[-1]]
-        if fate in {"removed", "restored"}:
-            write(lead, TaskRemove(task=task))
-        if state := {"dropped": "dropped", "done": "done", "restored": "open"}.get(fate):
-            write(lead, TaskEdit(task=task, over=(task,), state=cast("State", state)))
-            seen.append(lead.ids[-1])
-        edits = random.sample(orders, 6)
-        edits += [] if fate == "open" else [{"state": "done", "result": CANDIDATE}]
-        edits += [{"state": "open"}] if fate == "done" else []
-        for edit in edits:
-            write(worker, TaskEdit(task=task, over=tuple(seen), **edit), at_ms=START_MS - 600)
-            seen.append(worker.ids[-1])
-        if fate != "removed":
-            expected[fate] = fate if fate in {"open", "dropped"} else "done"
-    write(worker, ForgeTask(title="issue", forge="gitea", repository="a/b", number=1))
-    issue = worker.ids[-1]
-    write(worker, TaskEdit(task=issue, over=(issue,), state="dropped", depends=(first,)))
-
-    courier = LogCourier(world, "store")
-    courier.deliver_all([lead, worker], random)
-    for _ in ("as delivered", "rebuilt"):
-        tasks = {item.body.title: item for item in list_visible_tasks(courier.space.refresh_view())}
-        assert {title: item.state for title, item in tasks.items()} == expected | {
-            "issue": "dropped"
-        }
-        assert tasks["issue"].body.depends == (first,)
-        for title in expected.keys() - {"first"}:
-            assert tasks[title].body == TaskAdd(title=title, depends=(first,), review=True)
-        courier.space.rebuild_view()
 
 
 def test_no_character_of_a_secret_can_be_changed_or_dropped() -> None:

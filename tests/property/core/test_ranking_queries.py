@@ -11,11 +11,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.support.properties.folded_views import SEEDS, open_folded_view, read_ballots
 from tests.support.properties.reference_ranking import Recount, get_worker_status
+from tests.support.properties.sample_ids import UNKNOWN_ID
 from tests.support.properties.worlds import (
     AGENTS,
     CALLS,
     COMMITS,
-    UNKNOWN_ID,
     GeneratedWorld,
     shuffle_into_batches,
     worlds,

@@ -6,13 +6,14 @@ import sqlite3
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from typing import TypeVar
 
 from hypothesis import strategies as st
 from tests.support.properties.worlds import OPERATORS, SPACE, public
 from tests.support.snapshots import trusting
 
 from waggle.base.utils.ids import derive_replica_id
-from waggle.core.log.format.entry import Entry
+from waggle.core.log.format.entry import Body, Entry
 from waggle.core.log.view.view import View
 from waggle.core.votes.ballot import Ballot, read_ballot
 from waggle.interfaces.registry import REGISTRY
@@ -41,3 +42,12 @@ def list_tasks(db: sqlite3.Connection) -> list[str]:
 def read_ballots(view: View) -> list[Ballot]:
     """Return all ballots, as seen by a reader who trusts every log."""
     return [read_ballot(trusting(view.db, TRUSTED), task) for task in list_tasks(view.db)]
+
+
+BodyT = TypeVar("BodyT", bound=Body)
+
+
+def select_entries(entries: Sequence[Entry], kind: type[BodyT]) -> list[tuple[Entry, BodyT]]:
+    """Return the entries of a kind with their bodies, oldest first."""
+    found = {item.id: (item, item.body) for item in entries if isinstance(item.body, kind)}
+    return sorted(found.values(), key=lambda item: (item[0].at, item[0].id))

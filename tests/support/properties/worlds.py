@@ -3,12 +3,14 @@
 There is one generator per kind. Ids, agents, tasks and commands are few, so that entries interact:
 repeated votes, self-votes, self-checks, votes on candidates that never arrive, and attempts to
 supersede another author's candidate.
+
+This module has the core's kinds. It adds those of the other packages only if they are present, so
+that the core's tests run without them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
 from random import Random
 from typing import Any, TypeVar
 
@@ -17,12 +19,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import strategies as st
 from msgspec import Struct
 from tests.support.properties import fact_entries, task_entries
+from tests.support.properties.sample_ids import TREES, UNKNOWN_ID
 
-from waggle.agents.records.agent_questions import RunAnswer, RunQuestion
-from waggle.agents.records.query_costs import AskEnd, ReviewFailure
-from waggle.agents.records.remarks import Remark
-from waggle.agents.records.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
-from waggle.agents.records.steering import AgentMessage, AgentStop, MessageReceipt
 from waggle.base.utils.ids import REPLICA_CHARS, derive_replica_id
 from waggle.core.log.format.chain import make_initial_head, parse_lines_until_invalid
 from waggle.core.log.format.entry import Agent, Body, Entry, build_decoders, decode_envelope
@@ -54,32 +52,10 @@ from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.votes.tiebreak import Answer, Value
 from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.core.votes.votes import Vote
-from waggle.interfaces.registry import REGISTRY
-from waggle.workqueue.records.branch import (
-    LandingEntry,
-    LandingRefused,
-    LandingStarted,
-    ResultBreaks,
-    ResultLanded,
-    ResultReoffered,
-    TreeCheck,
-    TreeClaim,
-)
-from waggle.workqueue.records.forge_entries import (
-    FeedbackComment,
-    ForgeAccount,
-    ForgeFeedback,
-    ForgeLink,
-    ForgePull,
-    ForgeRevision,
-    ForgeTask,
-)
-from waggle.workqueue.records.targets import TargetAssign, TargetMove, TargetSeen
+from waggle.interfaces.registry import REGISTRY, is_package_present
 
 START_MS = 1_767_225_600_000
 SPACE = "main"
-UNKNOWN_ID = "ef" * 32
-"""The id of an entry that never arrives."""
 DECODERS = build_decoders([*DECISION_KINDS, *(kind for fold in REGISTRY for kind in fold.kinds)])
 
 
@@ -434,160 +410,13 @@ def _attached_commits(world: EntryGenerator) -> AttachedCommits:
     return AttachedCommits(commits=tuple(world.random.sample(COMMITS, k=1)))
 
 
-def _checkpoint(world: EntryGenerator) -> Checkpoint:
-    n = world.random.randrange(3)
-    return Checkpoint(task=world.task(), run="run-1", commit="ab" * 20, n=n, size=n)
-
-
-def _plan(world: EntryGenerator) -> RunPlan:
-    slot = world.random.randrange(1, 3)
-    on = world.random.choice((None, (), (world.candidate(),)))
-    return RunPlan(task=world.task(), slot=slot, name="ann", command=f"agent {slot}", on=on)
-
-
-def _end(world: EntryGenerator) -> RunEnd:
-    slot = world.random.randrange(1, 3)
-    status: Any = world.random.choice(("done", "crashed"))
-    cost = world.random.choice((None, 0, 7))
-    return RunEnd(task=world.task(), slot=slot, status=status, tokens=3, cost_microusd=cost)
-
-
-def _run_phase(world: EntryGenerator) -> RunPhase:
-    phase = world.random.choice(("setup", "agent", "tests", "over"))
-    return RunPhase(
-        task=world.task(),
-        slot=world.random.randrange(1, 3),
-        phase=phase,
-        waits=phase == "tests" and world.random.random() < 0.5,
-    )
-
-
-def _run_usage(world: EntryGenerator) -> RunUsage:
-    slot, cost = world.random.randrange(1, 3), world.random.choice((None, 20))
-    return RunUsage(task=world.task(), slot=slot, tokens=2, cost_microusd=cost)
-
-
-def _answer_end(world: EntryGenerator) -> AskEnd:
-    task = world.random.choice((None, world.task()))
-    name, cost = "judge" if task else "plan", world.random.choice((None, 20))
-    outage = "" if cost else "limit"
-    return AskEnd(
-        command="agent", name=name, task=task, tokens=5, cost_microusd=cost, outage=outage
-    )
-
-
-def _review_failure(world: EntryGenerator) -> ReviewFailure:
-    commit = world.random.choice((None, "c" * 40))
-    return ReviewFailure(command="agent", task=world.task(), commit=commit, reason="it crashed")
-
-
-def _run_question(world: EntryGenerator) -> RunQuestion:
-    text = world.random.choice(("EUR or USD?", "two\nlines"))
-    return RunQuestion(task=world.task(), slot=world.random.randrange(1, 3), text=text)
-
-
-def _run_answer(world: EntryGenerator) -> RunAnswer:
-    question = world.random.choice((world.task(), UNKNOWN_ID))
-    return RunAnswer(question=question, text="EUR", slot=world.random.choice((None, 2)))
-
-
-def _remark(world: EntryGenerator) -> Remark:
-    task, choice = world.task(), world.random.choice
-    path, line = choice(((None, None), ("calc.py", None), ("calc.py", 2)))
-    return Remark(
-        task=task,
-        candidate=choice((world.candidate(task), UNKNOWN_ID)),
-        text=choice(("rename this", "two\nlines", "\u202e")),
-        path=path,
-        line=line,
-        slot=world.random.randrange(1, 3),
-    )
-
-
-def _forge_task(world: EntryGenerator) -> ForgeTask:
-    fields = msgspec.structs.asdict(task_entries.add(world))
-    return ForgeTask(**fields, forge="gitea", repository="o/r", number=world.random.randrange(1, 3))
-
-
-def _forge_account(world: EntryGenerator) -> ForgeAccount:
-    return ForgeAccount(repository_id="1@1", login=world.random.choice(("bot", "app[bot]")))
-
-
-def _forge_link(world: EntryGenerator) -> ForgeLink:
-    return ForgeLink(task=world.task(), hold=world.random.choice(("", "its text\nchanged")))
-
-
-def _forge_pull(world: EntryGenerator) -> ForgePull:
-    task, number = world.task(), world.random.randrange(1, 3)
-    state: Any = world.random.choice(("open", "merged", "closed"))
-    return ForgePull(
-        task=task, number=number, branch="b", candidate=world.candidate(task), state=state
-    )
-
-
-def _forge_feedback(world: EntryGenerator) -> ForgeFeedback:
-    task = world.task()
-    return ForgeFeedback(
-        task=task,
-        candidate=world.candidate(task),
-        pull=1,
-        feedback_key=world.random.choice("ab"),
-        source="review",
-        comments=(FeedbackComment(text="rename this", path="calc.py", line=2),),
-    )
-
-
-def _forge_revision(world: EntryGenerator) -> ForgeRevision:
-    task, slot = world.task(), world.random.randrange(1, 3)
-    return ForgeRevision(task=task, slot=slot, candidate=world.candidate(task), feedback=("a",))
-
-
-TREES = ("aa" * 20, "bb" * 20, "cc" * 20)
-TESTS = ("11" * 16, "22" * 16)
-
-
-def _tree_claim(world: EntryGenerator) -> TreeClaim:
-    choice = world.random.choice
-    return TreeClaim(tree=choice(TREES), tests=choice(TESTS), lease_s=choice((60, 900)))
-
-
-def _tree_check(world: EntryGenerator) -> TreeCheck:
-    choice = world.random.choice
-    return TreeCheck(tree=choice(TREES), tests=choice(TESTS), exit=choice((0, 0, 1)), ran=3)
-
-
-def _breaks(world: EntryGenerator) -> ResultBreaks:
-    choice = world.random.choice
-    return ResultBreaks(
-        candidate=world.candidate(), without=choice(TREES), tree=choice(TREES), failing=("test_a",)
-    )
-
-
 def _chosen(world: EntryGenerator) -> ResultChosen:
     return ResultChosen(candidate=world.candidate())
-
-
-def _landing_step(kind: type[LandingEntry], world: EntryGenerator) -> LandingEntry:
-    found = (world.candidate(), world.candidate())
-    return kind(candidates=found, commit=world.random.choice(TREES), onto=_branch_name(world))
-
-
-def _branch_name(world: EntryGenerator) -> str:
-    return world.random.choice(("", "main", "release/1"))
-
-
-def _task_target(kind: type[TargetAssign], world: EntryGenerator) -> TargetAssign:
-    return kind(task=world.task(), onto=_branch_name(world))
 
 
 def _answers_used(world: EntryGenerator) -> AnswersUsed:
     text_hash = world.random.choice((None, "0" * 32))
     return AnswersUsed(task=world.task(), candidates=(world.candidate(),), text_hash=text_hash)
-
-
-def _target_seen(world: EntryGenerator) -> TargetSeen:
-    commit = world.random.choice((None, *TREES))
-    return TargetSeen(onto=_branch_name(world), default_at=commit, renamed_from=_branch_name(world))
 
 
 def _join(world: EntryGenerator) -> Join:
@@ -641,7 +470,7 @@ def _file_offer(world: EntryGenerator) -> FileOffer:
     return FileOffer(candidate=candidate, path=save.path, base=save.base, text=save.text)
 
 
-GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
+GENERATORS: dict[type[Body], Callable[[EntryGenerator], Body]] = {
     TaskAdd: task_entries.add,
     TaskBound: task_entries.bound,
     TaskEdit: task_entries.edit,
@@ -664,36 +493,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     DeviceRetire: _retirement,
     Value: _value,
     Answer: _answer,
-    Checkpoint: _checkpoint,
-    RunPlan: _plan,
-    RunEnd: _end,
-    RunPhase: _run_phase,
-    RunUsage: _run_usage,
-    AskEnd: _answer_end,
-    ReviewFailure: _review_failure,
-    Remark: _remark,
-    AgentMessage: lambda world: AgentMessage(task=world.task(), text="use the parser"),
-    AgentStop: lambda world: AgentStop(task=world.task(), to=world.random.choice((None, "a"))),
-    MessageReceipt: lambda world: MessageReceipt(task=world.task(), slot=1, messages=(UNKNOWN_ID,)),
-    ForgeTask: _forge_task,
-    ForgeAccount: _forge_account,
-    ForgeLink: _forge_link,
-    ForgePull: _forge_pull,
-    ForgeFeedback: _forge_feedback,
-    ForgeRevision: _forge_revision,
-    RunQuestion: _run_question,
-    RunAnswer: _run_answer,
-    TreeClaim: _tree_claim,
-    TreeCheck: _tree_check,
-    ResultBreaks: _breaks,
     ResultChosen: _chosen,
-    LandingStarted: partial(_landing_step, LandingStarted),
-    LandingRefused: partial(_landing_step, LandingRefused),
-    ResultLanded: partial(_landing_step, ResultLanded),
-    ResultReoffered: partial(_landing_step, ResultReoffered),
-    TargetAssign: partial(_task_target, TargetAssign),
-    TargetMove: partial(_task_target, TargetMove),
-    TargetSeen: _target_seen,
     AnswersUsed: _answers_used,
     Join: _join,
     Leave: _leave,
@@ -710,6 +510,15 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     FileSave: _file_save,
     FileOffer: _file_offer,
 }
+if is_package_present("agents"):
+    from tests.support.properties import agent_entries
+
+    GENERATORS.update(agent_entries.GENERATORS)
+if is_package_present("workqueue"):
+    from tests.support.properties import queue_entries
+
+    GENERATORS.update(queue_entries.GENERATORS)
+
 _WEIGHTED_KINDS: tuple[type[Body], ...] = (
     *(kind for kind in GENERATORS if kind not in DECISION_KINDS),
     *(Candidate,) * 5,

@@ -23,8 +23,7 @@ from waggle.base.git.locate import find_repository
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces import system
 from waggle.interfaces.cli.main import run_command_line
-from waggle.interfaces.registry import REGISTRY
-from waggle.testrunner.suites import flaky
+from waggle.interfaces.registry import REGISTRY, is_package_present
 
 WAIT_TIMEOUT_S = 90.0
 """The time limit for an expected event, far more than a loaded machine needs."""
@@ -320,7 +319,8 @@ class InProcessWorkspace(Workspace):
         with self._monkeypatch.context() as patch:
             patch.chdir(cwd or self.repo_root)
             patch.setattr(sys, "argv", ["waggle", *args])
-            patch.setattr(flaky, "SELECTED_RERUNS_MAX", 1)
+            if is_package_present("testrunner"):
+                patch.setattr("waggle.testrunner.suites.flaky.SELECTED_RERUNS_MAX", 1)
             for name in [name for name in os.environ if name.startswith("WAGGLE_")]:
                 patch.delenv(name)
             for name, text in {**self.env, **(env or {})}.items():

@@ -8,16 +8,12 @@ import pytest
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.parsing import (
-    NESTING_MAX,
     InputLimitError,
-    parse_json,
     parse_toml,
     read_limited,
 )
 from waggle.core.ledger.requests import OFFERS_FILE, load_offered_effects
 from waggle.core.log.journal.config import CONFIG_BYTES_MAX, CONFIG_FILE, load_config
-from waggle.isolation.onboarding.jsonc import JsonDocument
-from waggle.isolation.onboarding.managed_blocks import UnsafeEditError
 
 DEEP_TOML = {
     "arrays": "a = " + "[" * 5000,
@@ -41,15 +37,6 @@ def test_large_file_is_not_read(tmp_path: Path) -> None:
         with pytest.raises(InputLimitError, match="limit of 1 KiB"):
             read_limited(file, 1024)
         assert file.tell() == 0
-
-
-def test_json_nests_up_to_the_limit() -> None:
-    assert parse_json("[" * NESTING_MAX + "]" * NESTING_MAX)
-    for depth in (NESTING_MAX + 1, 100_000):
-        with pytest.raises(InputLimitError, match="nested too deeply"):
-            parse_json("[" * depth + "]" * depth)
-    with pytest.raises(UnsafeEditError, match="nested too deeply"):
-        JsonDocument('{"a":' * 200 + "1" + "}" * 200)
 
 
 @pytest.mark.parametrize("name", DEEP_TOML)

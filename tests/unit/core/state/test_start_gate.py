@@ -6,7 +6,6 @@ import shlex
 from collections.abc import Callable
 
 import pytest
-from msgspec.structs import replace
 from tests.conftest import Forger, World
 from tests.support.logstore.trust_decisions import (
     append_decision,
@@ -15,16 +14,12 @@ from tests.support.logstore.trust_decisions import (
     open_with_settings,
 )
 
-from waggle.base.errors import NotRunError
-from waggle.base.git.remote_errors import make_remote_failure
 from waggle.base.utils.clock import DRIFT_MS_MAX, make_timestamp
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.trust import Admit, Distrust, Trust
 from waggle.core.state.replicas import list_replicas
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import TaskAdd
-from waggle.core.sync.git_sync import Exchanged
-from waggle.interfaces.commands.effects.service import require_complete_sync
 
 
 def deliver_future_entry(space: LocalSpace, forger: Forger) -> None:
@@ -67,18 +62,3 @@ def test_future_entries_block_only_until_their_time(world: World) -> None:
     assert find_start_block(space) is not None
     world.clock.advance_ms(DRIFT_MS_MAX)
     assert find_start_block(space) is None
-
-
-def test_sync_is_complete_only_with_every_remote_and_trusted_log(world: World) -> None:
-    space = open_with_settings(world)
-    replica = world.create_forger(space).replica
-    failure = make_remote_failure("large", "too large")
-    good = Exchanged(
-        remote="origin", fetched=True, received={}, pushed=(), own=0, findings=(), trouble=None
-    )
-    rejected = replace(good, untaken=(replica,))
-    require_complete_sync(space, [replace(good, trouble=failure), rejected])
-    append_decision(space, Trust, replica)
-    for bad in (replace(good, fetched=False, trouble=failure), rejected):
-        with pytest.raises(NotRunError):
-            require_complete_sync(space, [good, bad])

@@ -20,7 +20,6 @@ from waggle.core.sync.rate_limit import (
     compute_sync_interval_s,
     compute_worker_delay_s,
 )
-from waggle.workqueue.integration.model import LEASE_S
 
 PUSHES_A_MINUTE_MAX = 6
 """What GitHub recommends for one repository (docs.github.com, "Repository limits")."""
@@ -137,14 +136,6 @@ def test_all_devices_together_stay_within_the_recommended_push_rate(
             pushes += 1
             at += backoff.compute_delay_s(rng.random())
     assert pushes <= PUSHES_A_MINUTE_MAX * minutes + devices
-
-
-def test_workers_poll_less_often_in_a_large_fleet_but_keep_their_claims() -> None:
-    for address in ("/srv/project.git", "git@git.example:p.git", "git@github.com:team/p.git"):
-        delays = [compute_worker_delay_s(address, count, None, 0) for count in (1, 100, 5000)]
-        assert delays[0] == compute_sync_interval_s(address, 1)
-        assert 10 * delays[0] <= delays[1] <= delays[2]
-        assert compute_worker_delay_s(address, 5000, None, 0.999) < 2 * LEASE_S / 3
 
 
 def test_worker_waits_as_long_as_a_throttling_host_asks() -> None:

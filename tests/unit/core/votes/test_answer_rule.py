@@ -6,8 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.agents.reviews.answer_jury import QuestionStalledError
-from waggle.agents.reviews.answer_vote import ABSTENTION, APPROVAL, REJECTION, combine_orders
 from waggle.base.errors import WaggleError
 from waggle.core.state.question_terms import apply_terms
 from waggle.core.state.task_entries import TaskAdd
@@ -18,7 +16,6 @@ from waggle.core.votes.candidates import ProposedCandidate
 from waggle.core.votes.question_records import RequestedBallot
 from waggle.core.votes.track_records import VoterGroup
 from waggle.core.votes.votes import Opinion
-from waggle.workqueue.workers.question_retries import QuestionRetries
 
 JUDGE = "here/judy-judge"
 
@@ -166,16 +163,6 @@ def test_an_authors_approval_answers_no_objection():
     assert propose("ab", attempts=2, votes=[*votes, ("here/pat", "a0", 100)]) == ("choose", "ab")
 
 
-def test_a_ballot_counts_only_what_both_orders_say():
-    assert combine_orders([True, False, True], [True, False, False]) == [
-        APPROVAL, REJECTION, ABSTENTION,
-    ]  # fmt: skip
-    for size, place in product(range(2, 6), range(2)):
-        liked = [index == place for index in range(size)]
-        if liked != liked[::-1]:
-            assert set(combine_orders(liked, liked[::-1])) == {ABSTENTION}
-
-
 @pytest.mark.parametrize(
     ("rule", "terms", "expected"),
     [
@@ -206,32 +193,3 @@ def test_terms_have_these_defaults(rule, terms, expected):
 def test_contradictory_terms_are_refused(fields, terms, problem):
     with pytest.raises(WaggleError, match=problem):
         apply_terms(TaskAdd(**{"title": "Which?", "wants_answer": True, **fields}), **terms)
-
-
-@pytest.mark.parametrize(
-    ("has_end_time", "outage_until_ms", "gives_up"),
-    [(False, None, True), (True, None, False), (False, 0, False)],
-)
-def test_a_worker_keeps_retrying_only_with_a_reason_to_wait(
-    has_end_time, outage_until_ms, gives_up
-):
-    retries = QuestionRetries(has_end_time=has_end_time)
-    error = QuestionStalledError("failed", "no vote", "Look.")
-    error.outage_until_ms = outage_until_ms
-    due = [retries.record_failure("task", error, 0) for _ in range(3)]
-    assert 0 < due[0] < due[1]
-    assert retries.is_waiting("task", due[0])
-    assert (due[2] is None, "task" in retries.abandoned) == (gives_up, gives_up)
-
-
-def test_a_usage_limit_pauses_its_judge_and_uses_no_try():
-    retries = QuestionRetries(has_end_time=False)
-    limit = QuestionStalledError("failed", "at its limit", "Wait.")
-    limit.outage_until_ms, limit.paused_judges = 900_000, ("judy-judge",)
-    assert {retries.record_failure("task", limit, 0) for _ in range(5)} == {900_000}
-    assert retries.is_any_judge_paused(["judy-judge"], 899_999)
-    assert not retries.is_any_judge_paused(["judy-judge"], 900_000)
-    assert not retries.is_any_judge_paused(["other-judge"], 0)
-    crash = QuestionStalledError("failed", "no vote", "Look.")
-    due = [retries.record_failure("task", crash, 900_000) for _ in range(3)]
-    assert due == [905_000, 920_000, None]

@@ -184,14 +184,6 @@ def test_candidate_is_compared_with_the_base_of_its_task(space: LocalSpace) -> N
     assert get_candidate(space, candidate).base == "a" * 40
 
 
-def test_race_agent_name_is_reserved() -> None:
-    from waggle.core.log.journal.identity import resolve_agent_fields
-    from waggle.testrunner.suites.recording import CHECKER
-
-    with pytest.raises(WaggleError, match="reserved for races"):
-        resolve_agent_fields({}, CHECKER.name)
-
-
 def test_untrusted_candidate_gains_no_support_by_copying_a_digest(world: World) -> None:
     """Candidates are compared by digest, and the author reports the digest."""
     here = world.open_space("here")

@@ -9,7 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.support.properties.reference_ranking import list_admitted_ids
-from tests.support.properties.worlds import OPERATORS, SPACE, UNKNOWN_ID, key, public
+from tests.support.properties.sample_ids import UNKNOWN_ID
+from tests.support.properties.worlds import OPERATORS, SPACE, key, public
 
 from waggle.base.utils.clock import DRIFT_MS_MAX, make_timestamp
 from waggle.core.log.format.chain import Link

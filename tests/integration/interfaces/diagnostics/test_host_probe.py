@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import git
+from tests.support.ledger.faulty_hosts import FAULTY_HOSTS, create_device_with_faulty_host
 from tests.support.ledger.ledger_hosts import Device, create_hub
 
-from waggle.core.ledger import factory
 from waggle.core.ledger.linearizability import KeyAccess, find_violations
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.doctor import DoctorReport, doctor
@@ -24,33 +24,6 @@ from waggle.interfaces.system import create_runtime
 SECONDS = 3
 TIMEOUT_S = 60
 FAILURE_SEVERITIES = {"error", "warning"}
-FAULTY_HOSTS = {
-    "both succeeded": """
-case "$2" in git-receive-pack*)
-    copy=$(mktemp -d "$hub-XXXXXX"); cp -r "$hub/." "$copy"; sleep 0.3
-    git receive-pack "$copy"
-    git -C "$hub" fetch -q --prune "$copy" "+refs/*:refs/*" >&2; rm -rf "$copy" ;;
-*) git upload-pack "$hub" ;;
-esac""",
-    "were stale": """
-late="$hub-late"; [ -d "$late" ] || git init -q --bare "$late"
-case "$2" in git-receive-pack*)
-    git receive-pack "$hub"
-    exec >/dev/null 2>&1 </dev/null
-    (sleep 1; git -C "$late" fetch -q --prune "$hub" "+refs/*:refs/*") & ;;
-*) git upload-pack "$late" ;;
-esac""",
-    "disappeared": """
-case "$2" in git-receive-pack*)
-    git receive-pack "$hub"
-    git -C "$hub" for-each-ref --format="delete %(refname)" | git -C "$hub" update-ref --stdin ;;
-*) git upload-pack "$hub" ;;
-esac""",
-}
-"""Faulty ssh hosts, keyed by the text that the probe reports for them.
-
-One has no lock, one serves a copy that is a second behind, and one loses refs.
-"""
 LOSES_ANSWERS = '[ "$1" != committed ] || [ $(($$ % 3)) -gt 0 ] || kill -9 $PPID'
 RATE_LIMIT_HOOK = """
 [ "$(git for-each-ref refs/waggle-trial | wc -l)" -lt 2 ] && exit
@@ -98,24 +71,6 @@ def test_lost_responses_are_not_faults(tmpfs_path: Path) -> None:
     report = run_probe(Device(tmpfs_path / "one", str(hub_path)))
     assert "both succeeded" not in format_diagnoses(report)
     assert "disappeared " not in format_diagnoses(report)
-
-
-def create_device_with_faulty_host(directory: Path, fault: str) -> Device:
-    """Return a device whose remote has the given fault."""
-    hub_path = create_hub(directory / "hub.git")
-    device = Device(directory / "one", f"ssh://host{hub_path}")
-    script = f"#!/bin/sh\nhub='{hub_path}'\n{FAULTY_HOSTS[fault]}\n"
-    (device.directory / ".git" / "ssh").write_text(script, encoding="utf-8")
-    return device
-
-
-def test_ledger_waits_for_a_host_that_serves_stale_refs(tmpfs_path: Path) -> None:
-    device = create_device_with_faulty_host(tmpfs_path, "were stale")
-    ledger = factory.init_ledger(device.space)
-    for number in range(3):
-        ledger.put("lock/x", b"%d" % number, b"%d" % (number - 1) if number else None)
-        assert ledger.fetch_values("") == {"lock/x": b"%d" % number}
-    device.space.close()
 
 
 @pytest.mark.parametrize("fault", FAULTY_HOSTS)

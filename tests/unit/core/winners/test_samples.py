@@ -1,4 +1,6 @@
-"""Which part of an answer is counted, and when two conclusions are equal."""
+"""An agent's answer becomes a sample, whose conclusion decides which samples agree."""
+
+from __future__ import annotations
 
 import json
 
@@ -6,10 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.errors import WaggleError
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task
-from waggle.core.votes.answer_schemas import compact_schema, read_value
+from waggle.core.votes.answer_schemas import read_value
 from waggle.core.winners.samples import INLINE_ANSWER_BYTES_MAX, build_sample
 
 JSON_VALUES = st.recursive(
@@ -108,26 +109,3 @@ def test_a_sample_that_does_not_fit_the_schema_is_kept_as_malformed(text):
 def test_a_string_needs_no_quotes_and_keeps_its_digits():
     assert sample("red", {"enum": ["red"]}).result == sample('"red"', {"enum": ["red"]}).result
     assert read_value("3.10", '{"type":"string"}') == "3.10"
-
-
-@pytest.mark.parametrize(
-    ("text", "problem"),
-    [
-        ("{", "Expecting"),
-        ("[]", "not a JSON object"),
-        ('{"type": "whole"}', "$.type"),
-        ('{"$schema": 1}', "$schema"),
-        ('{"items": {"$ref": "other.json"}}', "none is downloaded"),
-    ],
-)
-def test_an_unusable_schema_is_refused_with_its_problem(text, problem):
-    with pytest.raises(WaggleError) as caught:
-        compact_schema(text)
-    assert caught.value.code == "invalid"
-    assert problem in caught.value.message
-
-
-def test_a_stored_schema_reads_no_file(tmp_path):
-    (tmp_path / "any.json").write_text("{}")
-    with pytest.raises(ValueError, match="cannot be applied"):
-        read_value("1", json.dumps({"$ref": (tmp_path / "any.json").as_uri()}))

@@ -1,0 +1,129 @@
+"""Random entries of the kinds that `waggle.workqueue` declares: trees, landings and forges."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+from tests.support.properties import task_entries
+from tests.support.properties.sample_ids import TESTS, TREES
+
+from waggle.core.log.format.entry import Body
+from waggle.workqueue.records.branch import (
+    LandingEntry,
+    LandingRefused,
+    LandingStarted,
+    ResultBreaks,
+    ResultLanded,
+    ResultReoffered,
+    TreeCheck,
+    TreeClaim,
+)
+from waggle.workqueue.records.forge_entries import (
+    FeedbackComment,
+    ForgeAccount,
+    ForgeFeedback,
+    ForgeLink,
+    ForgePull,
+    ForgeRevision,
+    ForgeTask,
+)
+from waggle.workqueue.records.targets import TargetAssign, TargetMove, TargetSeen
+
+if TYPE_CHECKING:
+    from tests.support.properties.worlds import EntryGenerator
+
+
+def _forge_task(world: EntryGenerator) -> ForgeTask:
+    fields = msgspec.structs.asdict(task_entries.add(world))
+    return ForgeTask(**fields, forge="gitea", repository="o/r", number=world.random.randrange(1, 3))
+
+
+def _forge_account(world: EntryGenerator) -> ForgeAccount:
+    return ForgeAccount(repository_id="1@1", login=world.random.choice(("bot", "app[bot]")))
+
+
+def _forge_link(world: EntryGenerator) -> ForgeLink:
+    return ForgeLink(task=world.task(), hold=world.random.choice(("", "its text\nchanged")))
+
+
+def _forge_pull(world: EntryGenerator) -> ForgePull:
+    task, number = world.task(), world.random.randrange(1, 3)
+    state: Any = world.random.choice(("open", "merged", "closed"))
+    return ForgePull(
+        task=task, number=number, branch="b", candidate=world.candidate(task), state=state
+    )
+
+
+def _forge_feedback(world: EntryGenerator) -> ForgeFeedback:
+    task = world.task()
+    return ForgeFeedback(
+        task=task,
+        candidate=world.candidate(task),
+        pull=1,
+        feedback_key=world.random.choice("ab"),
+        source="review",
+        comments=(FeedbackComment(text="rename this", path="calc.py", line=2),),
+    )
+
+
+def _forge_revision(world: EntryGenerator) -> ForgeRevision:
+    task, slot = world.task(), world.random.randrange(1, 3)
+    return ForgeRevision(task=task, slot=slot, candidate=world.candidate(task), feedback=("a",))
+
+
+def _tree_claim(world: EntryGenerator) -> TreeClaim:
+    choice = world.random.choice
+    return TreeClaim(tree=choice(TREES), tests=choice(TESTS), lease_s=choice((60, 900)))
+
+
+def _tree_check(world: EntryGenerator) -> TreeCheck:
+    choice = world.random.choice
+    return TreeCheck(tree=choice(TREES), tests=choice(TESTS), exit=choice((0, 0, 1)), ran=3)
+
+
+def _breaks(world: EntryGenerator) -> ResultBreaks:
+    choice = world.random.choice
+    return ResultBreaks(
+        candidate=world.candidate(), without=choice(TREES), tree=choice(TREES), failing=("test_a",)
+    )
+
+
+def _landing_step(kind: type[LandingEntry], world: EntryGenerator) -> LandingEntry:
+    found = (world.candidate(), world.candidate())
+    return kind(candidates=found, commit=world.random.choice(TREES), onto=_branch_name(world))
+
+
+def _branch_name(world: EntryGenerator) -> str:
+    return world.random.choice(("", "main", "release/1"))
+
+
+def _task_target(kind: type[TargetAssign], world: EntryGenerator) -> TargetAssign:
+    return kind(task=world.task(), onto=_branch_name(world))
+
+
+def _target_seen(world: EntryGenerator) -> TargetSeen:
+    commit = world.random.choice((None, *TREES))
+    return TargetSeen(onto=_branch_name(world), default_at=commit, renamed_from=_branch_name(world))
+
+
+GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
+    ForgeTask: _forge_task,
+    ForgeAccount: _forge_account,
+    ForgeLink: _forge_link,
+    ForgePull: _forge_pull,
+    ForgeFeedback: _forge_feedback,
+    ForgeRevision: _forge_revision,
+    TreeClaim: _tree_claim,
+    TreeCheck: _tree_check,
+    ResultBreaks: _breaks,
+    LandingStarted: partial(_landing_step, LandingStarted),
+    LandingRefused: partial(_landing_step, LandingRefused),
+    ResultLanded: partial(_landing_step, ResultLanded),
+    ResultReoffered: partial(_landing_step, ResultReoffered),
+    TargetAssign: partial(_task_target, TargetAssign),
+    TargetMove: partial(_task_target, TargetMove),
+    TargetSeen: _target_seen,
+}
