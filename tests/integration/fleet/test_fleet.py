@@ -8,11 +8,10 @@ shrinks those that expose the planted bugs.
 from __future__ import annotations
 
 import os
-import sqlite3
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +21,6 @@ from tests.support.fleet.actions import ACTIONS, CRASHES, generate_scenario
 from tests.support.fleet.backends import DiskBackend
 from tests.support.fleet.fleet import parse_step
 from tests.support.fleet.scenarios import ScenarioResult, run_scenario, shrink
-from tests.support.snapshots import trusting
 from tests.support.soak import IS_SOAK
 
 from waggle.base.utils.ids import compute_next_hash
@@ -31,6 +29,7 @@ from waggle.core.log.format.entry import Entry
 from waggle.core.log.format.segment import SegmentStatement, validate_segment
 from waggle.core.log.storage import segments
 from waggle.core.log.storage.commit import JournalCommitter
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, View
 from waggle.core.sync.receive import _MirrorVerifier
 from waggle.core.sync.sync_round import LocalTips, Push, SyncRound
@@ -255,12 +254,8 @@ def break_ties_by_arrival(patch: pytest.MonkeyPatch) -> None:
     """Break ties by fold order instead of deterministically."""
     list_for_task = candidates.list_for_task
 
-    def in_arrival_order(
-        db: sqlite3.Connection, task: str, trusted_replicas: Iterable[str] = ()
-    ) -> list[NumberedCandidate]:
-        return sorted(
-            list_for_task(trusting(db, trusted_replicas), task), key=lambda row: row.number
-        )
+    def in_arrival_order(view: ViewSnapshot, task: str) -> list[NumberedCandidate]:
+        return sorted(list_for_task(view, task), key=lambda row: row.number)
 
     patch.setattr(candidates, "list_for_task", in_arrival_order)
     patch.setattr(outcome, "sorted", lambda items, **_: list(items), raising=False)

@@ -18,6 +18,7 @@ from waggle.workqueue.landing.pull_request_text import (
     describe_changes,
     load_changes_by_risk,
 )
+from waggle.workqueue.records.forge import read_issue_links
 
 __all__ = ["device", "forge"]
 
@@ -102,9 +103,8 @@ def test_agent_is_asked_to_fill_in_the_template(device: Device, forge: MemoryFor
     task = device.get_task(issue).id
     candidate = device.publish(issue, {".github/PULL_REQUEST_TEMPLATE.md": "## Why\n- [ ] docs"})
     change = device.open_round().take_snapshot().queue.candidates[candidate]
-    assert "> ## Why\n> - [ ] docs" in describe_pull_request(
-        device.space, task, "sh a.sh", change.commit
-    )
-    assert "whole change" in describe_pull_request(device.space, task, "claude", change.base)
-    assert not describe_pull_request(device.space, task, "sh a.sh", change.base)
-    assert not describe_pull_request(device.space, "another task", "claude", change.commit)
+    assert "> ## Why\n> - [ ] docs" in describe_pull_request(device.space, "sh a.sh", change.commit)
+    assert "whole change" in describe_pull_request(device.space, "claude", change.base)
+    assert not describe_pull_request(device.space, "sh a.sh", change.base)
+    # A worker adds the description only for the tasks that are linked to an issue.
+    assert read_issue_links(device.space.read_snapshot()).keys() == {task}
