@@ -48,7 +48,10 @@ TESTS = (
     "tests/unit",
     "tests/property",
     "tests/integration/core/log",
-    "tests/integration/interfaces/diagnostics",
+    *(
+        f"tests/integration/interfaces/diagnostics/test_{name}.py"
+        for name in ("device", "skipped_entries")
+    ),
     *(f"tests/integration/forge/test_{name}_stage.py" for name in ("issue", "pull", "repository")),
     "tests/integration/isolation/worktree",
     "tests/integration/core/sessions",
@@ -62,6 +65,7 @@ TESTS = (
             "costs",
             "facts",
             "idempotency_keys",
+            "legacy_stores",
             "members",
             "stats",
             "tasks",

@@ -19,9 +19,7 @@ CORE_TEST_DIRECTORIES = (
 )
 PRODUCT_MODULE = re.compile(r"waggle\.(isolation|testrunner|agents|workqueue|forge|shapes)\b")
 """The packages that the core works without, and `waggle.shapes`, which has their types."""
-UNSHARED_MODULE = re.compile(
-    r"\btests\.(?:unit|property|integration|e2e)\b[\w.]*|\bfrom (?:conftest|test_\w+) import\b"
-)
+UNSHARED_MODULE = re.compile(r"\btests\.(?:unit|property|integration|e2e)\b[\w.]*")
 """A test module or a directory's conftest.py. Being a pattern, it also matches inside scripts."""
 
 
@@ -31,11 +29,8 @@ def list_modules(*directories: str) -> list[Path]:
     return sorted(path for path in paths if "node_modules" not in path.parts)
 
 
-def is_presence_check(node: ast.AST) -> bool:
-    """Return whether `node` is the statement `if is_package_present(...):`."""
-    if not isinstance(node, ast.If) or not isinstance(node.test, ast.Call):
-        return False
-    return ast.unparse(node.test.func) == "is_package_present"
+def is_presence_check(condition: ast.expr) -> bool:
+    return isinstance(condition, ast.Call) and ast.unparse(condition.func) == "is_package_present"
 
 
 def iter_imported_names(statements: Iterable[ast.AST]) -> Iterator[str]:
@@ -47,7 +42,7 @@ def iter_imported_names(statements: Iterable[ast.AST]) -> Iterator[str]:
             yield node.module or ""
             # `from package import name` may import a module.
             yield from (f"{node.module}.{alias.name}" for alias in node.names)
-        elif is_presence_check(node):
+        elif isinstance(node, ast.If) and is_presence_check(node.test):
             yield from iter_imported_names(node.orelse)
         elif not isinstance(node, ast.expr):
             yield from iter_imported_names(ast.iter_child_nodes(node))

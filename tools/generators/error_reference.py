@@ -1,4 +1,4 @@
-"""Generates the reference of error codes and exit statuses from waggle/errors.py."""
+"""Generates the reference of error codes and exit statuses from waggle/base/errors.py."""
 
 from __future__ import annotations
 

@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 from tests.support.network.hosts import LINKS, ROOT, Host, Network, NetworkFactory, wait_until
 from tests.support.network.namespaces import TIMEOUT_S, processes_within
+from tests.support.network.strays import begin_stray
 from tests.support.network.switch import CUT, DELAYED, FORWARDED, LOST
 
 _ECHO_SCRIPT = os.path.join(ROOT, "tests", "support", "network", "echo.py")
@@ -231,17 +232,6 @@ def test_networks_side_by_side_do_not_mix(networks: NetworkFactory) -> None:
 
 # --- Cleanup -------------------------------------------------------------------------------------
 
-STRAY = ["sh", "-c", "setsid sh -c 'sleep 1000 & echo up' & exec sleep 1000"]
-"""A program with orphaned children, which can be found only through the host's namespace."""
-
-
-def begin_stray(host: Host) -> subprocess.Popen[Any]:
-    process = host.start(STRAY, stdout=subprocess.PIPE, text=True)
-    assert process.stdout
-    assert process.stdout.readline() == "up\n"
-    assert len(processes_within({host.namespace})) >= 2
-    return process
-
 
 class NamespaceWatch:
     """Keeps namespaces open, so that their numbers are not reused, and finds their other users."""
@@ -338,7 +328,7 @@ OWNER = """
 import json, os, signal
 from tests.support.network.hosts import network
 from tests.support.network.namespaces import processes_within
-from tests.e2e.network.test_hosts import begin_stray
+from tests.support.network.strays import begin_stray
 with network(2, seed=1) as net:
     begin_stray(net.hosts[0])
     inside = processes_within({net.hosts[0].namespace})
