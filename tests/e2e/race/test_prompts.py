@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 from tests.support.race.workspace import Workspace
 
@@ -38,8 +36,8 @@ def test_a_long_prompt_reaches_other_devices(workspace: Workspace, reader: str) 
     prompt = "do it\n" * 20_000
     task = workspace.json("task", "add", "one", "--prompt", prompt)["task"]["id"]
     workspace.waggle("race", "another", "--agent", "true")  # this commits the log to git
-    for note in Path(workspace.repo_root, ".git/waggle/runs", task[:16]).iterdir():
-        note.unlink()  # as if the task had arrived by sync
+    workspace.json("fact", "add", "log", "is", "longer")
+    workspace.json("seal")  # the journal drops the earlier segment, as if it had arrived by sync
     workspace.waggle("race", "--task", task, "--agent", reader, "--json")
     assert (workspace.marks / "prompt").read_text() == prompt
 

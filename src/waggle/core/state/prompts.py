@@ -5,14 +5,12 @@ The file is attached to the entry, so agents on other devices have it too.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from waggle.base.utils.clock import ENTRY_BYTES_MAX
-from waggle.base.utils.files import write_private_file
 from waggle.base.utils.ids import get_writer_replica
 from waggle.core.state.task_entries import TEXT_CHARS_MAX
 from waggle.core.state.tasks import read_task_fields
@@ -52,14 +50,6 @@ def build_prompt_attachment(prompt: str) -> Mapping[str, bytes]:
     return {_PROMPT_FILE: prompt.encode()}
 
 
-def save_oversized_prompt_locally(space: LocalSpace, task: str, prompt: str) -> None:
-    """Save a long prompt on this device for agents that start before it is committed."""
-    if not _fits_in_entry(prompt):
-        path = space.get_run_path(task, _PROMPT_FILE)
-        os.makedirs(os.path.dirname(path), exist_ok=True)
-        write_private_file(path, prompt)
-
-
 def load_trusted_note(space: LocalSpace, task: Task) -> str:
     """Return the note on `task`, or "" if it has none or an untrusted device wrote it."""
     view = space.read_snapshot()
@@ -87,12 +77,6 @@ def load_full_prompt(space: LocalSpace, task: Task) -> str:
     if not is_cut_short(task.prompt):
         return task.prompt
     start = task.prompt.removesuffix(_TRUNCATION_MARKER)
-    path = space.get_run_path(task.id, _PROMPT_FILE)
-    if os.path.exists(path):
-        with open(path, encoding="utf-8", newline="") as file:
-            cached = file.read()
-        if cached.startswith(start):  # otherwise it has since been edited on another device
-            return cached
     prompt_field = read_task_fields(space.refresh_view(), task.id)["prompt"].latest_head
     attached = read_entry_file(space, prompt_field.by, prompt_field.at, _PROMPT_FILE).decode()
     if attached.startswith(start):
@@ -102,7 +86,13 @@ def load_full_prompt(space: LocalSpace, task: Task) -> str:
 
 def read_entry_file(space: LocalSpace, writer: str, at: int, name: str) -> bytes:
     """Return the file `name` that `writer` attached to its entry `at`, or b"" if it is not here."""
-    directory = space.updater.reader.find_entry_files_revision(get_writer_replica(writer), at)
+    replica = get_writer_replica(writer)
+    # An entry of this device is in the journal before it is in git.
+    if replica == space.journal.replica:
+        data = space.journal.find_attached_file(space.name, at, name)
+        if data is not None:
+            return data
+    directory = space.updater.reader.find_entry_files_revision(replica, at)
     if directory is None:
         return b""
     return space.objects.git.run("cat-file", "blob", f"{directory}/{name}", ok_statuses=(0, 128))

@@ -80,7 +80,6 @@ def find_or_add_task(
         _drop_replaced_steps(space, body)
         draft = Draft(body=body, content=prompts.build_prompt_attachment(prompt))
         written = space.append(draft, CALLER)
-        prompts.save_oversized_prompt_locally(space, written.id, prompt)
         if not body.assignee:
             update_fences(space, [written.id])
         # Another process may have added it meanwhile. Both then continue the same one.

@@ -126,7 +126,6 @@ class ListImporter:
         self._append_edits(edits)
         for step, task in added:
             self.outcome.added.append(task)
-            prompts.save_oversized_prompt_locally(self.writer.space, task, step.prompt)
             if step.item.agent:
                 self.writer.claim_task(
                     task, step.item.agent, (), f"page {self.source} claim {task}"
@@ -179,9 +178,6 @@ class ListImporter:
         for step, record, changes in changed:
             if changes and step.index in accepted:
                 self.outcome.edited.append(record.task.id)
-                prompts.save_oversized_prompt_locally(
-                    self.writer.space, record.task.id, step.prompt
-                )
                 if "assignee" in changes:
                     self._reassign_task(step, record)
                 if changes.get("lost_depends") and step.item.agent:

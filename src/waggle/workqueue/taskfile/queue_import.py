@@ -156,7 +156,7 @@ class QueueImporter:
         parsed, lines = self.existing.layout, self.outcome.task_by_line
         db = self.writer.space.refresh_view()
         tasks_by_id = {item.id: item for item in tasks.list_tasks_by_id(db, lines.values())}
-        new_ids, updates = set(self.outcome.added), list[tuple[TaskEntry, str, str, Draft]]()
+        new_ids, updates = set(self.outcome.added), list[tuple[TaskEntry, str, Draft]]()
         for entry in parsed.entries:
             task = tasks_by_id.get(lines.get(entry.number, ""))
             if task is None or not (task.state == "open" or candidates.exist_for_task(db, task.id)):
@@ -171,15 +171,14 @@ class QueueImporter:
             body = TaskEdit(task=task.id, over=over, prompt=stored_prompt)
             key = self._build_idempotency_key(f"tell {task.id} {digest_text(full_prompt)}")
             draft = Draft(body=body, key=key, content=prompts.build_prompt_attachment(full_prompt))
-            updates.append((entry, task.id, full_prompt, draft))
+            updates.append((entry, task.id, draft))
         results = self.writer.append_each([draft for *_, draft in updates])
-        for (entry, task_id, full_prompt, _), result in zip(updates, results, strict=True):
+        for (entry, task_id, _), result in zip(updates, results, strict=True):
             if isinstance(result, WaggleError):
                 self.outcome.refused.append(
                     UnimportedPart(entry.number, entry.item.text, result.message)
                 )
             else:
-                prompts.save_oversized_prompt_locally(self.writer.space, task_id, full_prompt)
                 self.outcome.edited += [] if task_id in new_ids else [task_id]
 
     def _find_imported_elsewhere(self) -> dict[str, str]:

@@ -266,6 +266,15 @@ class Journal:
             (space, first, last),
         ).fetchall()
 
+    def find_attached_file(self, space: str, at: int, path: str) -> bytes | None:
+        """Return a file of the entry with the timestamp `at`, or None if the journal lacks it."""
+        row = self.db.execute(
+            "SELECT data FROM content CROSS JOIN entry USING (space, seq)"
+            " WHERE space=? AND path=? AND at=?",
+            (space, path, at),
+        ).fetchone()
+        return row[0] if row else None
+
     def get_attached_commits(self, space: str, first: int, last: int) -> list[str]:
         """Return the commits attached to a range of entries, in order and without duplicates."""
         rows = self.db.execute(

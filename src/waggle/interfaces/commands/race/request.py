@@ -206,13 +206,11 @@ def create_race(context: Context, request: RaceRequest) -> Task:
         prompts.build_prompt_attachment(full_prompt),
         context.get_stored_idempotency_key(),
     )
-    task = context.resolve_task(
+    return context.resolve_task(
         run_planning.create_race_task(
             context.space, body, agents, context.agent, key=key, content=content
         )
     )
-    prompts.save_oversized_prompt_locally(context.space, task.id, full_prompt)
-    return task
 
 
 def _require_lead_for_attempts(body: TaskAdd, request: RaceRequest) -> None:

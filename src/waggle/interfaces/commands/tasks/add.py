@@ -256,7 +256,6 @@ def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
     require_task_text(request.title, prompt)
     body = replace(build_task_body(context, request), prompt=prompts.truncate_for_entry(prompt))
     written, _ = context.append(body, content=prompts.build_prompt_attachment(prompt))
-    prompts.save_oversized_prompt_locally(context.space, written.id, prompt)
     update_fences(context.space, [written.id])
     task = context.resolve_task(written.id)
     send_task(context, task)

@@ -310,7 +310,6 @@ def _append_text_edit(
     outcome = _append_task_edit(
         context, body, *settings, content=prompts.build_prompt_attachment(prompt)
     )
-    prompts.save_oversized_prompt_locally(space, task.id, prompt)
     task = context.resolve_task(task.id)
     if is_race_agent(context.environ):  # it does not see the whole queue
         return outcome
