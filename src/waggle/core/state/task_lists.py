@@ -161,6 +161,17 @@ def add_dependent_answer_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> 
     return {task for (task,) in rows}
 
 
+def add_all_dependents(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return `tasks` with the tasks that depend on them, directly or through others."""
+    rows = db.execute(
+        """WITH RECURSIVE found(id) AS (SELECT value FROM json_each(?)
+          UNION SELECT task FROM found CROSS JOIN task_dep ON needs = found.id)
+        SELECT id FROM found""",
+        (encode_json_array(tasks),),
+    )
+    return {task for (task,) in rows}
+
+
 def list_assigned_tasks(db: sqlite3.Connection, assignees: Iterable[str]) -> list[Task]:
     """Return the tasks in any state that are assigned to one of `assignees`, by priority."""
     assignee = "json_extract(coalesce(now, body), '$.worker')"

@@ -40,7 +40,7 @@ def load_task_options(
     """
     path = space.get_run_path(task.id, RACE_REQUEST_FILE)
     race = read_saved_file(path, _RaceOptions, "resume the race with its options")
-    if race is None and any(run.task == task.id for run in list_worker_runs(space.refresh_view())):
+    if race is None and list_worker_runs(space.refresh_view(), [task.id]):
         return load_queue_settings(checkout, space, task.id)
     setup = task.body.setup if task.is_from(space.replica) else None
     return replace(race or TestOptions(), setup=setup), None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import cast
 
 from waggle.core.log.format.entry import Agent
@@ -19,13 +20,25 @@ def mark_tasks_done_or_reopened(space: LocalSpace, worker: Agent, snapshot: Snap
 
     Return whether anything was written.
     """
-    changed = record_answer_states(space, snapshot.settled)
+    has_written_answers = record_answer_states(space, snapshot.settled)
+    has_written_changes = record_change_states(space, worker, snapshot, snapshot.tasks)
+    return has_written_answers or has_written_changes
+
+
+def record_change_states(
+    space: LocalSpace, worker: Agent, snapshot: Snapshot, tasks: Container[str]
+) -> bool:
+    """Mark those of `tasks` that have a candidate from this device as done, or as open again.
+
+    Return whether anything was written.
+    """
+    changed = False
     db, local_prefix = space.refresh_view(), f"{space.replica}/"
     candidates = snapshot.queue.candidates
     own_tasks = {
         candidate.task
         for candidate in candidates.values()
-        if candidate.author.startswith(local_prefix)
+        if candidate.task in tasks and candidate.author.startswith(local_prefix)
     }
     for task, stored_state in read_task_states(db, own_tasks).items():
         scheduled = snapshot.tasks.get(task)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from waggle.core.state import claims
+from waggle.core.state.task_lists import add_all_dependents
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.winners.answer_states import record_states_after_write
@@ -14,21 +15,23 @@ from waggle.interfaces.registry import is_package_present
 
 
 def refresh_task_states(context: Context, *tasks: str) -> None:
-    """Refresh the queue of `tasks`, and reopen or close the tasks that it treats differently."""
+    """Refresh the queue of `tasks`, and reopen or close them and their dependents to match it."""
     record_states_after_write(context.space, tasks)
     if snapshot := refresh_snapshot(context, *tasks):
         from waggle.workqueue.scheduling import task_states  # slow to load
 
-        task_states.mark_tasks_done_or_reopened(context.space, context.agent, snapshot)
+        affected = add_all_dependents(context.space.refresh_view(), tasks)
+        task_states.record_change_states(context.space, context.agent, snapshot, affected)
 
 
 def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:
     """Return what follows from the new text of each of `tasks` that has been worked on."""
     space = context.space
     db = space.refresh_view()
-    holders = claims.group_active_claims_by_task(db, space.runtime.now_ms())
+    now_ms = space.runtime.now_ms()
+    holders = {task.id: claims.list_active_claims(db, task.id, now_ms) for task in tasks}
     worked_on = [
-        task for task in tasks if task.id in holders or candidates.exist_for_task(db, task.id)
+        task for task in tasks if holders[task.id] or candidates.exist_for_task(db, task.id)
     ]
     if tasks:
         refresh_task_states(context, *(task.id for task in tasks))
@@ -36,5 +39,5 @@ def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:
         return []
     from waggle.workqueue.text_changes import explain_text_change
 
-    effects = (explain_text_change(space, task, holders.get(task.id, ())) for task in worked_on)
+    effects = (explain_text_change(space, task, holders[task.id]) for task in worked_on)
     return list(filter(None, effects))
