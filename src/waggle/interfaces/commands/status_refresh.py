@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
@@ -13,8 +14,13 @@ if TYPE_CHECKING:
     from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 
 
-def rebuild_queue_snapshot(context: Context, name: str = "") -> Snapshot:
-    """Rebuild the branches on the target `name` or the primary one, without running tests."""
+def rebuild_queue_snapshot(
+    context: Context, name: str = "", tasks: Collection[str] = ()
+) -> Snapshot:
+    """Rebuild the branches on the target `name` or the primary one, without running tests.
+
+    The snapshot may lack finished tasks, except those in `tasks`.
+    """
     # These are slow to load, and most clones have no queue.
     from waggle.isolation.merge.tree_merge import MergeCache
     from waggle.workqueue.integration import target, work_settings
@@ -29,7 +35,13 @@ def rebuild_queue_snapshot(context: Context, name: str = "") -> Snapshot:
     required = policy.read_policy(repository, onto.commit).policy
     settings = saved_settings.add_requirements(settings, required, context.make_command_portable)
     return snapshot.take_snapshot(
-        context.space, MergeCache(repository), onto.name, settings.branch_tests, context.environ
+        context.space,
+        MergeCache(repository),
+        onto.name,
+        settings.branch_tests,
+        context.environ,
+        is_complete=False,
+        including=tasks,
     )
 
 
@@ -47,7 +59,7 @@ def refresh_snapshot(context: Context, *tasks: str) -> Snapshot | None:
     targets = load_targets(context.space, tasks).by_task
     names = [targets[task] for task in tasks if targets.get(task)]
     names += [status.onto for status in statuses if not status.tasks.keys().isdisjoint(tasks)]
-    snapshots = [_rebuild_or_warn(context, name) for name in dict.fromkeys(names or [""])]
+    snapshots = [_rebuild_or_warn(context, name, tasks) for name in dict.fromkeys(names or [""])]
     return snapshots[0]
 
 
@@ -78,10 +90,10 @@ def _list_statuses(context: Context) -> list[CachedStatus]:
     return status_cache.list_statuses(context.space.store_dir)
 
 
-def _rebuild_or_warn(context: Context, name: str) -> Snapshot | None:
+def _rebuild_or_warn(context: Context, name: str, tasks: Collection[str] = ()) -> Snapshot | None:
     try:
         with context.space.snapshots.suspend():  # it fetches the target
-            return rebuild_queue_snapshot(context, name)
+            return rebuild_queue_snapshot(context, name, tasks)
     except WaggleError as error:
         context.emit("warning", f"`waggle status` may be out of date: {error.message}")
         return None

@@ -151,14 +151,16 @@ def take_snapshot(
     *,
     is_read_only: bool = False,
     is_complete: bool = True,
+    including: Collection[str] = (),
 ) -> Snapshot:
     """Read the log, fetch the target, and rebuild `waggle/next` from the accepted candidates.
 
     With `is_read_only`, the log, the queue's refs and the status cache stay as they are. Unless
-    it `is_complete`, the snapshot has only the working set of tasks.
+    it `is_complete`, the snapshot has only the working set of tasks, and those of `including`.
     """
     repository = space.repository
     working_set = WorkingSet(space, onto, is_complete=is_complete)
+    working_set.include_tasks(including)
     loader = TargetQueueLoader(space, merge_cache, environ, is_read_only, working_set.previous)
     loaded = loader.load_queue(onto, tests, working_set.tasks)
     renamed_from = loaded.target.renamed_from  # only the first fetch notices a rename

@@ -56,9 +56,9 @@ class WorkingSet:
         if self.settled:
             self.tasks = set()
             known = chain(task_lists.iter_task_ids(db), candidates.iter_task_ids(db))
-            self._include(task for task in known if task not in self.settled)
+            self.include_tasks(task for task in known if task not in self.settled)
             mentioned |= candidates.list_tasks_of(db, mentioned)
-            self._include(task_lists.add_dependent_answer_tasks(db, mentioned))
+            self.include_tasks(task_lists.add_dependent_answer_tasks(db, mentioned))
 
     def widen(self, loaded: TargetQueue) -> bool:
         """Add the tasks that `loaded` turns out to need, and return whether there were any."""
@@ -73,13 +73,16 @@ class WorkingSet:
             self.settled, self.tasks = {}, None
             return True
         count = len(self.settled)
-        self._include(candidates.list_tasks_of(self._db, named))
-        self._include(self._iter_tasks_affecting_candidates(loaded))
+        self.include_tasks(candidates.list_tasks_of(self._db, named))
+        self.include_tasks(self._iter_tasks_affecting_candidates(loaded))
         return len(self.settled) < count
 
-    def _include(self, tasks: Iterable[str]) -> None:
+    def include_tasks(self, tasks: Iterable[str]) -> None:
+        """Load `tasks` and what they need, even if they are settled."""
+        if self.tasks is None:
+            return
         needed = task_lists.add_dependencies_and_parents(self._db, tasks)
-        self.tasks = needed.union(self.tasks or ())
+        self.tasks = needed | self.tasks
         for task in needed:
             self.settled.pop(task, None)
 

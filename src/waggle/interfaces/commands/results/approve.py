@@ -205,11 +205,9 @@ def approve(
             "Run `waggle next` to see the candidates in review.",
         )
     key = context.load_operator_key()
-    chosen, snapshots = select_candidates_to_approve(
-        context.space,
-        map(context.resolve_task_or_candidate, result),
-        partial(rebuild_queue_snapshot, context),
-    )
+    requested = [context.resolve_task_or_candidate(name) for name in result]
+    rebuild = partial(rebuild_queue_snapshot, context, tasks=[task.id for task, _ in requested])
+    chosen, snapshots = select_candidates_to_approve(context.space, requested, rebuild)
     bodies = [
         sign_ruling(context.space, key, task, candidate, reason)
         for task, candidate in chosen.items()
