@@ -173,13 +173,19 @@ def test_devices_with_the_same_entries_decide_alike_with_and_without_caches(team
     receive_by_daemon(team, devices["up"], digest)
 
     expected = read_decisions(team, tasks, team.repo_root)
-    import pprint; open("/tmp/h-rule-exp.txt", "w").write(pprint.pformat(expected))
+    import pprint
+
+    open("/tmp/h-rule-exp.txt", "w").write(pprint.pformat(expected))
     for name, device in devices.items():
         assert read_digest(team, device) == digest, name
         got = read_decisions(team, tasks, device)
-        open("/tmp/h-rule-exp.txt", "a").write(f"\n{name}: {pprint.pformat({k: v for k, v in got.items() if v != expected[k]})}")
+        open("/tmp/h-rule-exp.txt", "a").write(
+            f"\n{name}: {pprint.pformat({k: v for k, v in got.items() if v != expected[k]})}"
+        )
     for name in ("author", "worker"):
         delete_caches(team, devices[name])
         got = read_decisions(team, tasks, devices[name])
-        open("/tmp/h-rule-exp.txt", "a").write(f"\n{name} nocache: {pprint.pformat({k: v for k, v in got.items() if v != expected[k]})}")
+        open("/tmp/h-rule-exp.txt", "a").write(
+            f"\n{name} nocache: {pprint.pformat({k: v for k, v in got.items() if v != expected[k]})}"
+        )
         assert read_digest(team, devices[name]) == digest, name

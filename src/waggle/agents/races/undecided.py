@@ -47,9 +47,8 @@ def filter_race_questions(
     """Return those of `questions` that were asked in a race, and not in a worker's run."""
     if not questions:
         return []
-    queue_runs = {
-        (run.task, run.replica, run.slot) for run in runs.list_worker_runs(space.refresh_view())
-    }
+    planned = runs.list_worker_runs(space.refresh_view(), {item.task for item in questions})
+    queue_runs = {(run.task, run.replica, run.slot) for run in planned}
     return [
         question
         for question in questions

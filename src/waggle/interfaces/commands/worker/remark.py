@@ -150,6 +150,9 @@ def remark(
     revision is a new candidate, and the old one is kept.
     """
     _require_comments(text, at)
+    # Trying an id as an agent's name would search the other tasks for the default one.
+    if task := _find_task_by_id(context, result):
+        return _remark_on_task(context, task, text, at, agent)
     try:
         candidate_id = context.resolve_candidate(result, newest_race=True)
     except WaggleError as error:
@@ -160,6 +163,15 @@ def remark(
             raise
         return _remark_on_task(context, task, text, at, agent)
     return _revise_candidate(context, candidate_id, text, at, agent)
+
+
+def _find_task_by_id(context: Context, name: str) -> Task | None:
+    """Return the task whose id is `name`, at least as long as waggle prints it."""
+    with suppress(WaggleError):
+        task = context.resolve_task(name)
+        if name.startswith(shorten_id(task.id)):
+            return task
+    return None
 
 
 def _remark_on_task(
