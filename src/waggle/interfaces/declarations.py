@@ -103,6 +103,7 @@ EXTENSIONS = (
         "workqueue.scheduling.representatives:find_queue_representative",
         "runs branch",
     ),
+    ("landed", "workqueue.scheduling.representatives:find_landed_in_ballot", "runs branch"),
     ("after_sync", "workqueue.workers.sync_upkeep:clean_up_after_sync", ""),
     ("after_archiving", "workqueue.scheduling.checkpoint_sync:delete_spent_checkpoint_refs", ""),
 )

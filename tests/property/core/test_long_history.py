@@ -32,7 +32,6 @@ from waggle.core.votes.checks import Check
 from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.votes.votes import Vote
 from waggle.core.winners import leaderboard
-from waggle.core.winners.representatives import Representative
 
 
 @contextmanager
@@ -95,7 +94,7 @@ def test_the_leader_is_the_winner_of_the_full_ranking(
     for log in generator.logs:
         courier.deliver(log, len(log.ids))
     for task in tasks.list_visible_tasks(courier.space.refresh_view()):
-        on_branch = Representative(generator.candidate(task.id), has_landed=False)
+        on_branch = generator.candidate(task.id)
         monkeypatch.setattr(leaderboard, "find_representative", lambda *_, item=on_branch: item)
         full = leaderboard.rank_candidates(courier.space, task.id)
         winner, ranked = leaderboard.find_leader(courier.space, task.id)

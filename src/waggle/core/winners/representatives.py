@@ -4,29 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from msgspec import Struct
-
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.registry import ExtensionPoint
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.votes.ballot import Ballot
 
-
-class Representative(Struct, frozen=True):
-    """The candidate that other work is based on."""
-
-    candidate: str
-    has_landed: bool
-
-
-FIND_REPRESENTATIVE = ExtensionPoint[Callable[[LocalSpace, Ballot], Representative | None]](
-    "representative"
-)
+FIND_REPRESENTATIVE = ExtensionPoint[Callable[[LocalSpace, Ballot], str | None]]("representative")
 """Returns the representative among a task's candidates, from entries and trust alone."""
+FIND_LANDED = ExtensionPoint[Callable[[ViewSnapshot, Ballot], str | None]]("landed")
+"""Returns the candidate that has landed. Every ranking may ask, so this must not rank."""
 
 
-def find_representative(space: LocalSpace, ballot: Ballot) -> Representative | None:
+def find_representative(space: LocalSpace, ballot: Ballot) -> str | None:
     """Return the candidate of `ballot` that represents its task, if one does."""
     for find in space.read_snapshot().load_extensions(FIND_REPRESENTATIVE):
         if representative := find(space, ballot):
             return representative
     return None
+
+
+def has_landed(view: ViewSnapshot, ballot: Ballot) -> bool:
+    """Return whether a candidate of `ballot` has landed."""
+    return any(find(view, ballot) for find in view.load_extensions(FIND_LANDED))

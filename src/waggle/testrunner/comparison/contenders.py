@@ -27,11 +27,16 @@ class Contender(Struct, frozen=True, kw_only=True):
 
 
 def list_uncompared_pairs(
-    space: LocalSpace, task_id: str, among: Collection[str] | None = None
+    space: LocalSpace,
+    task_id: str,
+    among: Collection[str] | None = None,
+    *,
+    requires_files: bool = True,
 ) -> list[tuple[Contender, Contender]]:
     """Return the pairs of a task's passing candidates that no trusted device has compared.
 
-    `among` limits them to the candidates with these ids.
+    `among` limits them to the candidates with these ids. Unless it `requires_files`, the result
+    also has the candidates whose commits this clone lacks, and so is the same on all devices.
     """
     view = space.read_snapshot()
     task_base = find_task(view.db, task_id).body.base
@@ -49,7 +54,7 @@ def list_uncompared_pairs(
         verdict, commit = entry.verdict, entry.commit
         if not (base and commit and verdict) or verdict.kind == "failed":
             continue
-        if all(map(space.objects.is_object_readable, (base, commit))):
+        if not requires_files or all(map(space.objects.is_object_readable, (base, commit))):
             contenders.append(
                 Contender(id=entry.id, name=entry.name, base=base, commit=commit, verdict=verdict)
             )

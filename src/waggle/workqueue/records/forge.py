@@ -69,10 +69,16 @@ CREATE TEMP VIEW forge_entry AS SELECT * FROM main.forge_entry WHERE kind = 'for
 """An agent in a race sees nothing about other agents' candidates."""
 
 
-def _list_rows(view: ViewSnapshot, kind: type[Body]) -> list[tuple[str, int, str]]:
+def _list_rows(
+    view: ViewSnapshot, kind: type[Body], task: str | None = None
+) -> list[tuple[str, int, str]]:
     """Return the device, time and body of the trusted devices' entries, oldest first."""
     query = f"SELECT replica, at, body FROM forge_entry WHERE kind = ?2 AND {_TRUSTED}"
-    return view.db.execute(f"{query} ORDER BY at, id", (view.trusted_json, kind.KIND)).fetchall()
+    values = [view.trusted_json, kind.KIND]
+    if task is not None:
+        query += " AND task = ?3"
+        values.append(task)
+    return view.db.execute(f"{query} ORDER BY at, id", values).fetchall()
 
 
 def list_accounts(view: ViewSnapshot) -> list[ForgeAccount]:
@@ -171,10 +177,10 @@ def format_review_label(review: ReviewState, *, is_answered: bool) -> str:
     return "approved" if review == "approved" else ""
 
 
-def list_pulls(view: ViewSnapshot) -> list[StoredPull]:
-    """Return the current state of every pull request of every task, by ascending number."""
+def list_pulls(view: ViewSnapshot, task: str | None = None) -> list[StoredPull]:
+    """Return the current state of every pull request of `task` or of all, by ascending number."""
     pulls: dict[tuple[int, str], StoredPull] = {}
-    for replica, at, text in _list_rows(view, ForgePull):
+    for replica, at, text in _list_rows(view, ForgePull, task):
         body = decode_json(text, ForgePull)
         key = body.number, body.task
         previous = pulls.get(key) or StoredPull(replace(body, commit=None), at)

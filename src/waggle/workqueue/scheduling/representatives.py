@@ -8,39 +8,68 @@ known only once a rebase has been planned.
 from __future__ import annotations
 
 from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.votes import candidates
-from waggle.core.votes.ballot import Ballot
-from waggle.core.winners.representatives import Representative
+from waggle.core.votes.ballot import Ballot, read_ballot
 from waggle.workqueue.records.branch import read_landing_records
+from waggle.workqueue.records.forge import list_pulls
 
 
-def find_queue_representative(space: LocalSpace, ballot: Ballot) -> Representative | None:
-    """Return the candidate of `ballot` that has landed, or else the one that is merged first."""
+def find_landed_candidate(space: LocalSpace, task: str) -> str | None:
+    """Return the candidate of `task` that has landed and is not rejected, if there is one."""
     view = space.read_snapshot()
-    contenders = [item.id for item in ballot.candidates if item.rejected is None]
-    records = read_landing_records(view, candidates=contenders).values()
+    ballot = read_ballot(view, task, with_track_records=False, with_tests=False)
+    return find_landed_in_ballot(view, ballot)
+
+
+def find_landed_in_ballot(view: ViewSnapshot, ballot: Ballot) -> str | None:
+    """Do as `find_landed_candidate` for the task of `ballot`."""
+    # A rejected change is reverted, so its task is open again.
+    standing = {item.id for item in ballot.candidates if item.rejected is None}
+    records = read_landing_records(view, candidates=standing).values()
     landings = [record for items in records for record in items if record.step == "landed"]
     if landings:
-        return Representative(max(landings).candidate, has_landed=True)
+        return max(landings).candidate
+    for pull in list_pulls(view, ballot.task):
+        # An invited worker's report of a merge counts once the landing is recorded.
+        is_merged = pull.body.state == "merged" and not pull.is_from_invited
+        if is_merged and pull.body.candidate in standing:
+            return pull.body.candidate
+    return None
+
+
+def find_queue_representative(
+    space: LocalSpace, ballot: Ballot, *, include_review: bool = False
+) -> str | None:
+    """Return the candidate of `ballot` that has landed, or else the one that is merged first.
+
+    With `include_review`, that can be one that waits for an approval.
+    """
+    view = space.read_snapshot()
+    if landed := find_landed_in_ballot(view, ballot):
+        return landed
     landable = candidates.list_landable(view, [ballot.task])
     if not any(row.worked for row in landable) and not ballot.rulings:
         return None  # the queue takes only the candidates of workers, and approved ones
-    return _find_queued_candidate(space, ballot.task)
+    return _find_queued_candidate(space, ballot, include_review=include_review)
 
 
-def _find_queued_candidate(space: LocalSpace, task: str) -> Representative | None:
+def _find_queued_candidate(
+    space: LocalSpace, ballot: Ballot, *, include_review: bool
+) -> str | None:
     # These are slow to load, and most rankings never get here.
     from waggle.workqueue.integration.loader import load_queue_state
     from waggle.workqueue.integration.merge_order import rank_eligible_candidates
     from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
 
-    queue = load_queue_state(space, tests=(), only=[task])
-    for item in queue.candidates.values():
-        if item.merged_as is not None and not (item.rejected or item.is_merged_by_invited):
-            return Representative(item.id, has_landed=True)
-    queue = hold_disputed_candidates(space, queue, on_target=())
-    conflicting = {attempt.rebases for attempt in queue.attempts}
-    for item in rank_eligible_candidates(queue, include_review=False).get(task, ()):
-        if not item.was_blamed and item.id not in conflicting:
-            return Representative(item.id, has_landed=False)
+    queue = load_queue_state(space, tests=(), only=[ballot.task])
+    queue = hold_disputed_candidates(space, queue, on_target=(), requires_files=False)
+    # The queue of one task does not know that an answer which that task needs has changed.
+    outdated = {item.id for item in ballot.candidates if item.is_outdated}
+    # A rebase is planned only if no candidate can be merged, so it rules out all earlier ones.
+    rebased_at = max((attempt.at for attempt in queue.attempts if attempt.rebases), default=0)
+    eligible = rank_eligible_candidates(queue, include_review=include_review)
+    for item in eligible.get(ballot.task, ()):
+        if item.at > rebased_at and not item.was_blamed and item.id not in outdated:
+            return item.id
     return None

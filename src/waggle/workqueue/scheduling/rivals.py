@@ -7,7 +7,8 @@ from the log, so a decision takes effect without a worker.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -60,9 +61,17 @@ def is_lead_substantial(ranked: Outcome) -> bool:
 
 
 def hold_disputed_candidates(
-    space: LocalSpace, queue_state: QueueState, on_target: Collection[str]
+    space: LocalSpace,
+    queue_state: QueueState,
+    on_target: Collection[str],
+    *,
+    requires_files: bool = True,
 ) -> QueueState:
-    """Return `queue_state` with the findings of the tasks that have no candidate `on_target`."""
+    """Return `queue_state` with the findings of the tasks that have no candidate `on_target`.
+
+    With `requires_files`, no task waits for a comparison that this clone lacks the commits for.
+    """
+    is_uncompared = partial(_has_uncompared_pair, space, requires_files=requires_files)
     landed, candidates = frozenset(on_target), dict(queue_state.candidates)
     findings, uncompared, held = {}, {}, {}
     rebases = group_by(
@@ -76,16 +85,16 @@ def hold_disputed_candidates(
         is_race_open = _is_race_open(queue_state, rivals)
         if len(ids) < 2 and not is_race_open:
             continue
-        losers = _find_losers_before_rebase(space, queue_state, ids, rebases.get(task, ()))
+        losers = _find_losers_before_rebase(
+            space, queue_state, ids, rebases.get(task, ()), is_uncompared
+        )
         if losers is not None:
             candidates |= losers
             continue
         ranked = leaderboard.rank_among(space, task, ids, with_track_records=False)
         passing, is_decided = list_passing_ids(rivals), any(item.approved for item in rivals)
         if not is_decided and (
-            is_race_open
-            or _has_uncompared_pair(space, ranked, passing)
-            or list_owed_comparisons(ranked, passing)
+            is_race_open or is_uncompared(ranked, passing) or list_owed_comparisons(ranked, passing)
         ):
             uncompared[task], held[task] = passing, UNCOMPARED_REASON
         elif not is_decided and ranked.finding.needs_person:
@@ -110,7 +119,11 @@ def _is_race_open(queue_state: QueueState, rivals: Sequence[QueuedCandidate]) ->
 
 
 def _find_losers_before_rebase(
-    space: LocalSpace, queue_state: QueueState, ids: set[str], rebases: Sequence[Attempt]
+    space: LocalSpace,
+    queue_state: QueueState,
+    ids: set[str],
+    rebases: Sequence[Attempt],
+    is_uncompared: Callable[[Outcome, Collection[str]], bool],
 ) -> dict[str, QueuedCandidate] | None:
     """Return the losers of the comparison whose result a rebased candidate inherits.
 
@@ -126,17 +139,19 @@ def _find_losers_before_rebase(
         [queue_state.candidates[item] for item in before & queue_state.candidates.keys()]
     )
     ranked = leaderboard.rank_among(space, rebases[0].task, before, with_track_records=False)
-    if ranked.finding.needs_person or _has_uncompared_pair(space, ranked, passing):
+    if ranked.finding.needs_person or is_uncompared(ranked, passing):
         return None
     losers = _set_losers_aside(queue_state, ranked, passing)
     standing = {place.candidate.id for place in ranked.places} - losers.keys()
     return losers if originals <= standing else None
 
 
-def _has_uncompared_pair(space: LocalSpace, ranked: Outcome, passing: Collection[str]) -> bool:
+def _has_uncompared_pair(
+    space: LocalSpace, ranked: Outcome, passing: Collection[str], *, requires_files: bool
+) -> bool:
     """Return whether two of `passing` that are not identical have yet to be compared."""
     digests = {place.candidate.id: place.candidate.result for place in ranked.places}
-    pairs = list_uncompared_pairs(space, ranked.task, passing)
+    pairs = list_uncompared_pairs(space, ranked.task, passing, requires_files=requires_files)
     return any(digests[first.id] != digests[second.id] for first, second in pairs)
 
 
