@@ -12,16 +12,17 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state import claims
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, find_task, read_task_fields
+from waggle.core.votes import candidates
 from waggle.core.winners.chosen_answers import (
     find_outdated_candidates,
 )
-from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.queue_findings import format_revision_hint
+from waggle.workqueue.scheduling.representatives import find_landed_candidate
 
 
 def require_open_task(space: LocalSpace, task: Task) -> None:
     """Raise `invalid` if no agent will work on `task` again."""
-    landed = status_cache.find_accepted_candidate(space.store_dir, task.id, landed=True)
+    landed = find_landed_candidate(space, task.id)
     fields = read_task_fields(space.refresh_view(), task.id)
     is_closed = task.state != "open" and not get_task_state_candidate(fields)
     if landed or is_closed or not task.visible:
@@ -40,19 +41,23 @@ def explain_text_change(space: LocalSpace, task: Task, holders: Sequence[claims.
     """
     db = space.refresh_view()
     name = shorten_id(task.id)
-    if status_cache.find_accepted_candidate(space.store_dir, task.id, landed=True):
+    if find_landed_candidate(space, task.id):
         return f"task {name} has landed, so the new text has no effect; add a new task"
     runs = (
         run for claim in holders for run in list_runs(db, task.id, get_writer_replica(claim.by))
     )
     if any(run.status is None for run in runs):
         return f"task {name} is running; its work continues with the new text"
-    cached = status_cache.find_task(space.store_dir, task.id)
-    stored_state = find_task(db, task.id).state  # the refresh may have reopened it
-    is_open = cached.state != "done" if cached else stored_state == "open"
-    if not is_open:
+    outdated = [*find_outdated_candidates(space, task)]
+    is_closed = find_task(db, task.id).state != "open"  # the refresh may have reopened it
+    # Only the device that made a worker's candidate reopens its task, and that may be another.
+    result = get_task_state_candidate(read_task_fields(db, task.id))
+    will_reopen = (
+        result is not None and result in outdated and candidates.get_origin(db, result).worked
+    )
+    if is_closed and not will_reopen:
         return f"task {name} is done, so the new text has no effect"
-    if outdated := [*find_outdated_candidates(space, task)]:
+    if outdated:
         hint = format_revision_hint(space, task.id, outdated[-1])
         outcome = "be chosen" if task.body.wants_answer else "land"
         return f"the work on task {name} is out of date and cannot {outcome}; {hint}"

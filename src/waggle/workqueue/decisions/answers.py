@@ -14,7 +14,7 @@ from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners import leaderboard
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.representatives import find_landed_candidate
 
 
 class AnswerConsequences(Model, frozen=True, kw_only=True):
@@ -69,7 +69,7 @@ def find_consequences(space: LocalSpace, task: Task) -> AnswerConsequences:
     for dependent in _list_all_dependents(space, task):
         count = candidates.count_for_task(view.db, dependent.id)
         stale = reader.read_text_version(dependent).find_outdated_candidates()
-        on_target = status_cache.find_accepted_candidate(space.store_dir, dependent.id, landed=True)
+        on_target = find_landed_candidate(space, dependent.id)
         if dependent.id in relying and not count:
             started[dependent.id] = dependent.body.title
         elif dependent.id in relying or (on_target in stale and not dependent.body.wants_answer):

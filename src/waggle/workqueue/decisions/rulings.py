@@ -11,6 +11,7 @@ from waggle.core.state.tasks import Task, read_task_fields
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.decisions.selection import find_leading_candidate
 from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.representatives import find_landed_candidate
 
 
 def find_candidate_to_reject(space: LocalSpace, task: Task) -> str:
@@ -37,5 +38,5 @@ def build_reopen_edits(
 
 def find_other_landed_candidate(space: LocalSpace, task: str, candidate: str | None) -> str | None:
     """Return the candidate of `task` that has landed, unless that is `candidate`."""
-    landed = status_cache.find_accepted_candidate(space.store_dir, task, landed=True)
+    landed = find_landed_candidate(space, task)
     return landed if landed != candidate else None

@@ -13,11 +13,10 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import quote_untrusted, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
-from waggle.core.votes import candidates
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners import leaderboard
-from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.representatives import find_queue_representative
 
 _UNFINISHED = frozenset({None, "paused", "stopped"})
 """The statuses of a run whose agent may continue."""
@@ -29,14 +28,12 @@ def find_leading_candidate(space: LocalSpace, task: Task) -> BallotCandidate:
     if outcome.winner is not None:
         leaderboard.require_candidate_files(space, outcome.winner)
         return outcome.winner
-    queue_task = status_cache.find_task(space.store_dir, task.id)
+    ballot = leaderboard.load_ballot(space, task.id)
     # The queue excuses tests that already fail.
-    if queue_task is not None and queue_task.result is not None:
-        queued_id = candidates.resolve_id(space.refresh_view(), queue_task.result)
-        queued = leaderboard.load_ballot(space, task.id).get_candidate(queued_id)
-        if queued.rejected is None:
-            leaderboard.require_candidate_files(space, queued)
-            return queued
+    if queued_id := find_queue_representative(space, ballot, include_review=True):
+        queued = ballot.get_candidate(queued_id)
+        leaderboard.require_candidate_files(space, queued)
+        return queued
     if not outcome.places:
         raise WaggleError(
             "not_found",

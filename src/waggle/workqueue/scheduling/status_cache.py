@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.journal.wakeup import is_lock_held
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.workqueue.integration.target_files import get_target_file, list_further_targets
@@ -138,10 +139,22 @@ def read_change_token(store_dir: str, selector: str = "") -> int:
         return 0
 
 
-def find_accepted_candidate(store_dir: str, task: str, *, landed: bool = False) -> str | None:
-    """Return a finished task's candidate. If `landed` is set, return it only if it has landed."""
+def describe_other_candidate_on_branch(store_dir: str, task: str, leader: str) -> str:
+    """Return a note if this clone's branch has another candidate of `task` than `leader`, or "".
+
+    Only git can tell that a candidate conflicts, so a ranking does not know that another stands in.
+    """
     status = next((item for item in list_statuses(store_dir) if task in item.tasks), None)
-    cached_task = status.tasks.get(task) if status else None
-    if status is None or cached_task is None or cached_task.state != "done":
-        return None
-    return None if landed and cached_task.result in status.results else cached_task.result
+    if status is None:
+        return ""
+    merged = status.tasks[task].result
+    if merged is None or merged == leader or merged not in status.results:
+        return ""
+    name = shorten_id(leader)
+    note = (
+        f"in this clone, the merge queue for {sanitize_line(status.onto)} has "
+        f"{shorten_id(merged)} instead of {name}"
+    )
+    if reason := status.unfit.get(leader):
+        note += f", which was left out: {sanitize_line(reason)}"
+    return note

@@ -42,7 +42,7 @@ from waggle.workqueue.decisions.rulings import (
 )
 from waggle.workqueue.integration.model import describe_due_review
 from waggle.workqueue.integration.task_targets import format_onto_option
-from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.representatives import find_landed_candidate
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -316,10 +316,7 @@ def reject(
     )
     bodies = [sign_rejection(space, key, candidate, reason) for candidate in rejected]
     task_ids = dict.fromkeys(body.task for body in bodies)
-    landed = {
-        status_cache.find_accepted_candidate(space.store_dir, task, landed=True)
-        for task in task_ids
-    }
+    landed = {find_landed_candidate(space, task) for task in task_ids}
     context.append(*bodies, *build_reopen_edits(space, task_ids, rejected))
     record_states_after_write(space, task_ids)
     space.commit_journal()

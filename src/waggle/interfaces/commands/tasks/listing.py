@@ -36,6 +36,7 @@ from waggle.interfaces.commands.verdict_text import (
     format_question,
     format_verdict_lines,
 )
+from waggle.interfaces.registry import is_package_present
 
 LabelOpt = Annotated[tuple[str, ...], opt("only tasks with this label", "LABEL")]
 
@@ -188,7 +189,7 @@ class TaskDetail(Model, frozen=True, kw_only=True):
     queue_reason: str = ""
     """The reason for that state, or its agent's question."""
     best_candidate: str | None = None
-    """The candidate that the queue uses, or else the one that ranks first by the default rule."""
+    """The candidate that the queue uses, or else the one that ranks first."""
     verdict: Verdict | None = None
     """That candidate's verdict."""
     approved: bool = False
@@ -273,7 +274,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     fields = tasks.read_task_fields(db, resolved_task.id)
     active_claims = claims.list_active_claims(db, resolved_task.id, context.runtime.now_ms())
     queue_task = None if context.in_race else find_cached_task(context, resolved_task.id)
-    preferred = (queue_task and queue_task.result) or get_task_state_candidate(fields)
+    preferred = get_task_state_candidate(fields)
     answers = None
     if resolved_task.body.wants_answer and not context.in_race:
         # These are slow to import, and unused by lists.
@@ -288,7 +289,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
             context.space, resolved_task, render_command=context.render_command
         )
         preferred = answers.ranked[0].candidate if answers.ranked else None
-    best = _find_best_candidate(context, resolved_task.id, preferred)
+    best = _find_best_candidate(context, resolved_task, preferred)
     return TaskDetail(
         task=output.build_task_row(context, resolved_task),
         prompt=resolved_task.prompt,
@@ -322,18 +323,22 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
 
 
 def _find_best_candidate(
-    context: Context, task: str, preferred: str | None
+    context: Context, task: tasks.Task, preferred: str | None
 ) -> BallotCandidate | None:
-    """Return the `preferred` candidate of `task`, or else the best one that is not rejected."""
-    if not candidates.exist_for_task(context.space.refresh_view(), task):
-        return None
-    from waggle.core.votes import ballot, outcome, rules  # imported lazily: slow, unused by lists
+    """Return the queue's candidate for `task`, or else `preferred`, or else the best one.
 
-    view = context.space.read_snapshot()
-    task_ballot = ballot.read_ballot(view, task)
-    ranks = outcome.rank_candidates(
-        task_ballot, outcome.parse_rule_expression(rules.DEFAULT_RULE)
-    ).places
-    ranked = [place.candidate for place in ranks]
+    Rejected candidates are left out.
+    """
+    space = context.space
+    if not candidates.exist_for_task(space.refresh_view(), task.id):
+        return None
+    from waggle.core.winners import leaderboard  # slow to import, and unused by lists
+
+    if is_package_present("workqueue") and not (task.body.wants_answer or context.in_race):
+        from waggle.workqueue.scheduling.representatives import find_queue_representative
+
+        ballot = leaderboard.load_ballot(space, task.id)
+        preferred = find_queue_representative(space, ballot, include_review=True) or preferred
+    ranked = [place.candidate for place in leaderboard.rank_candidates(space, task.id).places]
     ranked.sort(key=lambda candidate: candidate.id != preferred)
     return next((candidate for candidate in ranked if candidate.rejected is None), None)
