@@ -24,12 +24,15 @@ from waggle.core.winners.representatives import find_representative, has_landed
 from waggle.core.winners.text_versions import OUTDATED_REASON
 
 
-def load_ballot(space: LocalSpace, task: str) -> Ballot:
-    """Return a task's candidates with all the evidence that this device has about them."""
+def load_ballot(space: LocalSpace, task: str, *, with_track_records: bool = True) -> Ballot:
+    """Return a task's candidates with all the evidence that this device has about them.
+
+    Track records weigh the votes, and are computed from the recent candidates of other tasks.
+    """
     view = space.read_snapshot()
     for stored_task in list_tasks_by_id(view.db, [task]):
-        return _read_ballot(space, stored_task)
-    return ballot.read_ballot(view, task)
+        return _read_ballot(space, stored_task, with_track_records=with_track_records)
+    return ballot.read_ballot(view, task, with_track_records=with_track_records)
 
 
 def _read_ballot(space: LocalSpace, task: Task, *, with_track_records: bool = True) -> Ballot:

@@ -62,7 +62,7 @@ def find_consequences(space: LocalSpace, task: Task) -> AnswerConsequences:
     reader = AnswerReader(space)
     chosen = reader.read_decision(task).chosen
     relying: set[str] = set()
-    for answer in leaderboard.load_ballot(space, task.id).candidates:
+    for answer in leaderboard.load_ballot(space, task.id, with_track_records=False).candidates:
         if chosen is None or answer.result != chosen.result:
             relying.update(list_relying_tasks(view, answer.id))
     outdated, landed, started = {}, {}, {}

@@ -38,7 +38,7 @@ def select_candidates_to_approve(
     rebuild = cache(rebuild_snapshot)
     for task, named in requested:
         candidate = named
-        ballot = leaderboard.load_ballot(space, task.id)
+        ballot = leaderboard.load_ballot(space, task.id, with_track_records=False)
         cached = status_cache.find_task(space.store_dir, task.id)
         is_held = cached is not None and cached.state == "waiting"
         if task.body.wants_answer:
@@ -69,7 +69,7 @@ def is_from_queue_worker(space: LocalSpace, candidate: str) -> bool:
 
 def _find_candidate_in_review(space: LocalSpace, task: str, snapshot: Snapshot | None) -> str:
     """Return the candidate of `task` that is in review; raise `not_found` or `ambiguous`."""
-    ballot = leaderboard.load_ballot(space, task)
+    ballot = leaderboard.load_ballot(space, task, with_track_records=False)
     if snapshot is not None and task in snapshot.tasks:
         queued = snapshot.queue.candidates
         finding = snapshot.queue.findings.get(task)

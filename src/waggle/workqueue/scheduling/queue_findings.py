@@ -18,9 +18,8 @@ from waggle.workqueue.records.forge import read_revision_runs
 
 def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: str) -> None:
     """Raise `invalid` if `candidate` is out of date. `refusal` says what did not happen."""
-    if any(
-        item.id == candidate and item.is_outdated for item in load_ballot(space, task).candidates
-    ):
+    ballot = load_ballot(space, task, with_track_records=False)
+    if any(item.id == candidate and item.is_outdated for item in ballot.candidates):
         raise WaggleError(
             "invalid",
             f"{refusal}: {shorten_id(candidate)} is {OUTDATED_REASON}",

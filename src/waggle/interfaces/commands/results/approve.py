@@ -72,7 +72,7 @@ class Decision(Model, frozen=True, kw_only=True):
 
 
 def _build_decision_model(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
-    summary = lookup.load_candidate(context, candidate)
+    summary = lookup.load_candidate(context, candidate, with_track_records=False)
     task = context.resolve_task(candidates.get_task_id(context.space.refresh_view(), candidate))
     if task.body.wants_answer:
         return Decision(

@@ -167,7 +167,9 @@ def _publish_candidate(
     if written is not None and not written.fresh:
         resolved_task = _find_task_by_idempotency_key(context, written, digest)
     return Published(
-        candidate=build_candidate_model(lookup.load_candidate(context, entry)),
+        candidate=build_candidate_model(
+            lookup.load_candidate(context, entry, with_track_records=False)
+        ),
         task=resolved_task.id,
         left_out=omitted,
         durable=Durable(frame=True),
@@ -224,7 +226,7 @@ def _publish_answer(
         origin="race" if context.is_authenticated else "freely",
     )
     context.space.commit_journal()  # this command has always promised a segment
-    candidate = lookup.load_candidate(context, written.id)
+    candidate = lookup.load_candidate(context, written.id, with_track_records=False)
     if not written.fresh and read_answer_text(context.space, candidate) != texts[0]:
         raise make_key_reused_error(context.key or "", written.id)
     task = context.resolve_task(get_task_id(context.space.refresh_view(), written.id))
@@ -265,7 +267,7 @@ def _suggest_next_step(context: Context, task: Task) -> str:
 
 
 def _find_latest_own_candidate(context: Context, task: str) -> str:
-    candidates = leaderboard.load_ballot(context.space, task).candidates
+    candidates = leaderboard.load_ballot(context.space, task, with_track_records=False).candidates
     own_candidates = (
         candidate
         for candidate in candidates
