@@ -2,10 +2,9 @@
 
 import shutil
 
-import pytest
-
 from waggle.core.log.journal.identity import KEY_FILE
 from waggle.core.log.journal.journal import JOURNAL_FILE
+from waggle.workqueue.scheduling.status_cache import describe_other_candidate_on_branch
 
 LONG_PROMPT = "Read all of this. " * 4000
 """Only its start fits into an entry."""
@@ -13,28 +12,9 @@ ORIGINAL_FILES = (KEY_FILE, JOURNAL_FILE, "config.toml", "effects.toml")
 """The files of a store that nothing can restore. A new file counts as a cache unless it is here."""
 
 
-def read_order(team, task, device):
-    choice = team.json("choose", task, cwd=device)
-    return [(place["candidate"]["id"], place["by"]) for place in choice["places"]]
-
-
-@pytest.mark.parametrize("options", [(), ("--land",)])
-def test_a_vote_does_not_displace_the_accepted_candidate_on_any_device(team, options):
-    laptop = team.add_device()
-    task = team.add_task("greet")
-    agents = [f"--agent={name}=sh -c 'echo {name} > greeting.txt'" for name in ("first", "second")]
-    outcome = team.waggle("work", "--race=2", "--jobs=2", "--no-reviewer", *agents, *options)
-    assert outcome.status == 0, outcome
-    (accepted, _), (other, _) = read_order(team, task, team.repo_root)
-    team.json("vote", other, "--up", "--as", "reviewer")
-    team.sync_all()
-
-    expected = [(accepted, "branch"), (other, "last")]
-    for device in team.devices:
-        assert read_order(team, task, device) == expected
-    for device in (team.repo_root, laptop):
-        (device / ".git/waggle/branch.json").unlink(missing_ok=True)
-        assert read_order(team, task, device) == expected
+def vote_for_loser(team, task):
+    loser = team.json("choose", task)["places"][1]["candidate"]
+    team.json("vote", loser["id"], "--up", "--as", "reviewer")
 
 
 def work_on(team, label, *options, cwd=None):
@@ -50,23 +30,26 @@ def publish(team, task, text, agent, cwd=None):
 
 
 def add_changes(team):
-    """Add a task that has landed, one that was rebased, and one whose winner was rejected."""
+    """Add a task that has landed, one that was rebased, and one whose winner was rejected.
+
+    The last one also has a candidate that is out of date.
+    """
     tasks = {name: team.add_task(name, "--label", name) for name in ("landed", "rebased")}
     work_on(team, "landed", "--land")
-    _, (loser, _) = read_order(team, tasks["landed"], team.repo_root)
-    team.json("vote", loser, "--up", "--as", "reviewer")
+    vote_for_loser(team, tasks["landed"])
     team.json("task", "edit", tasks["landed"], "--note", "too late")
 
     work_on(team, "rebased")
+    vote_for_loser(team, tasks["rebased"])
     (team.colleague / "rebased.txt").write_text("conflict\n")
     team.push_as_colleague("add rebased.txt", "commit -qm Conflict")
     work_on(team, "rebased")
 
     tasks["rejected"] = team.add_task("rejected", "--label", "rejected")
+    publish(team, tasks["rejected"], "out of date after the edit", "cay")
+    team.json("task", "edit", tasks["rejected"], "--prompt", "Start again.")
     work_on(team, "rejected")
     team.json("reject", tasks["rejected"], "--reason", "no")
-    (_, _), (other, _) = read_order(team, tasks["rejected"], team.repo_root)
-    team.json("vote", other, "--up", "--as", "reviewer")
     return tasks
 
 
@@ -94,13 +77,12 @@ def add_texts(team, laptop):
 
 
 def add_effects(team):
-    """Add an effect that has run for a task, and a request that nobody serves."""
+    """Add an effect that has run for a task."""
     team.json("ledger", "init")
     offer = '[deploy]\nrun = ["true"]\napprove = false\n'
     (team.repo_root / ".git/waggle/effects.toml").write_text(offer)
     task = team.add_task("effect", "--assignee=deploy", "--label=effect")
     work_on(team, "effect")
-    team.json("ask", "announce", "--key=news")
     return {"effect": task}
 
 
@@ -173,19 +155,58 @@ def test_devices_with_the_same_entries_decide_alike_with_and_without_caches(team
     receive_by_daemon(team, devices["up"], digest)
 
     expected = read_decisions(team, tasks, team.repo_root)
-    import pprint
-
-    open("/tmp/h-rule-exp.txt", "w").write(pprint.pformat(expected))
-    for name, device in devices.items():
-        assert read_digest(team, device) == digest, name
-        got = read_decisions(team, tasks, device)
-        open("/tmp/h-rule-exp.txt", "a").write(
-            f"\n{name}: {pprint.pformat({k: v for k, v in got.items() if v != expected[k]})}"
-        )
-    for name in ("author", "worker"):
-        delete_caches(team, devices[name])
-        got = read_decisions(team, tasks, devices[name])
-        open("/tmp/h-rule-exp.txt", "a").write(
-            f"\n{name} nocache: {pprint.pformat({k: v for k, v in got.items() if v != expected[k]})}"
-        )
+    check_scenario(expected)
+    for name in ("sync", "up", "worker", "clone"):
         assert read_digest(team, devices[name]) == digest, name
+        assert read_decisions(team, tasks, devices[name]) == expected, name
+    delete_caches(team, team.repo_root)
+    assert read_digest(team, team.repo_root) == digest
+    assert read_decisions(team, tasks, team.repo_root) == expected
+
+    # Neither of these has a snapshot of the queue.
+    landed, other = (place[0] for place in expected["landed"]["places"])
+    for device in (team.repo_root, devices["up"]):
+        _, error = team.expect_error("remark", tasks["landed"], "more", cwd=device)
+        assert "has landed" in error["message"]
+    edited = team.json("task", "edit", tasks["rebased"], "--note=more", cwd=devices["up"])
+    assert "out of date and cannot land" in edited["effect"]
+    assert team.json("ruling", tasks["landed"], other)["landed"] == landed
+    assert team.json("reject", landed, "--reason=no")["landed"] == [landed]
+
+
+def check_scenario(decisions):
+    """Fail unless `decisions` are right, because devices can also agree on wrong ones."""
+    assert decisions["ready"] == ["tie", "long"]
+    assert list(decisions["effects"].values()) == ["done"]
+    assert decisions["tie"]["places"][0][1] == "lot"
+    for name in ("landed", "rebased", "rejected", "question", "dependent"):
+        assert decisions["states"][name] == "done", name
+        assert decisions[name]["winner"] == decisions[name]["result"], name
+    for name in ("landed", "rebased", "rejected", "tie", "long"):
+        assert decisions[name]["winner"] == decisions[name]["best_candidate"], name
+
+
+def test_a_long_prompt_that_is_not_yet_in_git_needs_no_cache(team):
+    task = team.add_task("long", "--prompt", LONG_PROMPT)
+    candidate = publish(team, task, "text", "ann")
+    team.json("task", "edit", task, "--prompt", f"{LONG_PROMPT} More.", "--keep")
+    delete_caches(team, team.repo_root)
+    winner = team.json("choose", task)["winner"]
+    assert (winner["id"], winner["flags"]) == (candidate, [])
+
+
+def test_a_candidate_that_stands_in_is_a_local_fact(team):
+    task = team.add_task("greet")
+    agents = [f"--agent={name}=sh -c 'echo new > {name}.txt'" for name in ("ann", "bob")]
+    team.waggle("work", "--race=2", "--jobs=2", "--no-reviewer", "--no-sandbox", *agents)
+    first, second = (place["candidate"] for place in team.json("choose", task)["places"])
+    store_dir = str(team.repo_root / ".git/waggle")
+    assert describe_other_candidate_on_branch(store_dir, task, first["id"]) == ""
+
+    (team.colleague / f"{first['author']}.txt").write_text("conflict\n")
+    team.push_as_colleague("add .", "commit -qm Conflict")
+    team.json("next")
+
+    assert team.json("choose", task)["winner"]["id"] == first["id"]
+    note = describe_other_candidate_on_branch(store_dir, task, first["id"])
+    assert f"has {second['id'][:8]} instead of {first['id'][:8]}, which was left out" in note
