@@ -13,6 +13,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_rule import QuestionAction, Terms, propose_next_step
 from waggle.core.votes.answer_tally import Conclusion, Tally, count_answers
 from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.candidates import RulingEffect
 from waggle.core.votes.track_records import VoterGroup
 from waggle.core.winners.samples import build_sample, extract_conclusion
 from waggle.interfaces.api.space import Space
@@ -58,7 +59,7 @@ def _read_reply(reply: str, number: int) -> BallotCandidate:
         size=len(reply),
         group=VoterGroup("bench"),
         raced=1,
-        ruled=0,
+        ruling_effect=RulingEffect.NONE,
         commit=None,
         base=None,
         tokens=None,

@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from bench.pages import get_page, write_results
 from bench.ranking.recorded_patches import RecordedAgent, load_agent
 from waggle.core.votes.ballot import Ballot, BallotCandidate, CheckSummary
+from waggle.core.votes.candidates import RulingEffect
 from waggle.core.votes.comparisons import AgreementLevel, Comparison, split_into_sides
 from waggle.core.votes.outcome import Outcome, parse_rule_expression, rank_candidates
 from waggle.core.votes.rules import DEFAULT_RULE
@@ -109,7 +110,8 @@ def _build_candidate(agent: RecordedAgent, task: str, base_paths: set[str]) -> B
     return BallotCandidate(
         id=agent.name, author=f"device/{agent.name}", at=0, commit=None, base=None,
         result=repr(edits), size=0, tokens=None, confidence=None, supersedes=None, summary=None,
-        content="", raced=1, ruled=0, flags=("stray files",) if list_leftovers(strays) else (),
+        content="", raced=1, ruling_effect=RulingEffect.NONE,
+        flags=("stray files",) if list_leftovers(strays) else (),
         denied_hosts=(), group=VoterGroup(agent.family), checks=CheckSummary(passed=1),
         verdict=verdict,
     )  # fmt: skip

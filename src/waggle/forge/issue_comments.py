@@ -122,7 +122,7 @@ def list_notices(facts: IssueFacts, wanted: WantedIssue, cycle: str) -> Iterator
             "The next comment here from someone with write access is passed on as the answer.",
         )
         yield from map(_describe_unusable, _list_replies(wanted, question)[-1:])
-    yield from (_describe_unusable(item) for item in wanted.conversation.unfit if item.is_command)
+    yield from (_describe_unusable(item) for item in wanted.conversation.omitted if item.is_command)
     scheduled = task.scheduled
     if scheduled.state == "failed":
         details = f"The hook's output:\n\n{task.hook_quote}\n\n" if task.hook_quote else ""

@@ -79,13 +79,13 @@ class IssueDiscussion(Struct, frozen=True, kw_only=True):
     remarks: tuple[MaintainerComment, ...] = ()
     unread: tuple[MaintainerComment, ...] = ()
     """The remarks that the issue's task lacks."""
-    unfit: tuple[MaintainerComment, ...] = ()
+    omitted: tuple[MaintainerComment, ...] = ()
     """Those of them that a new prompt would lack too."""
 
     @property
     def news(self) -> list[MaintainerComment]:
         """The remarks that a new prompt would add."""
-        return [remark for remark in self.unread if remark not in self.unfit]
+        return [remark for remark in self.unread if remark not in self.omitted]
 
 
 class WantedIssue(Struct, frozen=True, kw_only=True):

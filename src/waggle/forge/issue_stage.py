@@ -256,7 +256,7 @@ class _IssueObserver:
             return wanted
         if not (is_current or issue.author in writers or self._is_unchanged(issue, event)):
             # The next round judges the newer text, and passes the comments on.
-            return replace(wanted, conversation=replace(wanted.conversation, unread=(), unfit=()))
+            return replace(wanted, conversation=replace(wanted.conversation, unread=(), omitted=()))
         return replace(wanted, text=self._build_text(wanted, task))
 
     def _is_unchanged(self, issue: Issue, event: LabelEvent | None) -> bool:
@@ -311,7 +311,7 @@ class _IssueObserver:
             markers=self._round.list_own_markers(comments),
             remarks=tuple(remarks),
             unread=unread,
-            unfit=tuple(remark for remark in unread if remark in omitted),
+            omitted=tuple(remark for remark in unread if remark in omitted),
         )
 
     def _make_untrusted_task_error(self, task: str) -> WaggleError:

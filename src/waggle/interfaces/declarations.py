@@ -8,7 +8,7 @@ FOLDS = (
     (
         "choice",
         23,
-        "6385cdb0",
+        "43f183be",
         (
             "ballot.announce ballot.request candidate.bring candidate.compare candidate.publish "
             "candidate.verdict check.record question.answer question.value ruling.make "
@@ -58,7 +58,7 @@ FOLDS = (
         "agents.records.query_costs:QUERY_COST_FOLD",
     ),
     ("remarks", 1, "d308316c", "remark.make", "agents.records.remarks:REMARK_FOLD"),
-    ("runs", 8, "7c4f6662", "run.end run.phase run.plan run.usage", "agents.records.runs:RUN_FOLD"),
+    ("runs", 8, "d876e9d7", "run.end run.phase run.plan run.usage", "agents.records.runs:RUN_FOLD"),
     ("checkpoints", 1, "6c7b038b", "checkpoint.save", "agents.records.runs:CHECKPOINT_FOLD"),
     (
         "steering",

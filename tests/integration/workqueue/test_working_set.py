@@ -45,7 +45,10 @@ def compare_with_full_load(life: ProjectLife) -> Snapshot:
     assert narrow.queue.failures_since_ms == full.queue.failures_since_ms
     status = status_cache.find_status(life.space.store_dir, "main")
     assert status is not None
-    assert (status.landed, status.unfit) == (len(full.branch.landed), full.review_branch.excluded)
+    assert (status.landed, status.excluded) == (
+        len(full.branch.landed),
+        full.review_branch.excluded,
+    )
     assert {task: (item.state, item.result) for task, item in status.tasks.items()} == {
         task: (item.state, item.candidate) for task, item in full.tasks.items()
     }

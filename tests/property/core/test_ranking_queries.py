@@ -93,7 +93,7 @@ def test_candidates_are_found_by_author_device_task_and_commit(
                 others = [
                     (e.at, e.id, b.task)
                     for e, b in drop_superseded(published)
-                    if e.writer != writer and not recount.ruled(e.id)
+                    if e.writer != writer and not recount.get_ruling_effect(e.id)
                 ]
                 assert [
                     item[1:] for item in candidates.list_reviewable(db, writer, len(published))
@@ -112,7 +112,7 @@ def test_candidates_are_found_by_author_device_task_and_commit(
                 item.at,
                 item.commit,
                 item.base,
-                item.worked,
+                item.worker_status,
                 item.review,
             )
             for item in candidates.list_landable(trusting(db, trusted))
@@ -123,9 +123,12 @@ def test_candidates_are_found_by_author_device_task_and_commit(
         ]
         ids = [entry.id for entry, _ in published][::2]
         assert {
-            (o.id, o.ruled, o.worked) for o in candidates.list_verdicts(db, [*ids, UNKNOWN_ID])
+            (o.id, o.ruling_effect, o.worker_status)
+            for o in candidates.list_verdicts(db, [*ids, UNKNOWN_ID])
         } == {
-            (e.id, recount.ruled(e.id), get_worker_status(b)) for e, b in published if e.id in ids
+            (e.id, recount.get_ruling_effect(e.id), get_worker_status(b))
+            for e, b in published
+            if e.id in ids
         }
 
 

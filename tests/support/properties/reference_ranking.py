@@ -80,7 +80,7 @@ class Recount:
         rejected_ids = self.rejected(task)
         return [e for e in order[::-1] if _ruling(e).candidate not in rejected_ids]
 
-    def ruled(self, candidate: str) -> int:
+    def get_ruling_effect(self, candidate: str) -> int:
         """Return 1 if the latest ruling selects this change, -1 if it ruled it out, else 0."""
         entry = self.candidates[candidate]
         rulings = self.latest_rulings(_candidate(entry).task)
@@ -181,7 +181,7 @@ class Recount:
                  json.dumps(c.held_for, separators=(",", ":")), c.repeats, c.message,
                  json.dumps(c.denied_hosts, separators=(",", ":")), c.text_hash,
                  *(c.conclusion or (None, None)), c.malformed, int(c.is_step),
-                 self.ruled(entry.id))
+                 self.get_ruling_effect(entry.id))
             )  # fmt: skip
         return rows
 
@@ -371,7 +371,7 @@ class Recount:
             e.id: (
                 e.id not in rejected_ids,
                 e.id == named,
-                self.ruled(e.id),
+                self.get_ruling_effect(e.id),
                 *(self.key(*stage, e) for stage in stages),
             )
             for e in self.contenders(task)

@@ -16,6 +16,7 @@ from waggle.base.utils.model import Model
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import tasks
 from waggle.core.votes import candidates, checks
+from waggle.core.votes.candidates import RulingEffect, WorkerStatus
 
 
 class Cost(Model, frozen=True, kw_only=True):
@@ -89,15 +90,19 @@ def rank_agents_by_price(view: ViewSnapshot, labels: Iterable[str] = ()) -> list
 def find_accepted_candidates(db: sqlite3.Connection, usages: Iterable[Usage]) -> set[str]:
     """Return the runs' candidates that passed their tests or were approved on any device."""
     verdicts = candidates.list_verdicts(db, {item.candidate for item in usages if item.candidate})
-    race_authors = {item.number: item.author for item in verdicts if not item.worked}
+    race_authors = {
+        item.number: item.author for item in verdicts if item.worker_status == WorkerStatus.NONE
+    }
     passes: dict[int, bool] = {}
     for number, _, fails, *_ in checks.read_test_runs(db, race_authors):
         passes[number] = passes.get(number, True) and not fails
-    return {
-        item.id
-        for item in verdicts
-        if item.ruled > 0 or (item.ruled == 0 and (item.worked > 1 or passes.get(item.number)))
-    }
+    accepted = set()
+    for item in verdicts:
+        has_passed = item.worker_status >= WorkerStatus.PASSED or passes.get(item.number)
+        is_chosen = item.ruling_effect == RulingEffect.CHOSEN
+        if is_chosen or (item.ruling_effect == RulingEffect.NONE and has_passed):
+            accepted.add(item.id)
+    return accepted
 
 
 def _compute_agent_price(

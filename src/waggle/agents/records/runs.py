@@ -158,9 +158,9 @@ class RunFold:
     kinds: tuple[type[Body], ...] = (RunPlan, RunEnd, RunPhase, RunUsage)
     schema = """
 CREATE TABLE run_plan(task TEXT, replica TEXT, slot INTEGER, name TEXT NOT NULL,
-  command TEXT NOT NULL, model TEXT, vendor TEXT, base TEXT, stood_on TEXT, refits TEXT,
+  command TEXT NOT NULL, model TEXT, vendor TEXT, base TEXT, based_on TEXT, rebases TEXT,
   at INTEGER NOT NULL, PRIMARY KEY(task, replica, slot)) WITHOUT ROWID;
-CREATE INDEX run_plan_race ON run_plan(task) WHERE stood_on IS NULL;
+CREATE INDEX run_plan_race ON run_plan(task) WHERE based_on IS NULL;
 CREATE TABLE run_end(task TEXT, replica TEXT, slot INTEGER, status TEXT NOT NULL, exit INTEGER,
   duration_ms INTEGER NOT NULL, candidate TEXT, note TEXT NOT NULL, until INTEGER, tokens INTEGER,
   cost_microusd INTEGER, model TEXT, session TEXT, finished TEXT,
@@ -214,8 +214,8 @@ CREATE TABLE run_usage(task TEXT, replica TEXT, slot INTEGER, tokens INTEGER,
 
 _UPSERT_PLAN = """INSERT INTO run_plan VALUES(?,?,?,?,?,?,?,?,?,?,?)
   ON CONFLICT DO UPDATE SET name=excluded.name, command=excluded.command, model=excluded.model,
-    vendor=excluded.vendor, base=excluded.base, stood_on=excluded.stood_on,
-    refits=excluded.refits, at=excluded.at
+    vendor=excluded.vendor, base=excluded.base, based_on=excluded.based_on,
+    rebases=excluded.rebases, at=excluded.at
   WHERE excluded.at < at"""
 _UPSERT_END = build_upsert_sql(
     "run_end",
@@ -278,8 +278,8 @@ def list_planned_tasks(db: sqlite3.Connection, replica: str) -> list[str]:
 def list_race_tasks(db: sqlite3.Connection) -> set[str]:
     """Return the tasks that agents have run on, but never at a worker's request."""
     rows = db.execute(
-        """SELECT task FROM run_plan p INDEXED BY run_plan_race WHERE stood_on IS NULL
-        AND NOT EXISTS(SELECT 1 FROM run_plan WHERE task = p.task AND stood_on IS NOT NULL)"""
+        """SELECT task FROM run_plan p INDEXED BY run_plan_race WHERE based_on IS NULL
+        AND NOT EXISTS(SELECT 1 FROM run_plan WHERE task = p.task AND based_on IS NOT NULL)"""
     )
     return {task for (task,) in rows}
 
@@ -288,7 +288,7 @@ def filter_worker_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str
     """Return those of `tasks` on which a worker has planned a run."""
     rows = db.execute(
         "SELECT DISTINCT task FROM json_each(?) JOIN run_plan ON task = value"
-        " WHERE stood_on IS NOT NULL",
+        " WHERE based_on IS NOT NULL",
         (encode_json_array(tasks),),
     )
     return {task for (task,) in rows}
@@ -316,8 +316,8 @@ class PlannedRun(Struct, frozen=True):
     command: str
     vendor: str | None
     at: int
-    stood_on: tuple[str, ...]
-    refits: str | None
+    based_on: tuple[str, ...]
+    rebases: str | None
     status: EndStatus | None
     ended_at: int
     duration_ms: int
@@ -363,7 +363,7 @@ def _select_planned_runs(
 ) -> list[PlannedRun]:
     rows = db.execute(
         f"""SELECT p.task, p.replica, p.slot, p.name, p.command, p.vendor, p.at,
-          coalesce(p.stood_on, '[]'), p.refits, e.status, coalesce(e.at, 0),
+          coalesce(p.based_on, '[]'), p.rebases, e.status, coalesce(e.at, 0),
           coalesce(e.duration_ms, 0), e.candidate, coalesce(e.note, ''), e.until, e.cost_microusd,
           coalesce(e.prompt_too_long, 0)
         FROM run_plan p LEFT JOIN run_end e USING (task, replica, slot) {clauses}""",
@@ -377,7 +377,7 @@ def list_worker_runs(
 ) -> list[PlannedRun]:
     """Return the runs that workers planned for `tasks`, or for all, in planning order."""
     condition, ids = build_filter_sql("p.task", tasks)
-    clauses = f"WHERE p.stood_on IS NOT NULL AND {condition} ORDER BY p.at, p.replica"
+    clauses = f"WHERE p.based_on IS NOT NULL AND {condition} ORDER BY p.at, p.replica"
     return _select_planned_runs(db, clauses, ids)
 
 
@@ -390,14 +390,14 @@ def list_trusted_worker_runs(
 
 def list_rebase_runs(view: ViewSnapshot, task: str) -> list[PlannedRun]:
     """Return the trusted runs that were to rebase a candidate of `task`, in planning order."""
-    clauses = "WHERE p.task = ? AND p.refits IS NOT NULL ORDER BY p.at"
+    clauses = "WHERE p.task = ? AND p.rebases IS NOT NULL ORDER BY p.at"
     return [run for run in _select_planned_runs(view.db, clauses, task) if view.trusts(run.replica)]
 
 
 def list_rebases(db: sqlite3.Connection, task: str) -> list[tuple[str, str | None]]:
     """Return each candidate of `task` that an agent was asked to rebase, with the result if any."""
-    query = """SELECT refits, candidate FROM run_plan LEFT JOIN run_end USING(task, replica, slot)
-      WHERE task = ? AND refits IS NOT NULL"""
+    query = """SELECT rebases, candidate FROM run_plan LEFT JOIN run_end USING(task, replica, slot)
+      WHERE task = ? AND rebases IS NOT NULL"""
     return db.execute(query, (task,)).fetchall()
 
 
@@ -428,7 +428,7 @@ class OpenRun(Struct, frozen=True):
 def list_open_runs(db: sqlite3.Connection, since_ms: int, task: str | None) -> list[OpenRun]:
     """Return the runs whose current phase began since `since_ms`, in planning order."""
     rows = db.execute(
-        """SELECT task, replica, slot, p.name, p.stood_on IS NULL, h.phase, h.at,
+        """SELECT task, replica, slot, p.name, p.based_on IS NULL, h.phase, h.at,
           CASE h.phase WHEN 'setup' THEN h.at ELSE coalesce((SELECT at FROM run_phase WHERE
             (task, replica, slot, phase) = (h.task, h.replica, h.slot, 'agent')), h.at) END,
           u.tokens, u.cost_microusd, (SELECT max(at) FROM run_phase

@@ -34,8 +34,8 @@ def list_changed_instructions(repository: Repository, base: str, commit: str) ->
     """
     changed = [change.path for change in commits.list_file_changes(repository, base, commit)]
     files = read_tree_entries(repository, base)
-    obeyed = {path for path in (*files, *changed) if _is_instruction_file(path)}
-    unread = obeyed & files.keys()
+    instructions = {path for path in (*files, *changed) if _is_instruction_file(path)}
+    unread = instructions & files.keys()
     while unread:
         readable = [path for path in unread if files[path].mode != commits.SUBMODULE]
         contents = commits.read_blobs(repository, [files[path].blob for path in readable])
@@ -46,9 +46,9 @@ def list_changed_instructions(repository: Repository, base: str, commit: str) ->
             targets.update(_iter_included_paths(path, text, changed, is_link=is_link))
         directories = tuple(f"{target}/" for target in targets)
         referenced = {path for path in (*files, *changed) if f"{path}/".startswith(directories)}
-        unread = (referenced - obeyed) & files.keys()
-        obeyed |= referenced
-    return [path for path in changed if path in obeyed]
+        unread = (referenced - instructions) & files.keys()
+        instructions |= referenced
+    return [path for path in changed if path in instructions]
 
 
 def _is_instruction_file(path: str) -> bool:

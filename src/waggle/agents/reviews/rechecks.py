@@ -40,7 +40,7 @@ async def recheck_candidate(
     base = task.body.base or candidate.base or ""
     origin = judging.load_origin(space, task, candidate.id, candidate.author, base)
     # A worker has judged its candidate by the queue's tests, and that verdict stands.
-    is_from_queue = candidates.get_origin(space.refresh_view(), candidate.id).worked
+    is_from_queue = candidates.get_origin(space.refresh_view(), candidate.id).is_from_worker
 
     if not is_own and not is_from_queue and {*suite.commands} == {*ranked_commands}:
         judgement = await judging.judge_candidate(suite, task, commit, origin)

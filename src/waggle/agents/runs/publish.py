@@ -85,7 +85,7 @@ def publish_commit(  # noqa: PLR0913 - the arguments are independent
     if (
         previous is not None
         and (previous[1], hashes.get(previous[0], text_hash)) == (tree, text_hash)
-        and (worker_report is None or candidates.get_origin(db, previous[0]).worked)
+        and (worker_report is None or candidates.get_origin(db, previous[0]).is_from_worker)
     ):
         return None
     diff = commits.build_contextless_diff(repository, base, commit)

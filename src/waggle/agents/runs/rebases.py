@@ -68,7 +68,7 @@ async def add_unresolved_conflicts(
     runs = list_rebase_runs(view, task)
     untouched: set[str] = set()
     for run in runs:
-        old = candidates.get_origin(view.db, run.refits or "")
+        old = candidates.get_origin(view.db, run.rebases or "")
         old_change = (old.base or "", old.commit or "")
         applied = await asyncio.to_thread(apply_change, repository, old_change, base)
         if applied is None:

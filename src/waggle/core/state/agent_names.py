@@ -35,7 +35,7 @@ def refuse_ambiguous_name(
             task.visible
             and (
                 (task.state == "open" and not newest_race)
-                or candidates.get_origin(db, by_task[task.id]).worked
+                or candidates.get_origin(db, by_task[task.id]).is_from_worker
             )
         )
     ]

@@ -157,7 +157,7 @@ def _explain_ranking(places: Sequence[Place], decision: AnswerDecision) -> str:
         return f"No answer is chosen yet; the one by {leader.name} leads because {reason}"
     if all(place.candidate.id != chosen.id for place in places if _agree(place, first)):
         return f"{chosen.name}'s answer was chosen, and stands although {leader.name}'s now leads"
-    if leader.ruled > 0:
+    if leader.is_chosen_by_operator:
         return f"The operator chose {chosen.name}'s answer"
     return f"{chosen.name}'s answer was chosen; it leads because {reason}"
 

@@ -20,7 +20,7 @@ from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import lookup_interned_names
 from waggle.core.votes import candidates, checks, comparisons, rulings, tiebreak, votes
 from waggle.core.votes.briefings import Briefing, read_briefings
-from waggle.core.votes.candidates import ProposedCandidate
+from waggle.core.votes.candidates import ProposedCandidate, RulingEffect
 from waggle.core.votes.checks import MUTATED_TESTS, NEVER, PEER_TESTS, CheckResult
 from waggle.core.votes.comparisons import ComparisonSide
 from waggle.core.votes.families import get_unverified_writer_family
@@ -137,6 +137,11 @@ class BallotCandidate(ProposedCandidate, frozen=True):
         return format_writer(self.author, local_replica)
 
     @property
+    def is_chosen_by_operator(self) -> bool:
+        """Whether the ruling in force selects it, or an identical candidate."""
+        return self.ruling_effect == RulingEffect.CHOSEN
+
+    @property
     def vote_count(self) -> int:
         return sum(tally.n for tally in self.votes)
 
@@ -164,7 +169,7 @@ class Ballot(Struct, frozen=True):
     def current(self) -> tuple[BallotCandidate, ...]:
         """The candidates that their authors have not superseded, plus the one a ruling selects."""
         by_id = {candidate.id: candidate for candidate in self.candidates}
-        ruled_for = {ruling.candidate for ruling in self.rulings[:1]}
+        chosen = {ruling.candidate for ruling in self.rulings[:1]}
         superseded = {
             older.id
             for candidate in self.candidates
@@ -174,7 +179,7 @@ class Ballot(Struct, frozen=True):
             # Outside a race, anyone can publish under an agent's name.
             and older.raced <= candidate.raced
         }
-        superseded -= ruled_for
+        superseded -= chosen
         return tuple(candidate for candidate in self.candidates if candidate.id not in superseded)
 
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterable, Iterator, Mapping
+from enum import IntEnum
 from typing import Any
 
 import msgspec
 from msgspec import Struct
 
 from waggle.base.utils.ids import require_unique_match
+from waggle.base.utils.model import make_alias_property
 from waggle.base.utils.sqlite import query_int
 from waggle.core.log.format.entry import Entry
 from waggle.core.log.view.snapshot import ViewSnapshot
@@ -27,8 +29,32 @@ from waggle.core.votes.verdicts import store_verdict
 
 __all__ = ["AttachedCommits", "Brought", "Candidate"]  # older pickles name this module
 
+
+class WorkerStatus(IntEnum):
+    """What the queue's worker that made a candidate says about it. The view stores the numbers."""
+
+    NONE = 0
+    """No worker made it."""
+    FAILED = 1
+    PASSED = 2
+    AWAITS_CHOICE = 3
+    """It passed, but its race has yet to choose a winner."""
+
+
+class RulingEffect(IntEnum):
+    """What the operator's decisions mean for a candidate. A higher number ranks first."""
+
+    RULED_OUT = -1
+    NONE = 0
+    CHOSEN = 1
+
+
+# Rows are converted by lookup, because calling an enum is slow.
+_WORKER_STATUSES = {status.value: status for status in WorkerStatus}
+_RULING_EFFECTS = {effect.value: effect for effect in RulingEffect}
+
 # --- the table -----------------------------------------------------------------------------------
-# Rows are only added, and only `ruled` is ever updated. `n` is the interned number of the
+# Rows are only added, and only `ruling_effect` is ever updated. `n` is the interned number of the
 # candidate's id, which the other ranking tables use as a foreign key.
 
 RECENT_CANDIDATES = 200
@@ -38,19 +64,19 @@ CREATE TABLE candidate(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, task TEXT
   replica INTEGER NOT NULL, author INTEGER NOT NULL, family INTEGER NOT NULL, at INTEGER NOT NULL,
   commit_id TEXT, base TEXT, result TEXT NOT NULL, size INTEGER NOT NULL, tokens INTEGER,
   confidence INTEGER, supersedes TEXT, flags TEXT NOT NULL, summary TEXT, content TEXT,
-  raced INTEGER NOT NULL, blind INTEGER NOT NULL, worked INTEGER NOT NULL, person TEXT,
+  raced INTEGER NOT NULL, blind INTEGER NOT NULL, worker_status INTEGER NOT NULL, person TEXT,
   review TEXT, held_for TEXT NOT NULL, repeats TEXT, message TEXT, denied_hosts TEXT NOT NULL,
   text_hash TEXT, conclusion_start INTEGER, conclusion_end INTEGER, malformed TEXT NOT NULL,
-  is_step INTEGER NOT NULL, ruled INTEGER NOT NULL DEFAULT 0);
+  is_step INTEGER NOT NULL, ruling_effect INTEGER NOT NULL DEFAULT 0);
 CREATE INDEX candidate_task ON candidate(task);
 CREATE INDEX candidate_latest ON candidate(replica, at) WHERE is_step = 0;
 CREATE INDEX candidate_next ON candidate(supersedes) WHERE supersedes IS NOT NULL;
 """
 DIGESTS: Mapping[str, str] = {
     "candidate": "SELECT c.id, task, a.text, f.text, at, commit_id, base, result, size, tokens,"
-    " confidence, supersedes, flags, summary, content, raced, blind, worked, person,"
+    " confidence, supersedes, flags, summary, content, raced, blind, worker_status, person,"
     " review, held_for, repeats, message, denied_hosts, text_hash, conclusion_start,"
-    " conclusion_end, malformed, is_step, ruled FROM candidate c"
+    " conclusion_end, malformed, is_step, ruling_effect FROM candidate c"
     f" {build_name_join_sql('a', 'c.author')} {build_name_join_sql('f', 'c.family')} ORDER BY c.id",
 }
 SANDBOX_VIEWS_SQL = f"""
@@ -60,11 +86,14 @@ CREATE TEMP VIEW candidate AS SELECT * FROM main.candidate
 """An agent in a race sees only its own candidates; see broker/permissions.py."""
 
 
-def _encode_worker_status(body: Candidate) -> int:
-    """Return the value of the `worked` column; see `LandableCandidate.worked`."""
+def _get_worker_status(body: Candidate) -> WorkerStatus:
     if body.on is None:
-        return 0
-    return 1 if not body.passed else 3 if body.rivals else 2
+        return WorkerStatus.NONE
+    if not body.passed:
+        return WorkerStatus.FAILED
+    if body.rivals:
+        return WorkerStatus.AWAITS_CHOICE
+    return WorkerStatus.PASSED
 
 
 _SUCCESSORS = """SELECT 1 FROM candidate s WHERE s.supersedes = c.id
@@ -114,7 +143,7 @@ def fold_candidates(
                 content,
                 1 if body.raced else 0,
                 1 if body.blind else 0,
-                _encode_worker_status(body),
+                _get_worker_status(body),
                 body.person,
                 body.review,
                 encode_json_array(body.held_for),
@@ -147,14 +176,15 @@ def mark_candidates_by_ruling(
     results support them (see track_records.py). Identical candidates get the same mark. Rejected
     candidates are wrong.
     """
-    winner, ruled_at = ruling or (None, -1)
+    winner, ruling_ms = ruling or (None, -1)
     db.execute(
-        """UPDATE candidate SET ruled = CASE WHEN id = ?2 OR result =
-          (SELECT w.result FROM candidate w WHERE w.id = ?2 AND w.task = ?1) THEN 1
-          WHEN at >> 16 <= ?3 THEN -1 ELSE 0 END WHERE task = ?1""",
-        (task, winner, ruled_at),
+        f"""UPDATE candidate SET ruling_effect = CASE WHEN id = ?2 OR result =
+          (SELECT w.result FROM candidate w WHERE w.id = ?2 AND w.task = ?1)
+          THEN {RulingEffect.CHOSEN} WHEN at >> 16 <= ?3 THEN {RulingEffect.RULED_OUT}
+          ELSE {RulingEffect.NONE} END WHERE task = ?1""",
+        (task, winner, ruling_ms),
     )
-    query = "UPDATE candidate SET ruled = -1 WHERE task = ? AND id = ?"
+    query = f"UPDATE candidate SET ruling_effect = {RulingEffect.RULED_OUT} WHERE task=? AND id=?"
     db.executemany(query, [(task, candidate_id) for candidate_id in rejected])
 
 
@@ -179,18 +209,19 @@ class CandidateOrigin(Struct, frozen=True):
     author: str
     commit: str | None
     base: str | None
-    worked: int
-    """See `LandableCandidate.worked`."""
+    is_from_worker: bool
+    """Whether a worker of the queue made it."""
 
 
 def get_origin(db: sqlite3.Connection, candidate: str) -> CandidateOrigin:
     """Return a candidate's author, commit and base. Raise `not_found` if it is unknown."""
     rows = db.execute(
-        "SELECT a.text, commit_id, base, worked FROM candidate c "
+        "SELECT a.text, commit_id, base, worker_status FROM candidate c "
         f"{build_name_join_sql('a', 'c.author')} WHERE c.id = ?",
         (resolve_id(db, candidate),),
     )
-    return CandidateOrigin(*rows.fetchone())
+    author, commit, base, worker_status = rows.fetchone()
+    return CandidateOrigin(author, commit, base, worker_status != WorkerStatus.NONE)
 
 
 def read_summary(db: sqlite3.Connection, candidate: str) -> str:
@@ -267,7 +298,8 @@ def list_ids_by_commits(db: sqlite3.Connection, commits: Iterable[str]) -> list[
 
 def has_worker_candidates(db: sqlite3.Connection) -> bool:
     """Return whether a worker on any device has made a candidate."""
-    return db.execute("SELECT 1 FROM candidate WHERE worked > 0 LIMIT 1").fetchone() is not None
+    query = f"SELECT 1 FROM candidate WHERE worker_status <> {WorkerStatus.NONE} LIMIT 1"
+    return db.execute(query).fetchone() is not None
 
 
 def list_ids_by_author(db: sqlite3.Connection, writer: str) -> list[str]:
@@ -307,8 +339,9 @@ def list_reviewable(db: sqlite3.Connection, writer: str, window: int) -> list[tu
     """
     return db.execute(
         f"""SELECT c.n, c.id, c.task FROM (SELECT * FROM candidate ORDER BY n DESC LIMIT ?2) c
-        WHERE c.ruled = 0 AND c.is_step = 0 AND c.author NOT IN {build_name_id_sql("?1")}
-        AND {_NOT_SUPERSEDED} ORDER BY c.at DESC, c.id""",
+        WHERE c.ruling_effect = {RulingEffect.NONE} AND c.is_step = 0
+        AND c.author NOT IN {build_name_id_sql("?1")} AND {_NOT_SUPERSEDED}
+        ORDER BY c.at DESC, c.id""",
         (writer, window),
     ).fetchall()
 
@@ -334,10 +367,11 @@ class ProposedCandidate(Struct, frozen=True):
     content: str
     raced: int
     """Whether a race vouches for its author."""
-    ruled: int
-    """The latest ruling's judgment: 1 for right, -1 for wrong, 0 if it was not ruled on."""
+    ruling_effect: RulingEffect
     flags: tuple[str, ...]
     denied_hosts: tuple[str, ...]
+
+    ruled = make_alias_property("ruling_effect")
 
 
 class NumberedCandidate(Struct, frozen=True, gc=False):
@@ -363,29 +397,24 @@ def list_for_task(view: ViewSnapshot, task: str) -> list[NumberedCandidate]:
     authors = {replica for (replica,) in view.db.execute(query, (task,))}
     rows = view.db.execute(
         f"""SELECT c.n, c.author, f.text, c.flags, c.denied_hosts, c.conclusion_start,
-        c.conclusion_end, c.malformed, c.id, a.text, c.at, c.commit_id, c.base,
+        c.conclusion_end, c.malformed, c.ruling_effect, c.id, a.text, c.at, c.commit_id, c.base,
         iif(c.replica IN {build_name_id_sql("SELECT value FROM json_each(?2)")}, c.result, c.id),
-        c.size, c.tokens, c.confidence, c.supersedes, c.summary, c.content, c.raced, c.ruled
+        c.size, c.tokens, c.confidence, c.supersedes, c.summary, c.content, c.raced
         FROM candidate c {build_name_join_sql("a", "c.author")}
         {build_name_join_sql("f", "c.family")}
         WHERE c.task = ?1 ORDER BY c.id""",
         (task, encode_json_array(authors & view.trusted)),
     )
-    return [
-        NumberedCandidate(
-            number,
-            author,
-            family,
-            (
-                *fields,
-                () if flags == "[]" else decode_json_strings(flags),
-                () if denied_hosts == "[]" else decode_json_strings(denied_hosts),
-            ),
-            None if start is None else (start, end),
-            malformed,
+    numbered = []
+    for number, author, family, flags, denied_hosts, start, end, malformed, effect, *fields in rows:
+        fields.append(_RULING_EFFECTS[effect])
+        fields.append(() if flags == "[]" else decode_json_strings(flags))
+        fields.append(() if denied_hosts == "[]" else decode_json_strings(denied_hosts))
+        conclusion = None if start is None else (start, end)
+        numbered.append(
+            NumberedCandidate(number, author, family, (*fields,), conclusion, malformed)
         )
-        for number, author, family, flags, denied_hosts, start, end, malformed, *fields in rows
-    ]
+    return numbered
 
 
 class LandableCandidate(Struct, frozen=True):
@@ -397,10 +426,7 @@ class LandableCandidate(Struct, frozen=True):
     at: int
     commit: str
     base: str
-    worked: int
-    """0: not made by a worker; 1: fails its tests; 2: passes; 3: passes, but its race still has to
-    choose a winner.
-    """
+    worker_status: WorkerStatus
     person: str | None
     review: str | None
     repeats: str | None
@@ -414,7 +440,7 @@ def list_landable(
     """Return the candidates of trusted replicas that have both a commit and a base."""
     condition, ids = build_filter_sql("c.task", tasks)
     rows = view.db.execute(
-        f"""SELECT c.id, c.task, a.text, c.at, c.commit_id, c.base, c.worked,
+        f"""SELECT c.id, c.task, a.text, c.at, c.commit_id, c.base, c.worker_status,
         c.person, c.review, c.repeats, c.message, c.held_for
         FROM candidate c {build_name_join_sql("a", "c.author")}
         WHERE c.commit_id IS NOT NULL AND c.base IS NOT NULL AND {condition}
@@ -422,7 +448,13 @@ def list_landable(
         ORDER BY c.at, c.id""",
         (ids, view.trusted_json),
     )
-    return [LandableCandidate(*row[:-1], decode_json_strings(row[-1])) for row in rows]  # type: ignore[call-arg]
+    landable = []
+    for row in rows:
+        *fields, status, person, review, repeats, message, held_for = row
+        fields += _WORKER_STATUSES[status], person, review, repeats, message
+        fields.append(decode_json_strings(held_for))
+        landable.append(LandableCandidate(*fields))
+    return landable
 
 
 def iter_task_ids(db: sqlite3.Connection) -> Iterator[str]:
@@ -459,8 +491,9 @@ def count_untrusted_worker_candidates(
     untrusted = build_name_id_sql("SELECT value FROM json_each(?1)")
     rows = db.execute(
         f"""SELECT r.text, count(*) FROM candidate c {build_name_join_sql("r", "c.replica")}
-        WHERE c.replica IN {untrusted} AND c.worked >= 2 AND NOT EXISTS (SELECT 1 FROM candidate o
-        WHERE o.task = c.task AND o.worked >= 2 AND o.replica NOT IN {untrusted})
+        WHERE c.replica IN {untrusted} AND c.worker_status >= {WorkerStatus.PASSED}
+        AND NOT EXISTS (SELECT 1 FROM candidate o WHERE o.task = c.task
+          AND o.worker_status >= {WorkerStatus.PASSED} AND o.replica NOT IN {untrusted})
         GROUP BY r.text ORDER BY r.text""",
         (encode_json_array(untrusted_replicas),),
     )
@@ -473,18 +506,21 @@ class CandidateVerdict(Struct, frozen=True):
     number: int
     author: int
     id: str
-    ruled: int
-    worked: int
-    """See `LandableCandidate.worked`."""
+    ruling_effect: RulingEffect
+    worker_status: WorkerStatus
 
 
 def list_verdicts(db: sqlite3.Connection, ids: Iterable[str]) -> list[CandidateVerdict]:
     """Return the ruling and worker status of each of `ids` that is in the view."""
     query = (
-        "SELECT n, author, c.id, ruled, worked FROM json_each(?) j"
+        "SELECT n, author, c.id, ruling_effect, worker_status FROM json_each(?) j"
         " CROSS JOIN candidate c ON c.id = j.value"
     )
-    return [CandidateVerdict(*row) for row in db.execute(query, (encode_json_array(ids),))]
+    rows = db.execute(query, (encode_json_array(ids),))
+    return [
+        CandidateVerdict(number, author, id_, _RULING_EFFECTS[effect], _WORKER_STATUSES[status])
+        for number, author, id_, effect, status in rows
+    ]
 
 
 def get_ids_by_number(db: sqlite3.Connection, task: str) -> dict[int, str]:

@@ -30,6 +30,7 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model, make_alias_property
 from waggle.core.votes.ballot import UNTESTED, Ballot, BallotCandidate
+from waggle.core.votes.candidates import RulingEffect
 from waggle.core.votes.findings import RankingFinding, compute_finding
 from waggle.core.votes.rivals import get_rival_tests_sort_key
 from waggle.core.votes.rules import (
@@ -165,7 +166,7 @@ def rank_candidates(
     that the log of one of the task's authors or voters has two histories. `on_branch` is the
     candidate that other changes are based on; only an operator can rank another above it.
     """
-    ruled_winner = ballot.rulings[0].candidate if ballot.rulings else None
+    operator_choice = ballot.rulings[0].candidate if ballot.rulings else None
     decided = find_decided_candidates(ballot, stages, first_approvals or {})
     # Superseding a decided candidate does not undo the decision.
     contender_ids = {candidate.id for candidate in ballot.current} | decided
@@ -173,12 +174,12 @@ def rank_candidates(
     scores = [stage.rule.score(contenders, stage.number, ballot.track_records) for stage in stages]
 
     def sort_key(candidate: BallotCandidate) -> tuple[object, ...]:
-        # Order: the ruled winner, identical candidates, those newer than the ruling, the rest.
+        # Order: the operator's choice, identical candidates, those newer than the ruling, the rest.
         not_rejected = candidate.rejected is None
         settled = (
             not_rejected,
-            candidate.id == ruled_winner,
-            candidate.ruled,
+            candidate.id == operator_choice,
+            candidate.ruling_effect,
             candidate.id in decided,
             candidate.id == on_branch,
         )
@@ -326,7 +327,7 @@ def _get_operator_chosen_winner(ballot: Ballot, candidate: BallotCandidate) -> P
             f"the operator chose {ruling.candidate[:12]}, which is not on this device: {reason}"
         )
         return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
-    if candidate.ruled == -1:
+    if candidate.ruling_effect == RulingEffect.RULED_OUT:
         explanation = f"the operator ruled that no candidate is good enough: {reason}"
         return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
     return None
@@ -348,7 +349,7 @@ def _build_ranked_candidate(
             rank=rank, candidate=candidate, by="only" if rank == 1 else "last", explain=str
         )
     other = pair[1]
-    if other.rejected is not None or candidate.ruled != other.ruled:
+    if other.rejected is not None or candidate.ruling_effect != other.ruling_effect:
         by, reason = (
             "ruling",
             "the operator chose this candidate or ruled out the next candidate",
@@ -496,11 +497,11 @@ def _compute_status(
     if not contenders:
         return "open"
     # A ruling of "none so far" does not apply to candidates published after it.
-    has_unruled = any(item.ruled >= 0 for item in contenders)
-    ruled = {
-        item.candidate for item in ballot.rulings if item.candidate is not None or not has_unruled
-    }
-    settled = ruled | decided
+    has_remaining = any(item.ruling_effect != RulingEffect.RULED_OUT for item in contenders)
+    chosen = {ruling.candidate for ruling in ballot.rulings}
+    if has_remaining:
+        chosen.discard(None)
+    settled = chosen | decided
     if not settled:
         failed = [item for item in contenders if has_failed(item)]
         proven = [item for item in contenders if not is_untrusted(item)]

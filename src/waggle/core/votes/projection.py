@@ -80,14 +80,14 @@ class RankingFold:
                 counted_choices.append((entry, body))
             else:
                 by_kind[type(body)].append((entry, body))
-        ruled_tasks = rulings.fold_rulings(tables, by_kind[Ruling] + by_kind[Rejection])
+        decided_tasks = rulings.fold_rulings(tables, by_kind[Ruling] + by_kind[Rejection])
         added = candidates.fold_candidates(tables, by_kind[Candidate])
         for candidate in added:
             votes.activate_pending_votes(db, candidate.number, candidate.author)
-        ruled_tasks |= rulings.filter_tasks_with_decisions(
+        decided_tasks |= rulings.filter_tasks_with_decisions(
             db, {candidate.task for candidate in added}
         )
-        for task in ruled_tasks:
+        for task in decided_tasks:
             last = next(iter(rulings.list_for_task(db, task)), None)
             ruling = None if last is None else (last.candidate, last.made)
             candidates.mark_candidates_by_ruling(db, task, ruling, rulings.get_rejections(db, task))

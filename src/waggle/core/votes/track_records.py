@@ -240,13 +240,13 @@ def _determine_candidate_correctness(
     digests = {item.id: item.result for item in recent}
     for item in recent:
         task_decisions = decisions.get(item.task, [])
-        ruled = _replay_decisions(item, task_decisions, digests)
-        right = ruled or passed.get(item.number, ruled)
+        was_chosen = _replay_decisions(item, task_decisions, digests)
+        right = was_chosen or passed.get(item.number, was_chosen)
         if right is None:
             continue
         outcomes[item.number] = right
-        ruled_at = task_decisions[0].made << 16 if task_decisions else NEVER
-        known_at = min(known_since.get(item.number, NEVER), ruled_at)
+        decided_at = task_decisions[0].made << 16 if task_decisions else NEVER
+        known_at = min(known_since.get(item.number, NEVER), decided_at)
         known_since[item.number] = known_at
         if right:
             solved[item.task] = min(solved.get(item.task, known_at), known_at)

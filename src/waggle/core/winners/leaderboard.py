@@ -49,9 +49,8 @@ def _read_ballot(space: LocalSpace, task: Task, *, with_track_records: bool = Tr
     def correct_base(candidate: BallotCandidate) -> BallotCandidate:
         if candidate.base in {base, None}:
             return candidate
-        is_base_trusted = candidates.get_origin(view.db, candidate.id).worked and view.trusts(
-            candidate.author
-        )
+        origin = candidates.get_origin(view.db, candidate.id)
+        is_base_trusted = origin.is_from_worker and view.trusts(candidate.author)
         if is_base_trusted and space.objects.is_object_readable(candidate.base or ""):
             return candidate
         return msgspec.structs.replace(candidate, base=base)
@@ -64,7 +63,10 @@ def _read_ballot(space: LocalSpace, task: Task, *, with_track_records: bool = Tr
         stored_ballot,
         candidates=tuple(
             msgspec.structs.replace(
-                item, is_outdated=True, ruled=0, flags=(OUTDATED_REASON, *item.flags)
+                item,
+                is_outdated=True,
+                ruling_effect=candidates.RulingEffect.NONE,
+                flags=(OUTDATED_REASON, *item.flags),
             )
             if item.id in outdated
             else item

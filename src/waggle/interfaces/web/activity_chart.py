@@ -46,10 +46,10 @@ def _summarize_client(
     name: str, runs: Sequence[PlannedRun], begin_ms: int, end_ms: int
 ) -> ClientActivity:
     costs = [run.cost_microusd for run in runs if run.cost_microusd is not None]
-    worked, paused = list[tuple[int, int]](), list[tuple[int, int]]()
+    running, paused = list[tuple[int, int]](), list[tuple[int, int]]()
     for run in runs:
         ended = timestamp_to_millis(run.ended_at)
-        worked.append((ended - run.duration_ms, ended))
+        running.append((ended - run.duration_ms, ended))
         if run.status == "paused":
             other_starts = [
                 timestamp_to_millis(other.ended_at) - other.duration_ms
@@ -71,6 +71,6 @@ def _summarize_client(
         name=name,
         candidates=sum(run.candidate is not None for run in runs),
         cost_microusd=sum(costs) if costs else None,
-        bars=(*build_bars(paused, paused=True), *build_bars(worked, paused=False)),
+        bars=(*build_bars(paused, paused=True), *build_bars(running, paused=False)),
         note=pause_notes[-1] if pause_notes else "",
     )

@@ -226,7 +226,7 @@ def _build_candidate_rows(
                 model=(run.used_model or run.model or "") if run else "",
                 slot=local_slots.get(run.candidate) if run else None,
                 verdict=first.verdict,
-                approved=first.ruled > 0,
+                approved=first.is_chosen_by_operator,
             )
         )
     return rows

@@ -89,7 +89,7 @@ AIDER = Client(
         project_files=(".aider.conf.yml", ".aider.model.*", ".aiderignore"),
         variable_prefix="AIDER_",
         session_paths=("tree/.aider.chat.history.md",),
-        obeyed_globs=("**/.aider.conf.yml",),
+        instruction_globs=("**/.aider.conf.yml",),
         secret_files=(".aider.conf.yml",),
         artifact_prefix=".aider",
     ),

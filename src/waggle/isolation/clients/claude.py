@@ -266,7 +266,7 @@ CLAUDE = Client(
         helper_ttl_variable="CLAUDE_CODE_API_KEY_HELPER_TTL_MS",
         select_settings=_select_settings,
         adjust_config=_adjust_config,
-        obeyed_globs=("**/.claude/**", "**/claude.md", "**/claude.local.md"),
+        instruction_globs=("**/.claude/**", "**/claude.md", "**/claude.local.md"),
         secret_files=(".claude/settings.local.json", ".claude/settings.json", ".mcp.json"),
     ),
     acp=AcpAgent(

@@ -185,7 +185,7 @@ CODEX = Client(
         relocations={".codex": ("CODEX_HOME", "")},
         adjust_config=_warn_about_keyring,
         rewrite_copy=_move_hook_trust,
-        obeyed_globs=("**/.codex/**", "**/agents.override.md"),
+        instruction_globs=("**/.codex/**", "**/agents.override.md"),
         secret_files=(".codex/config.toml",),
     ),
     acp=AcpAgent(

@@ -102,7 +102,7 @@ COPILOT = Client(
         ),
         session_paths=("home/.copilot/session-state",),
         relocations={".copilot": ("COPILOT_HOME", "")},
-        obeyed_globs=(
+        instruction_globs=(
             ".github/copilot-instructions.md", ".github/instructions/**", ".github/prompts/**",
             ".github/agents/**", ".github/hooks/**",
         ),

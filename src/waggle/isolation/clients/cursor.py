@@ -48,7 +48,7 @@ CURSOR = Client(
         ),
         project_files=(*AGENTS_FILES, ".cursor/*", ".cursor/hooks/**", ".cursor/rules/**"),
         session_paths=("home/.cursor/chats",),
-        obeyed_globs=("**/.cursor/**", "**/.cursorrules"),
+        instruction_globs=("**/.cursor/**", "**/.cursorrules"),
         secret_files=(".cursor/mcp.json",),
     ),
     # See https://cursor.com/docs/mcp and https://cursor.com/docs/rules.

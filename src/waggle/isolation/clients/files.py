@@ -127,7 +127,7 @@ class ClientFiles(Struct, frozen=True, kw_only=True):
     """Adds to the collected configuration what the other fields cannot express."""
     rewrite_copy: Callable[[str, bytes, str, str], bytes] = lambda _path, data, _source, _home: data
     """Adapts the data of a settings file, which is copied from a source to a run's home."""
-    obeyed_globs: tuple[str, ...] = ()
+    instruction_globs: tuple[str, ...] = ()
     """The project files whose instructions it follows, in lowercase. Changes are pointed out."""
     secret_files: tuple[str, ...] = ()
     """The settings in a project that may hold a token."""

@@ -180,7 +180,7 @@ GEMINI = Client(
         project_variable="GEMINI_PROJECT_DIR",
         dotenv_pattern="GOOGLE_",
         inherits_instructions=True,
-        obeyed_globs=("**/.gemini/**", "**/gemini.md"),
+        instruction_globs=("**/.gemini/**", "**/gemini.md"),
         secret_files=(".gemini/settings.json", ".gemini/.env"),
     ),
     find_login_limit=_find_login_limit,

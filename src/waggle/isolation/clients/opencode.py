@@ -93,7 +93,7 @@ OPENCODE = Client(
         session_paths=(
             "home/.local/share/opencode/opencode.db", "home/.local/share/opencode/opencode.db-wal",
         ),
-        obeyed_globs=("**/opencode.json", "**/opencode.jsonc", "**/.opencode/**"),
+        instruction_globs=("**/opencode.json", "**/opencode.jsonc", "**/.opencode/**"),
         secret_files=("opencode.json", "opencode.jsonc"),
         added_lines=dict.fromkeys(
             ("opencode.json", "opencode.jsonc"),

@@ -68,7 +68,7 @@ QWEN = Client(
         variable_prefix="QWEN_",
         session_paths=("home/.qwen/projects",),
         dotenv_pattern="OPENAI_|DASHSCOPE_",
-        obeyed_globs=("**/.qwen/**", "**/qwen.md"),
+        instruction_globs=("**/.qwen/**", "**/qwen.md"),
         secret_files=(".qwen/settings.json", ".qwen/.env"),
     ),
     acp=AcpAgent(

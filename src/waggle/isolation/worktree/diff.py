@@ -181,7 +181,7 @@ SENSITIVE_FILE_KINDS = (
     SensitiveFileKind(
         description="your coding agents follow its instructions",
         globs=(
-            *(glob for client in CLIENTS for glob in client.files.obeyed_globs),
+            *(glob for client in CLIENTS for glob in client.files.instruction_globs),
             "**/agents.md", "**/.agents/**",
             "**/.windsurf/**", "**/.windsurfrules", "**/.clinerules", "**/.clinerules/**",
             "**/.roo/**", "**/.roorules", "**/.continue/**", "**/.kiro/**", "**/.junie/**",

@@ -48,7 +48,7 @@ def list_uncompared_pairs(
         # Only a worker's candidate has a base of its own, because it builds on other tasks.
         base = (
             entry.base
-            if candidates.get_origin(view.db, entry.id).worked
+            if candidates.get_origin(view.db, entry.id).is_from_worker
             else task_base or entry.base
         )
         verdict, commit = entry.verdict, entry.commit

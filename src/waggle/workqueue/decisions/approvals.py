@@ -64,7 +64,7 @@ def select_candidates_to_approve(
 
 def is_from_queue_worker(space: LocalSpace, candidate: str) -> bool:
     """Return whether a queue worker produced `candidate`."""
-    return bool(candidates.get_origin(space.refresh_view(), candidate).worked)
+    return candidates.get_origin(space.refresh_view(), candidate).is_from_worker
 
 
 def _find_candidate_in_review(space: LocalSpace, task: str, snapshot: Snapshot | None) -> str:
@@ -99,7 +99,8 @@ def _find_candidate_in_review(space: LocalSpace, task: str, snapshot: Snapshot |
         candidate.id
         for candidate in ballot.current
         if candidate.verdict and candidate.verdict.awaits_review and candidate.rejected is None
-        if not candidate.ruled and not is_from_queue_worker(space, candidate.id)
+        if candidate.ruling_effect == candidates.RulingEffect.NONE
+        and not is_from_queue_worker(space, candidate.id)
     ]
     if len(in_review) == 1:
         return in_review[0]

@@ -33,11 +33,12 @@ def list_review_diffs(
     """Return the test diffs of the candidates in review; `queue_task` is the queue's view."""
 
     def is_in_review(candidate: BallotCandidate) -> bool:
-        if candidate.rejected is not None or candidate.ruled > 0:
+        if candidate.rejected is not None or candidate.is_chosen_by_operator:
             return False
         if queue_task is not None and queue_task.result is not None:
             return queue_task.state == "review" and candidate.id == queue_task.result
-        return not candidate.ruled and bool(candidate.verdict and candidate.verdict.awaits_review)
+        is_undecided = candidate.ruling_effect == candidates.RulingEffect.NONE
+        return is_undecided and bool(candidate.verdict and candidate.verdict.awaits_review)
 
     in_review = [*filter(is_in_review, task_candidates)][:CANDIDATES_MAX]
     return [

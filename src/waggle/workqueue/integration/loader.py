@@ -27,7 +27,7 @@ from waggle.core.state.tasks import Task, read_latest_edits
 from waggle.core.votes import candidates, rulings
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.briefings import read_highest_risks
-from waggle.core.votes.candidates import LandableCandidate
+from waggle.core.votes.candidates import LandableCandidate, WorkerStatus
 from waggle.core.votes.choices import read_race_winners
 from waggle.core.votes.verdicts import Verdict, read_verdicts
 from waggle.core.winners.chosen_answers import AnswerReader
@@ -268,7 +268,8 @@ def _load_candidates(
         review = "" if row.review in _VERSION_MARKERS else row.review
         is_from_invited = get_writer_replica(row.author) in enrolled
         verdict = verdicts.get(row.id)
-        is_decided = row.id in chosen or (row.worked == 3 and row.at < decided_at.get(row.task, 0))
+        needs_choice = row.worker_status == WorkerStatus.AWAITS_CHOICE
+        is_decided = row.id in chosen or (needs_choice and row.at < decided_at.get(row.task, 0))
         has_failed = verdict is not None and verdict.kind == "failed"  # a hook can still reject it
         loaded[intern(row.id)] = QueuedCandidate(
             id=intern(row.id),
@@ -279,8 +280,8 @@ def _load_candidates(
             author=intern(row.author),
             person=intern(row.person or ""),
             is_from_invited=is_from_invited,
-            accepted=(is_decided or row.worked == 2) and not has_failed,
-            awaits_choice=row.worked == 3 and not (is_decided or has_failed),
+            accepted=(is_decided or row.worker_status == WorkerStatus.PASSED) and not has_failed,
+            awaits_choice=needs_choice and not (is_decided or has_failed),
             chosen=row.id in chosen,
             review=review or "",
             is_review_owed=_is_review_owed(row, verdict) and not has_failed,
@@ -529,7 +530,7 @@ def _load_attempts(
                 vendor=vendors[run.command],
                 at=run.at,
                 command=intern(run.command),
-                based_on=frozenset(run.stood_on) or _NO_CANDIDATES,
+                based_on=frozenset(run.based_on) or _NO_CANDIDATES,
                 outcome=outcome,
                 ended_ms=run.ended_at >> 16,
                 ended_early=_ended_early_without_change(run) and question is None,
@@ -540,7 +541,7 @@ def _load_attempts(
                 is_rejected=rejected is not None or _failed_for_non_test_reason(candidate),
                 at_limit=run.status == "paused",
                 until_ms=run.until or 0,
-                rebases=run.refits,
+                rebases=run.rebases,
                 checkpoint=intern(last_checkpoint.commit) if last_checkpoint else None,
                 candidate=candidate.id if candidate else None,
                 changed_nothing=run.status == "empty",

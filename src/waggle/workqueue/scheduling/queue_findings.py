@@ -30,7 +30,7 @@ def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: 
 def format_revision_hint(space: LocalSpace, task: str, candidate: str) -> str:
     """Return what can be done about an out-of-date candidate. Workers leave a race's task alone."""
     db = space.refresh_view()
-    is_queued = bool(candidates.get_origin(db, candidate).worked)
+    is_queued = candidates.get_origin(db, candidate).is_from_worker
     if find_task(db, task).body.wants_answer:
         is_queued = task not in list_race_tasks(db)
     command = "work" if is_queued else f"race --resume --task {shorten_id(task)}"

@@ -49,7 +49,8 @@ def find_queue_representative(
     if landed := find_landed_in_ballot(view, ballot):
         return landed
     landable = candidates.list_landable(view, [ballot.task])
-    if not any(row.worked for row in landable) and not ballot.rulings:
+    is_queued = any(row.worker_status != candidates.WorkerStatus.NONE for row in landable)
+    if not is_queued and not ballot.rulings:
         return None  # the queue takes only the candidates of workers, and approved ones
     return _find_queued_candidate(space, ballot, include_review=include_review)
 

@@ -266,7 +266,7 @@ def _save_status_cache(
         tests_fail=snapshot.trees[-1] in snapshot.queue.failing,
         results=branch.candidates,
         landed=len(branch.landed) + sum(item.landed for item in working_set.settled.values()),
-        unfit=snapshot.review_branch.excluded,
+        excluded=snapshot.review_branch.excluded,
         stuck=branch.blocked_reason,
         already_failing=snapshot.already_failing,
         tested_on=snapshot.queue.passed_on.get(snapshot.trees[-1], ()),

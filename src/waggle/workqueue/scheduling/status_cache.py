@@ -55,7 +55,7 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     results: tuple[str, ...] = ()
     """What would land, in order."""
     landed: int = 0
-    unfit: Mapping[str, str] = {}
+    excluded: Mapping[str, str] = msgspec.field(default={}, name="unfit")  # older workers read it
     stuck: str = ""
     already_failing: tuple[str, ...] = ()
     """Tests that fail on the branch and are excused because the target fails them too."""

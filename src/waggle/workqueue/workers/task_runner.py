@@ -474,7 +474,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         db, local_replica = self.space.refresh_view(), self.space.replica
         revisions = read_revision_runs(self.space.read_snapshot().own)
         rebased = {
-            run.slot: run.refits
+            run.slot: run.rebases
             for run in list_worker_runs(db, [task.id])
             if run.replica == local_replica
         }

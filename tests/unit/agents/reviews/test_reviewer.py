@@ -153,15 +153,15 @@ def test_instructions_include_what_they_link_import_and_run(tmp_path: Path) -> N
             "lib/AGENTS.md": "Be strict.",
         },
     )
-    obeyed: dict[str, str | None] = {
+    instructions: dict[str, str | None] = {
         **dict.fromkeys((*indirect, "AGENTS.md", "src/Claude.md", ".mcp.json", ".env"), "new"),
         ".codex": "-> lib",
         "lib/AGENTS.md": None,
     }
-    commit = commit_files(tmp_path, {**obeyed, "app.py": "new", "docs/other.md": "new"})
+    commit = commit_files(tmp_path, {**instructions, "app.py": "new", "docs/other.md": "new"})
     assert (
         set(list_changed_instructions(find_repository(str(tmp_path), {}), base, commit))
-        == obeyed.keys()
+        == instructions.keys()
     )
 
 

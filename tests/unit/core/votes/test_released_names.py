@@ -26,6 +26,7 @@ def test_released_names_are_reachable_from_choose(tmp_path: Path) -> None:
     candidate = place.candidate
     assert place.why == place.tell() == place.reason != ""
     assert (candidate.id, candidate.here, candidate.n_votes) == (winner, replica, 1)
+    assert candidate.ruled == 0
     assert candidate.exams is candidate.checks
     assert candidate.voice is candidate.group
     (tally,) = candidate.votes

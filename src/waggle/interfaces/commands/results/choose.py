@@ -86,7 +86,9 @@ def build_ranking_model(
         ],
         obeyed=output.find_sensitive_files(context, winner),
         finding=outcome.finding,
-        queued=any(candidates.get_origin(db, place.candidate.id).worked for place in places),
+        queued=any(
+            candidates.get_origin(db, place.candidate.id).is_from_worker for place in places
+        ),
         answers=answers,
         texts={} if answers else read_texts(context.space, ranked[: len(places)]),
         untrusted=list(list_untrusted_devices(ranked)),
@@ -211,10 +213,10 @@ def ruling(
         raise WaggleError(
             "invalid", "that candidate is not one of this task's", "See `waggle show TASK`."
         )
-    ruled = record_ruling(context, key, resolved_task.id, chosen, reason)
-    if ruled.candidate is not None:
-        last_shown.record_leader(context.space, context.agent, ruled.task, ruled.candidate)
-    return ruled
+    recorded = record_ruling(context, key, resolved_task.id, chosen, reason)
+    if recorded.candidate is not None:
+        last_shown.record_leader(context.space, context.agent, recorded.task, recorded.candidate)
+    return recorded
 
 
 def record_ruling(

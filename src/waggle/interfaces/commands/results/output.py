@@ -157,7 +157,7 @@ def find_decision(candidate: BallotCandidate) -> Literal["approved", "rejected"]
     """Return the operator's decision on a candidate, if there is one."""
     if candidate.rejected is not None:
         return "rejected"
-    return "approved" if candidate.ruled > 0 else None
+    return "approved" if candidate.is_chosen_by_operator else None
 
 
 def format_candidate_verdict(candidate: CandidateShape, *, brief: bool = True) -> Iterator[str]:

@@ -175,21 +175,22 @@ def _list_queue_items(summary: QueueSummary | None) -> Iterator[Need]:
 def _list_race_items(context: Context, reviewed: set[str]) -> Iterator[Need]:
     """Yield items for tasks whose candidates are not handled by the queue."""
     titles = list_open_races(context.space, reviewed)
-    ruled = rulings.filter_tasks_with_rulings(context.space.refresh_view(), titles)
+    with_rulings = rulings.filter_tasks_with_rulings(context.space.refresh_view(), titles)
     for task, title in titles.items():
         outcome = leaderboard.rank_candidates(context.space, task)
-        for need in _list_items_for_race_outcome(context, title, outcome, is_ruled=task in ruled):
+        has_ruling = task in with_rulings
+        for need in _list_items_for_race_outcome(context, title, outcome, has_ruling=has_ruling):
             first = outcome.winner or outcome.places[0].candidate
             briefing = leaderboard.load_briefing(context.space, first.id)
             yield replace(need, finding=outcome.finding, briefing=briefing)
 
 
 def _list_items_for_race_outcome(
-    context: Context, title: str, outcome: Outcome, *, is_ruled: bool
+    context: Context, title: str, outcome: Outcome, *, has_ruling: bool
 ) -> Iterator[Need]:
     leader, task = outcome.winner, outcome.task
     if leader is None:
-        best = outcome.places[0].candidate if outcome.places and not is_ruled else None
+        best = outcome.places[0].candidate if outcome.places and not has_ruling else None
         verdict = best.verdict if best and best.rejected is None else None
         if best and verdict and verdict.awaits_review:
             reason = verdict.reason
@@ -199,11 +200,11 @@ def _list_items_for_race_outcome(
         elif best:
             yield Need(kind="failed", of=task, title=title, why=outcome.said, task=task)
         return
-    if (outcome.equals or outcome.finding.needs_person) and not is_ruled:
+    if (outcome.equals or outcome.finding.needs_person) and not has_ruling:
         question_item = _find_open_question(context, title, outcome)
         yield question_item or Need(kind="tied", of=task, title=title, why=outcome.said, task=task)
         return
-    downvotes = () if is_ruled else votes.list_rejections(context.space.refresh_view(), leader.id)
+    downvotes = () if has_ruling else votes.list_rejections(context.space.refresh_view(), leader.id)
     if downvotes:
         objections = [
             f"{format_writer(voter, context.space.replica)}: {reason}"

@@ -429,8 +429,8 @@ def _find_latest_race(context: Context) -> LatestRace | None:
         leads=winner.name if winner else None,
         taken=names.get(accepted, shorten_id(accepted)) if accepted else None,
         verdict=featured.verdict if featured else None,
-        approved=bool(featured and featured.ruled > 0),
-        queued=any(get_origin(db, candidate).worked for candidate in names),
+        approved=bool(featured and featured.is_chosen_by_operator),
+        queued=any(get_origin(db, candidate).is_from_worker for candidate in names),
     )
 
 

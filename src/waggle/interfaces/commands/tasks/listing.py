@@ -316,7 +316,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         queue_reason=queue_task.why if queue_task else "",
         best_candidate=best.id if best else None,
         verdict=best.verdict if best else None,
-        approved=bool(best and best.ruled > 0 and best.rejected is None),
+        approved=bool(best and best.is_chosen_by_operator and best.rejected is None),
         answers=answers,
         progress=queue_task.progress if queue_task else "",
     )

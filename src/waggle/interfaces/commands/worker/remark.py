@@ -252,7 +252,7 @@ def _revise_candidate(
     require_revisable(context.space, task, candidate_id, origin)
     spec = _resolve_revising_agent(context, task, candidate_id, agent)
     comments = _build_review_comments(context, task, candidate_id, origin, text, at)
-    if origin.worked or not race_status.is_race_running(context.space, task.id):
+    if origin.is_from_worker or not race_status.is_race_running(context.space, task.id):
         end_abandoned_runs(context.space, task)
     slot = _record_comments_and_plan_run(
         context, comments, run_planning.build_next_run_plan(context.space, task.id, spec), origin
@@ -260,7 +260,7 @@ def _revise_candidate(
     if sent:  # the comments deliver it
         receipt = MessageReceipt(task=task.id, slot=slot, messages=(sent,))
         context.space.append(Draft(body=receipt), context.agent)
-    if origin.worked:
+    if origin.is_from_worker:
         run_single_attempt(context, task, candidate_id, slot)
     elif not try_run_in_active_race(context, task, slot):
         run_race_slots(context, task, (slot,))
@@ -329,7 +329,7 @@ def _record_comments_and_plan_run(
     before = context.earlier_write_with_same_key
     if before is not None:
         return context.read_recorded_body(before, Remark).slot
-    if origin.worked:
+    if origin.is_from_worker:
         plan = replace(plan, base=origin.base)
     first, *more = (replace(comment, slot=plan.slot) for comment in comments)
     context.append(first, *more, plan)
@@ -357,7 +357,7 @@ def _build_revision_result(
             item.path for item in commits.list_file_changes(repository, old.commit, new.commit)
         ]
         lines = _list_changed_lines(repository, old.commit, new.commit)
-    is_from_queue = bool(candidates.get_origin(space.refresh_view(), candidate_id).worked)
+    is_from_queue = candidates.get_origin(space.refresh_view(), candidate_id).is_from_worker
     return RevisionResult(
         task=task.id,
         remarks=[item.id for item in comments],

@@ -123,7 +123,7 @@ def _build_delivery(
         task=task.id,
         agent=run.command,
         base=run.base or "",
-        based_on=next((item.stood_on for item in queue_runs if item.candidate == previous.id), ()),
+        based_on=next((item.based_on for item in queue_runs if item.candidate == previous.id), ()),
         held_for=previous.held_for,
         message=previous.message,
     )
