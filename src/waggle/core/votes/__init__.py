@@ -15,6 +15,7 @@ track_records      the voter groups of a space, and how often each was right
 voter_weights      the weight that a track record earns
 support            the voter groups for and against a change
 rivals             what comparisons say about one candidate
+evidence           whether a candidate passes, and how its test results rank and are described
 rules              pure ranking rules over a ballot
 findings           whether the candidates agree, one is better, or a person must decide
 finding_text       the parts of a finding's presentation that all interfaces share

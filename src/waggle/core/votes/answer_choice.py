@@ -105,7 +105,8 @@ def drop_rejected_answers(
         return list(answers)
     digests = {answer.id: answer.result for answer in adopt_conclusions(answers)}
     rejected = {digests[answer.id] for answer in answers if answer.rejected is not None}
-    blanket_ms = max((item.made for item in ballot.rulings if item.candidate is None), default=0)
+    blanket_rulings = [ruling for ruling in ballot.rulings if ruling.candidate is None]
+    blanket_ms = max((ruling.made for ruling in blanket_rulings), default=0)
     approved = {ruling.candidate for ruling in ballot.rulings[:1]}
     kept = []
     for answer in answers:
@@ -135,8 +136,10 @@ def decide_answer(evidence: AnswerEvidence) -> AnswerDecision:
     if not choices:
         return _add_hold(undecided)
     if hold := _explain_held_choice(evidence, choices):
-        in_review = choices[0] if evidence.needs_approval else None
-        return replace(undecided, hold=hold, in_review=in_review, has_choice=True)
+        held = replace(undecided, hold=hold, has_choice=True)
+        if evidence.needs_approval:
+            return replace(held, in_review=choices[0])
+        return held
     relied_on = [choice for choice in choices if choice.id in evidence.relied_on_by]
     chosen = (relied_on or choices)[0]
     return replace(

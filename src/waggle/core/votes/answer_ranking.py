@@ -40,7 +40,8 @@ def rank_answers(
     eligible = {answer.id for answer in decision.answers}
     tally = decision.tally
     # What failed the check or was voted out is never chosen, so it does not lead either.
-    viable = {answer.id for item in tally.viable or tally.conclusions for answer in item.answers}
+    conclusions = tally.viable or tally.conclusions
+    viable = {answer.id for conclusion in conclusions for answer in conclusion.answers}
     if chosen := decision.chosen:
         viable |= {answer.id for answer in decision.answers if answer.result == chosen.result}
     # The decision has already said which superseded answers still stand.
@@ -52,13 +53,19 @@ def rank_answers(
         forked=forked,
     )
     is_counted = ranked.rule == format_lead_rule(decision.terms.lead)
-    places = _place_by_count(ranked.places, tally) if is_counted else list(ranked.places)
+    places = list(ranked.places)
+    if is_counted:
+        places = _place_by_count(places, tally)
     if chosen and places and places[0].candidate.id != chosen.id:
         places = [place for place in places if place.candidate.id != chosen.id]
         places.insert(0, _build_place(ballot.get_candidate(chosen.id), "chosen", "it was chosen"))
     places += _place_the_rest(ballot, decision, eligible - viable)
-    line = _explain_count(decision) if is_counted else _explain_ranking(ranked.places, decision)
-    line = line if places else ""
+    if not places:
+        line = ""
+    elif is_counted:
+        line = _explain_count(decision)
+    else:
+        line = _explain_ranking(ranked.places, decision)
     placed = {place.candidate.id for place in places}
     return replace(
         ranked,
@@ -77,10 +84,14 @@ def format_lead_rule(lead: int) -> str:
 
 def _correct_status(status: Status, decision: AnswerDecision) -> Status:
     if decision.chosen:
-        return "leading" if status == "failing" else status
+        if status == "failing":
+            return "leading"
+        return status
     if decision.tally.conclusions and not decision.tally.standing:
         return "failing"
-    return "leading" if status == "decided" else status
+    if status == "decided":
+        return "leading"
+    return status
 
 
 def _place_by_count(places: Sequence[Place], tally: Tally) -> list[Place]:
@@ -98,9 +109,12 @@ def _place_the_rest(ballot: Ballot, decision: AnswerDecision, out: set[str]) -> 
     """Return the places of the answers that are `out`, and then of those that cannot win."""
     places = []
     for conclusion in decision.tally.conclusions:
-        by, reason = "voted down", "it was voted down"
         if conclusion.has_passed is False:
-            by, reason = "failed check", "it failed the check"
+            by = "failed check"
+            reason = "it failed the check"
+        else:
+            by = "voted down"
+            reason = "it was voted down"
         ids = [answer.id for answer in conclusion.answers if answer.id in out]
         places += [_build_place(ballot.get_candidate(item), by, reason) for item in ids]
     eligible = {answer.id for answer in decision.answers}
@@ -171,8 +185,9 @@ def _explain_lead(places: Sequence[Place], decision: AnswerDecision) -> str:
         if not _agree(place, following):
             if reason := _LEAD_REASONS.get(place.by.partition("(")[0]):
                 return reason
-            label = outcome.get_rule_label(place.by)
-            return f"it is ahead on {label}" if label else place.reason
+            if label := outcome.get_rule_label(place.by):
+                return f"it is ahead on {label}"
+            return place.reason
     if len(places) < len(decision.answers):
         return "every other answer was voted down"
     return "no different answer competes with it"

@@ -104,8 +104,10 @@ def _propose_after_ballot(tally: Tally) -> RuleProposal:
 
 def _propose_by_count(terms: Terms, tally: Tally) -> RuleProposal:
     viable = tally.viable
-    # Once a judge has voted, striking out the other conclusions must not amount to a lead.
-    competing = tally.standing if tally.request else viable
+    competing = viable
+    if tally.request:
+        # Once a judge has voted, striking out the other conclusions must not amount to a lead.
+        competing = tally.standing
     leader, runner_up = _count_first_two(competing)
     samples = len(tally.authors)
     score = f"{leader} to {runner_up} after {format_count(samples, 'sample')}"
@@ -114,8 +116,10 @@ def _propose_by_count(terms: Terms, tally: Tally) -> RuleProposal:
         return RuleProposal(QuestionAction.CHOOSE, "it passed the check", (passed[0],))
     lacking = terms.lead - (leader - runner_up)
     if lacking <= 0 and passed and passed[0] is competing[0]:
-        verb = "passed the check and leads" if terms.has_check else "leads"
-        return RuleProposal(QuestionAction.CHOOSE, f"it {verb} {score}", (passed[0],))
+        reason = f"it leads {score}"
+        if terms.has_check:
+            reason = f"it passed the check and leads {score}"
+        return RuleProposal(QuestionAction.CHOOSE, reason, (passed[0],))
     if len(passed) < len(viable):
         unchecked = tuple(item for item in viable if item.has_passed is None)
         reason = f"the check has yet to run on {format_count(len(unchecked), 'conclusion')}"
@@ -125,9 +129,8 @@ def _propose_by_count(terms: Terms, tally: Tally) -> RuleProposal:
         reason = f"no answer led by {terms.lead} ({score}), and the judge approved only this one"
         return RuleProposal(QuestionAction.CHOOSE, reason, (approved[0],))
     if 0 < lacking <= terms.attempts - samples:
-        return RuleProposal(
-            QuestionAction.SAMPLE, f"{score}, and it needs a lead of {terms.lead}", (), lacking
-        )
+        reason = f"{score}, and it needs a lead of {terms.lead}"
+        return RuleProposal(QuestionAction.SAMPLE, reason, count=lacking)
     return _propose_after_failed_count(terms, tally, score, len(approved))
 
 

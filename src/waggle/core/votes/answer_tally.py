@@ -12,7 +12,7 @@ from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.question_records import RequestedBallot
-from waggle.core.votes.votes import Opinion
+from waggle.core.votes.votes import NEUTRAL_SCORE, Opinion
 
 JUDGE_SUFFIX = "-judge"
 """A vote under an author's name would not count for that author's answer, and favor the others."""
@@ -74,7 +74,7 @@ class Tally(Struct, frozen=True, kw_only=True):
     @property
     def unasked_judges(self) -> tuple[str, ...]:
         """The announced judges, until a named judge is asked or one of them has voted."""
-        if self.named_request or any(map(self.has_heard, self.announced_judges)):
+        if self.named_request or any(map(self.has_voted_on_all, self.announced_judges)):
             return ()
         return self.announced_judges
 
@@ -102,11 +102,13 @@ class Tally(Struct, frozen=True, kw_only=True):
 
     def has_abstained(self, conclusion: Conclusion) -> bool:
         """Return whether the named judge has seen `conclusion`, and is neither for nor against."""
-        named = self.named_request.judges if self.named_request else ()
+        if self.named_request is None:
+            return False
+        named = self.named_request.judges
         decided = conclusion.approvers | conclusion.objectors
         return not conclusion.voters.isdisjoint(named) and decided.isdisjoint(named)
 
-    def has_heard(self, voter: str) -> bool:
+    def has_voted_on_all(self, voter: str) -> bool:
         """Return whether `voter`, given as `replica/name`, has voted on all that judges see."""
         return all(voter in item.voters for item in self.standing)
 
@@ -139,10 +141,13 @@ def count_answers(
         conclusion = Conclusion(
             answers=tuple(agreeing),
             samples=sum(counted[answer.author] is answer for answer in agreeing),
-            has_passed=all(checked) if checked else None,
         )
+        if checked:
+            conclusion = replace(conclusion, has_passed=all(checked))
         cast = [vote for answer in agreeing for vote in votes_by_answer.get(answer.id, ())]
-        conclusions.append(_add_votes(conclusion, cast) if cast else conclusion)
+        if cast:
+            conclusion = _add_votes(conclusion, cast)
+        conclusions.append(conclusion)
     conclusions.sort(key=lambda conclusion: -conclusion.samples)
     judges = frozenset(judge for item in requests for judge in item.judges)
     return Tally(
@@ -160,9 +165,10 @@ def adopt_conclusions(answers: Sequence[BallotCandidate]) -> list[BallotCandidat
 
     Versions up to 0.7.1 hash the whole text, which differs from the hash of a conclusion.
     """
+    newest_first = sorted(answers, key=lambda answer: (answer.at, answer.id), reverse=True)
     newer = {
         answer.content: answer
-        for answer in sorted(answers, key=lambda answer: (answer.at, answer.id), reverse=True)
+        for answer in newest_first
         if answer.conclusion and answer.content.startswith('"')
     }
     adopted = []
@@ -176,8 +182,8 @@ def adopt_conclusions(answers: Sequence[BallotCandidate]) -> list[BallotCandidat
 
 
 def _add_votes(conclusion: Conclusion, votes: Sequence[Opinion]) -> Conclusion:
-    approvers = frozenset(vote.voter for vote in votes if vote.score > 50)
-    objectors = frozenset(vote.voter for vote in votes if vote.score < 50)
+    approvers = frozenset(vote.voter for vote in votes if vote.score > NEUTRAL_SCORE)
+    objectors = frozenset(vote.voter for vote in votes if vote.score < NEUTRAL_SCORE)
     authors = {voter for voter in approvers | objectors if _is_author(voter, conclusion)}
     # An author's approval answers no objection: every model tends to prefer its own answer.
     is_outvoted = len(objectors - authors) > len(approvers - authors)

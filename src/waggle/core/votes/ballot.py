@@ -131,10 +131,9 @@ class BallotCandidate(ProposedCandidate, frozen=True):
     @property
     def name(self) -> str:
         """The author's display name on this device."""
-        local_replica = (
-            get_writer_replica(self.author) if self.local_replica is None else self.local_replica
-        )
-        return format_writer(self.author, local_replica)
+        if self.local_replica is None:
+            return format_writer(self.author, get_writer_replica(self.author))
+        return format_writer(self.author, self.local_replica)
 
     @property
     def is_chosen_by_operator(self) -> bool:
@@ -170,15 +169,12 @@ class Ballot(Struct, frozen=True):
         """The candidates that their authors have not superseded, plus the one a ruling selects."""
         by_id = {candidate.id: candidate for candidate in self.candidates}
         chosen = {ruling.candidate for ruling in self.rulings[:1]}
-        superseded = {
-            older.id
-            for candidate in self.candidates
-            if candidate.supersedes
-            and (older := by_id.get(candidate.supersedes))
-            and older.author == candidate.author
+        superseded = set()
+        for candidate in self.candidates:
+            older = by_id.get(candidate.supersedes or "")
             # Outside a race, anyone can publish under an agent's name.
-            and older.raced <= candidate.raced
-        }
+            if older and older.author == candidate.author and older.raced <= candidate.raced:
+                superseded.add(older.id)
         superseded -= chosen
         return tuple(candidate for candidate in self.candidates if candidate.id not in superseded)
 
@@ -204,11 +200,10 @@ def read_ballot(
     # Use one transaction, since another process may update or rebuild the view between queries.
     view.db.execute("SAVEPOINT ballot")
     try:
-        track_records = (
-            compute_track_records(view, task)
-            if with_track_records
-            else replace(EMPTY_TRACK_RECORDS, trusted_replicas=view.trusted)
-        )
+        if with_track_records:
+            track_records = compute_track_records(view, task)
+        else:
+            track_records = replace(EMPTY_TRACK_RECORDS, trusted_replicas=view.trusted)
         rows = candidates.list_for_task(view, task)
         entries = _read_candidates(view.db, task, rows, track_records, view.replica)
         if with_tests:
@@ -228,27 +223,28 @@ def _read_candidates(
     local_replica: str | None,
 ) -> tuple[BallotCandidate, ...]:
     rejections = rulings.get_rejections(db, task)
+    rejection_reasons = {candidate: ruling.reason for candidate, ruling in rejections.items()}
     tallies_by_number = _read_vote_tallies(db, [row.number for row in rows], track_records)
     entries = []
     for row in rows:
         tallies = tuple(tallies_by_number.get(row.number, ()))
         fields: tuple[Any, ...] = (*row.fields, track_records.get_group(row.family), tallies)
-        rejection = rejections.get(row.fields[0])
-        entries.append(
-            replace(
-                BallotCandidate(*fields),
-                rejected=rejection.reason if rejection else None,
-                local_replica=local_replica,
-                conclusion=row.conclusion,
-                malformed=row.malformed,
-            )
+        candidate = BallotCandidate(*fields)
+        candidate = replace(
+            candidate,
+            rejected=rejection_reasons.get(candidate.id),
+            local_replica=local_replica,
+            conclusion=row.conclusion,
+            malformed=row.malformed,
         )
+        entries.append(candidate)
+    # Anyone can claim a family, so claims count only where they cannot beat a race agent.
     if any(item.raced and item.group.key != UNTRUSTED_GROUP for item in entries):
         return tuple(entries)
-    return tuple(
-        item if item.group.key == UNTRUSTED_GROUP else replace(item, claimed_family=row.family)
-        for item, row in zip(entries, rows, strict=True)
-    )
+    for index, row in enumerate(rows):
+        if entries[index].group.key != UNTRUSTED_GROUP:
+            entries[index] = replace(entries[index], claimed_family=row.family)
+    return tuple(entries)
 
 
 def _add_tests_and_reviews(
@@ -259,19 +255,16 @@ def _add_tests_and_reviews(
 ) -> tuple[BallotCandidate, ...]:
     rows = [row for row, _ in numbered]
     runs = checks.read_non_author_checks(view.db, {row.number: row.author for row in rows})
-    for number, answers in _read_tie_break_checks(view, {row.number: task for row in rows}).items():
+    tasks = {row.number: task for row in rows}
+    for number, answers in _read_tie_break_checks(view, tasks).items():
         runs.setdefault(number, []).extend(answers)
-    test_runs_by_number = {
-        number: [item for item in results if item.is_test_run and view.trusts(item.checker)]
-        for number, results in runs.items()
-    }
-    expected_checks = frozenset(
-        [
-            _get_comparable_check_name(item)
-            for test_runs in test_runs_by_number.values()
-            for item in test_runs
-        ]
-    )
+    test_runs_by_number = {}
+    check_names: set[str] = set()
+    for number, results in runs.items():
+        trusted_runs = [run for run in results if run.is_test_run and view.trusts(run.checker)]
+        test_runs_by_number[number] = trusted_runs
+        check_names.update(map(_get_comparable_check_name, trusted_runs))
+    expected_checks = frozenset(check_names)
     ids = [row.fields[0] for row in rows]
     verdicts = read_verdicts(view, ids)
     briefings = read_briefings(view, ids)
@@ -283,13 +276,14 @@ def _add_tests_and_reviews(
         voted = {tally.group.key for tally in item.votes}
         opinions = _derive_implicit_votes(other_runs, track_records)
         verdict = verdicts.get(item.id)
+        summary = UNTESTED
+        if test_runs:
+            summary = summarize_checks(test_runs, expected_checks, verdict)
         entries.append(
             replace(
                 item,
                 opinions=tuple(opinion for opinion in opinions if opinion.group.key not in voted),
-                checks=summarize_checks(test_runs, expected_checks, verdict)
-                if test_runs
-                else UNTESTED,
+                checks=summary,
                 verdict=verdict,
                 briefing=briefings[item.id],
                 comparisons=tuple(sides.get(item.id, ())),
@@ -303,13 +297,12 @@ def _read_vote_tallies(
 ) -> dict[int, list[VoteTally]]:
     """Return one tally per voter group for each candidate, keyed by candidate number."""
     rows = votes.read_tallies(db, candidate_numbers)
-    groups = {
-        number: track_records.get_group(text)
-        for number, text in lookup_interned_names(db, {row[1] for row in rows}).items()
-    }
+    families = lookup_interned_names(db, {row[1] for row in rows})
+    groups = {number: track_records.get_group(text) for number, text in families.items()}
     tallies: dict[int, dict[str, VoteTally]] = defaultdict(dict)
     for number, family, n, ups, downs, pro, con in rows:
-        group, cells = groups[family], tallies[number]
+        group = groups[family]
+        cells = tallies[number]
         previous = cells.get(group.key, _NO_VOTES)  # several families can share a group
         cells[group.key] = VoteTally(
             group,
@@ -328,47 +321,54 @@ def _read_tie_break_checks(
     view: ViewSnapshot, tasks: Mapping[int, str]
 ) -> dict[int, list[CheckResult]]:
     """Return the checks against tie-break answers. An operator's answers override a judge's."""
-    results: dict[int, tuple[list[CheckResult], list[CheckResult]]] = {}
+    by_judge: dict[int, list[CheckResult]] = {}
+    by_operator: dict[int, list[CheckResult]] = {}
     for graded in tiebreak.grade_values_against_answers(view.db, tasks):
-        if view.trusts(graded.device):
-            right = graded.right
-            run = CheckResult(
-                graded.device,
-                1,
-                graded.call,
-                _ANSWER_ENVIRONMENT,
-                right,
-                0 if right else NEVER,
-                graded.at,
-            )
-            results.setdefault(graded.candidate, ([], []))[graded.signed].append(run)
-    return {
-        number: operator_results or judge_results
-        for number, (judge_results, operator_results) in results.items()
-    }
+        if not view.trusts(graded.device):
+            continue
+        run = CheckResult(
+            checker=graded.device,
+            is_test_run=1,
+            command=graded.call,
+            environment=_ANSWER_ENVIRONMENT,
+            passed=graded.right,
+            failed=0 if graded.right else NEVER,
+            first_pass=graded.at,
+        )
+        if graded.signed:
+            by_operator.setdefault(graded.candidate, []).append(run)
+        else:
+            by_judge.setdefault(graded.candidate, []).append(run)
+    return by_judge | by_operator
 
 
 def _derive_implicit_votes(
     runs: Iterable[CheckResult], track_records: TrackRecords
 ) -> tuple[VoteTally, ...]:
-    failed: dict[str, tuple[VoterGroup, bool]] = {}
+    """Return one vote for each group that has `runs`: against if any of them fails, else for."""
+    groups: dict[str, VoterGroup] = {}
+    failing: set[str] = set()
     for run in runs:
         group = track_records.get_group(get_unverified_writer_family(run.checker))
-        failed_before = failed.get(group.key, (group, False))[1]
-        failed[group.key] = group, failed_before or run.failed > run.passed * run.first_pass
-    return tuple(
-        VoteTally(
-            group, 1, int(not has_failed), int(has_failed), 50 * (not has_failed), 50 * has_failed
-        )
-        for _, (group, has_failed) in sorted(failed.items())
-    )
+        groups[group.key] = group
+        if run.failed > run.passed * run.first_pass:
+            failing.add(group.key)
+    tallies = []
+    for key, group in sorted(groups.items()):
+        if key in failing:
+            tallies.append(VoteTally(group, n=1, ups=0, downs=1, pro=0, con=votes.STRENGTH_MAX))
+        else:
+            tallies.append(VoteTally(group, n=1, ups=1, downs=0, pro=votes.STRENGTH_MAX, con=0))
+    return tuple(tallies)
 
 
 def _get_comparable_check_name(run: CheckResult) -> str:
     """Return the name by which a run is compared across candidates, or "" if only some get it."""
     if run.environment == MUTATED_TESTS:
         return MUTATED_TESTS
-    return "" if run.environment in {_ANSWER_ENVIRONMENT, PEER_TESTS} else run.command
+    if run.environment in {_ANSWER_ENVIRONMENT, PEER_TESTS}:
+        return ""
+    return run.command
 
 
 def summarize_checks(
@@ -383,44 +383,48 @@ def summarize_checks(
     for run in runs:
         if run.environment not in {MUTATED_TESTS, PEER_TESTS}:
             commands.setdefault(run.command, {}).setdefault(run.environment, []).append(run)
-    cheated_test, failed_peer_test = (
-        _find_failing_test_name(runs, environment) for environment in (MUTATED_TESTS, PEER_TESTS)
-    )
-    passed = failed = flaky = passed_at = 0
-    answers = [0, 0]
+    cheated_test = _find_failing_test_name(runs, MUTATED_TESTS)
+    failed_peer_test = _find_failing_test_name(runs, PEER_TESTS)
+    passed = failed = flaky = passed_at = right_answers = wrong_answers = 0
     counted: list[CheckResult] = []
     worst: list[CheckResult] = []
     for environments in commands.values():
         outcomes = [
             _summarize_command_runs(environment_runs) for environment_runs in environments.values()
         ]
-        fails = any(outcome.fails for outcome in outcomes)
-        passed += not fails
-        failed += fails
+        is_answer = _ANSWER_ENVIRONMENT in environments
+        if any(outcome.fails for outcome in outcomes):
+            failed += 1
+            wrong_answers += is_answer
+        else:
+            passed += 1
+            right_answers += is_answer
         flaky += any(outcome.flaky for outcome in outcomes)
         passed_at = max(passed_at, *[outcome.since for outcome in outcomes])
-        answers[fails] += _ANSWER_ENVIRONMENT in environments
         command_runs = [run for outcome in outcomes for run in outcome.runs]
         counted += command_runs
         worst.append(min(command_runs, key=_run_sort_key))
-    failed += bool(cheated_test)
+    if cheated_test:
+        failed += 1
+    if failed:
+        passed_at = 0
     skipped = expected_checks - {"", *map(_get_comparable_check_name, runs)}
     by_paths = verdict.skipped_commands if verdict else ()
     unaffected = {command for command in skipped if command[:NAME_CHARS_MAX] in by_paths}
     return CheckSummary(
-        passed,
-        failed,
-        flaky,
-        0 if failed else passed_at,
-        sum([result.tests or 0 for result in worst]),
-        sum([result.fails for result in worst]),
-        sum([result.fixes for result in worst]),
-        sum([result.breaks for result in worst]),
-        sum([result.breaks_edited for result in worst]),
-        _merge_path_lists([result.restored_paths for result in counted]),
-        _merge_path_lists([result.edited_tests for result in counted]),
-        right_answers=answers[0],
-        wrong_answers=answers[1],
+        passed=passed,
+        failed=failed,
+        flaky=flaky,
+        passed_at=passed_at,
+        tests=sum([result.tests or 0 for result in worst]),
+        fails=sum([result.fails for result in worst]),
+        fixes=sum([result.fixes for result in worst]),
+        breaks=sum([result.breaks for result in worst]),
+        breaks_edited=sum([result.breaks_edited for result in worst]),
+        restored_paths=_merge_path_lists([result.restored_paths for result in counted]),
+        edited_tests=_merge_path_lists([result.edited_tests for result in counted]),
+        right_answers=right_answers,
+        wrong_answers=wrong_answers,
         cheated_test=cheated_test,
         failed_peer_test=failed_peer_test,
         skipped_commands=len(skipped - unaffected - {MUTATED_TESTS}),
@@ -448,8 +452,10 @@ def _summarize_command_runs(runs: Sequence[CheckResult]) -> _CommandOutcome:
     """
     passing = [run for run in runs if run.passed]
     since = min([run.first_pass for run in passing], default=0)
-    fails = max([run.failed for run in runs]) > since
-    return _CommandOutcome(fails, fails and bool(passing), since, runs if fails else passing)
+    last_failure = max([run.failed for run in runs])
+    if last_failure > since:
+        return _CommandOutcome(fails=True, flaky=bool(passing), since=since, runs=runs)
+    return _CommandOutcome(fails=False, flaky=False, since=since, runs=passing)
 
 
 def _run_sort_key(run: CheckResult) -> tuple[int, ...]:
@@ -465,12 +471,11 @@ def _merge_path_lists(json_lists: Iterable[str]) -> tuple[str, ...]:
 
 def _find_failing_test_name(runs: Iterable[CheckResult], environment: str) -> str:
     """Return a test that counts against the candidate in `environment`, or "" if there is none."""
-    names = [
-        _decode_names(run.failing) for run in runs if run.failed and run.environment == environment
-    ]
-    return (
-        min((name for run_names in names for name in run_names), default="a test") if names else ""
-    )
+    failures = [run for run in runs if run.failed and run.environment == environment]
+    if not failures:
+        return ""
+    names = [name for run in failures for name in _decode_names(run.failing)]
+    return min(names, default="a test")
 
 
 def count_first_approvals(

@@ -55,8 +55,10 @@ def get_lead(briefing: Briefing) -> tuple[str, str]:
     if review and review.reason and review.risk in {"medium", "high"}:
         return "Reviewer", " ".join(review.reason.split())
     if briefing.report:
-        end = briefing.report.find("\n\n", LEAD_CHARS_MIN)
-        start = briefing.report[:end] if end > 0 else briefing.report
+        start = briefing.report
+        end = start.find("\n\n", LEAD_CHARS_MIN)
+        if end > 0:
+            start = start[:end]
         return "Author", " ".join(start.split())
     return "", ""
 
@@ -64,6 +66,7 @@ def get_lead(briefing: Briefing) -> tuple[str, str]:
 def list_follow_ups(briefing: Briefing) -> list[tuple[str, str]]:
     """Return the text of each follow-up once, with who suggested it: "author" or "reviewer"."""
     suggested = dict.fromkeys(briefing.follow_ups, "author")
-    for text in briefing.review.follow_ups if briefing.review else ():
-        suggested.setdefault(text, "reviewer")
+    if briefing.review:
+        for text in briefing.review.follow_ups:
+            suggested.setdefault(text, "reviewer")
     return list(suggested.items())

@@ -17,7 +17,7 @@ from waggle.core.log.format.entry import Entry
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_upsert_sql, encode_json_array
 from waggle.core.votes.candidates import Candidate
-from waggle.core.votes.votes import Vote
+from waggle.core.votes.votes import NEUTRAL_SCORE, Vote
 
 Risk = Literal["low", "medium", "high"]
 RISKS: tuple[Risk, ...] = get_args(Risk)
@@ -119,9 +119,11 @@ def fold_reviews(tables: Tables, entries: Iterable[tuple[Entry, Vote]]) -> None:
 
 
 def _name_decision(score: int) -> Literal["approved", "rejected", "graded"]:
-    if score == 50:
-        return "graded"
-    return "approved" if score > 50 else "rejected"
+    if score > NEUTRAL_SCORE:
+        return "approved"
+    if score < NEUTRAL_SCORE:
+        return "rejected"
+    return "graded"
 
 
 def read_briefings(view: ViewSnapshot, candidates: Collection[str]) -> dict[str, Briefing]:

@@ -119,8 +119,9 @@ def fold_candidates(
     """Insert candidates into the view and return those that are new."""
     new_candidates = []
     for entry, body in entries:
-        number, author = tables.intern_name(entry.id), tables.intern_name(entry.writer)
-        content = msgspec.json.encode([*body.files] if body.files else body.text).decode()
+        number = tables.intern_name(entry.id)
+        author = tables.intern_name(entry.writer)
+        content = msgspec.json.encode(body.files or body.text).decode()
         added = tables.db.execute(
             f"INSERT OR IGNORE INTO candidate VALUES({'?,' * 31}0)",
             (
@@ -141,6 +142,7 @@ def fold_candidates(
                 msgspec.json.encode(body.flags).decode(),
                 body.summary,
                 content,
+                # sqlite3 binds an integer faster than a bool.
                 1 if body.raced else 0,
                 1 if body.blind else 0,
                 _get_worker_status(body),

@@ -115,6 +115,13 @@ ON CONFLICT(candidate, checker, command, environment, exam) DO UPDATE SET
 def fold_checks(tables: Tables, entries: Iterable[tuple[Entry, Check]]) -> None:
     for entry, body in entries:
         passed = body.exit == 0
+        if passed:
+            failed_at = 0
+            passed_at = entry.at
+        else:
+            failed_at = entry.at
+            passed_at = NEVER
+        is_test_run = body.exam or entry.by.name == RACE_AGENT_NAME
         tables.db.execute(
             _UPSERT_CHECK,
             (
@@ -122,10 +129,10 @@ def fold_checks(tables: Tables, entries: Iterable[tuple[Entry, Check]]) -> None:
                 tables.intern_name(entry.writer),
                 body.command,
                 body.environment,
-                1 if body.exam or entry.by.name == RACE_AGENT_NAME else 0,
+                1 if is_test_run else 0,
                 passed,
-                0 if passed else entry.at,
-                entry.at if passed else NEVER,
+                failed_at,
+                passed_at,
                 entry.at,
                 entry.at,
                 body.exit,

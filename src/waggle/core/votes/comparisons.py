@@ -115,7 +115,8 @@ _decode_comparison = msgspec.json.Decoder(Comparison).decode
 def fold_comparisons(tables: Tables, entries: Iterable[tuple[Entry, Comparison]]) -> None:
     """Store each device's latest comparison of each pair."""
     for entry, body in entries:
-        pair, encoded = sorted((body.first, body.second)), msgspec.json.encode(body).decode()
+        pair = sorted((body.first, body.second))
+        encoded = msgspec.json.encode(body).decode()
         tables.db.execute(_UPSERT, (*pair, entry.replica, encoded, entry.at))
 
 

@@ -16,11 +16,16 @@ def get_agent_family(agent: Agent, writer: str, *, raced: bool) -> str:
     if not raced:
         return get_unverified_writer_family(writer, agent.model or agent.vendor)
     replica, _, name = writer.partition("/")
-    kind = "model" if agent.model else "vendor" if agent.vendor else "run"
-    return f"{replica}/{kind}:{agent.model or agent.vendor or name}"
+    if agent.model:
+        return f"{replica}/model:{agent.model}"
+    if agent.vendor:
+        return f"{replica}/vendor:{agent.vendor}"
+    return f"{replica}/run:{name}"
 
 
 def get_unverified_writer_family(writer: str, claimed_model: str | None = None) -> str:
     """Return the family of a writer whose identity no race vouches for."""
     replica, _, name = writer.partition("/")
-    return f"{replica}/said-kin:{claimed_model}" if claimed_model else f"{replica}/said:{name}"
+    if claimed_model:
+        return f"{replica}/said-kin:{claimed_model}"
+    return f"{replica}/said:{name}"

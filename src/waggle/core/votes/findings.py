@@ -12,7 +12,6 @@ from typing import Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from waggle.base.utils.grouping import group_pairs
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_truncated_list,
@@ -21,8 +20,8 @@ from waggle.base.utils.text import (
 )
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.comparisons import AgreementLevel, Comparison, FailedTest
+from waggle.core.votes.evidence import get_test_result_sort_key, index_passing, is_untrusted
 from waggle.core.votes.rivals import Passing, get_level, get_side, is_independent, list_failed_sides
-from waggle.core.votes.rules import get_test_result_sort_key, index_passing, is_untrusted
 
 FindingKind = Literal["agree", "better", "disagree", "outdated_test", "tie", "none"]
 _LEVELS_BY_RISK = ("different files", None, "same files", "similar", "same change")
@@ -74,14 +73,15 @@ class RankingFinding(Model, frozen=True, kw_only=True):
     @property
     def own_defect(self) -> str:
         """The `defect`, if it may be in the first candidate."""
-        return "" if self.is_first_preferred else self.defect
+        if self.is_first_preferred:
+            return ""
+        return self.defect
 
     @property
     def sort_key(self) -> tuple[int, ...]:
         """A key that sorts what a person should review first to the front."""
-        is_disputed = self.kind in {"disagree", "outdated_test"} or bool(
-            self.question or self.own_defect
-        )
+        has_doubt = bool(self.question or self.own_defect)
+        is_disputed = has_doubt or self.kind in {"disagree", "outdated_test"}
         risk = _LEVELS_BY_RISK.index(self.level)
         return not self.needs_person, not is_disputed, risk, -self.source_lines
 
@@ -94,7 +94,8 @@ def compute_finding(
     `explanation` says why the first one ranks first, and is the line if no comparison says more.
     `is_decided` is whether a person, or the task's designated voters, made the choice.
     """
-    first, passing = ranked[0], index_passing(ranked)
+    first = ranked[0]
+    passing = index_passing(ranked)
     rivals = [item for item in passing.values() if item is not first and first.id in passing]
     levels = [get_level(first, item) for item in rivals if is_independent(first, item)]
     plain = RankingFinding(
@@ -131,26 +132,29 @@ def _find_outdated_tests(
     plain: RankingFinding, ranked: Sequence[BallotCandidate]
 ) -> RankingFinding | None:
     """Report the existing tests that agents of two model families break."""
-    breakers = group_pairs(
-        (test, item)
-        for item in ranked
-        if item.verdict and item.rejected is None and not (item.is_outdated or is_untrusted(item))
-        for test in item.verdict.broken_tests
-    )
+    breakers: dict[str, list[BallotCandidate]] = {}
+    for item in ranked:
+        is_out = item.rejected is not None or item.is_outdated or is_untrusted(item)
+        if item.verdict and not is_out:
+            for test in item.verdict.broken_tests:
+                breakers.setdefault(test, []).append(item)
     tests = [test for test, items in breakers.items() if len({item.family for item in items}) > 1]
     if not tests:
         return None
-    first, agents = ranked[0], breakers[tests[0]]
+    first = ranked[0]
+    agents = breakers[tests[0]]
     # If the update of these tests was approved, nothing is left to decide.
     is_approved = first.verdict is not None and first.verdict.is_accepted
     if is_approved and all(breakers[test][0] is first for test in tests):
         return None
-    more = f" and {len(tests) - 1} more" if len(tests) > 1 else ""
+    broken = _format_test(tests[0])
+    if len(tests) > 1:
+        broken += f" and {len(tests) - 1} more"
     return replace(
         plain,
         kind="outdated_test",
         line=f"A test may be outdated: {_format_names(agents)} each break "
-        f"{_format_test(tests[0])}{more}, which may describe the old behaviour",
+        f"{broken}, which may describe the old behaviour",
         candidates=[item.id for item in agents],
         failures=[_build_failure(item, None, FailedTest(test=tests[0])) for item in agents],
         outdated_tests=tests,
@@ -163,14 +167,13 @@ def _find_disagreement(
 ) -> RankingFinding | None:
     """Report a pair of candidates whose tests leave the choice of `first` in doubt."""
     disputes = [side.pair for side in list_failed_sides(first, passing)]
-    # A candidate does not settle a dispute between others by not running their tests.
-    disputes += [
-        side.pair
-        for item in passing.values()
-        if item is not first and not ((seen := get_side(first, item.id)) and seen.ran)
-        for side in list_failed_sides(item, passing)
-        if side.pair.has_contradicting_tests
-    ]
+    for item in passing.values():
+        own_side = get_side(first, item.id)
+        # A candidate does not settle a dispute between others by not running their tests.
+        if item is first or (own_side and own_side.ran):
+            continue
+        sides = list_failed_sides(item, passing)
+        disputes += [side.pair for side in sides if side.pair.has_contradicting_tests]
     if not disputes:
         return None
     pair = min(
@@ -178,7 +181,8 @@ def _find_disagreement(
         key=lambda item: (_is_settled(item, first), bool(item.reviewer), bool(item.adviser)),
     )
     one, other = (item for item in passing.values() if item.id in {pair.first, pair.second})
-    own, others = _list_failures(one, other), _list_failures(other, one)
+    own = _list_failures(one, other)
+    others = _list_failures(other, one)
     evidence = ", and ".join(_describe_failure(side[0]) for side in (own, others) if side)
     finding = replace(
         plain,
@@ -195,7 +199,9 @@ def _find_disagreement(
 def _is_settled(pair: Comparison, first: BallotCandidate) -> bool:
     """Return whether the reviewer chose a side of `pair`, and not against `first`."""
     sides = {pair.first, pair.second}
-    return pair.preferred == first.id if first.id in sides else pair.preferred in sides
+    if first.id in sides:
+        return pair.preferred == first.id
+    return pair.preferred in sides
 
 
 def _find_agreement(
@@ -209,35 +215,43 @@ def _find_agreement(
     same = [item for item in agreeing if get_level(first, item) == "same change"]
     if not agreeing:
         return None
+    level: AgreementLevel
+    if same:
+        level = "same change"
+        how = "made the same change"
+    else:
+        level = "similar"
+        how = "made similar changes and pass each other's tests"
     agents = [first, *(same or agreeing)]
-    how = "made the same change" if same else "made similar changes and pass each other's tests"
     line = f"{_format_names(agents)} agree: they {how}"
+    others = [
+        item for item in rivals if get_level(first, item) in {"same files", "different files"}
+    ]
     failures = [failure for item in rivals for failure in _list_flaws(first, item, passing)]
     if failures:
         line += f"; {_describe_failure(failures[0])}"
-    elif others := [
-        item for item in rivals if get_level(first, item) in {"same files", "different files"}
-    ]:
+    elif others:
         line += f", unlike {_format_names(others)}"
     return replace(
         plain,
         kind="agree",
         line=line,
         candidates=[item.id for item in agents],
-        level="same change" if same else "similar",
+        level=level,
         failures=failures,
     )
 
 
 def _agrees(first: BallotCandidate, rival: BallotCandidate) -> bool:
     """Return whether `rival` confirms `first`. A similar text alone may behave differently."""
-    own, other = get_side(first, rival.id), get_side(rival, first.id)
+    own = get_side(first, rival.id)
+    other = get_side(rival, first.id)
     if not is_independent(first, rival) or (other and other.failed):
         return False
     level = get_level(first, rival)
-    return level == "same change" or bool(
-        level == "similar" and own and own.ran and other and other.ran
-    )
+    if level == "similar":
+        return bool(own and own.ran and other and other.ran)
+    return level == "same change"
 
 
 def _find_better(
@@ -265,13 +279,10 @@ def _find_better(
     # A candidate that updates a test on purpose may be the right one.
     if first.checks.failed or not first.checks.passed or (verdict and verdict.awaits_review):
         return None
-    tests = verdict.failing_tests[:1] if verdict and other.checks.fails else ()
-    return replace(
-        plain,
-        kind="better",
-        line=plain.line + "".join(f"; {other.name} fails {_format_test(test)}" for test in tests),
-        candidates=[first.id, other.id],
-    )
+    line = plain.line
+    if verdict and verdict.failing_tests and other.checks.fails:
+        line += f"; {other.name} fails {_format_test(verdict.failing_tests[0])}"
+    return replace(plain, kind="better", line=line, candidates=[first.id, other.id])
 
 
 def _find_tie(
@@ -287,9 +298,11 @@ def _find_tie(
     if not tied:
         return None
     line = plain.line
-    pairs = (own.pair for own in first.comparisons if any(own.rival == item.id for item in tied))
-    if obstacle := next((pair.obstacle for pair in pairs if pair.obstacle), ""):
-        reason = sanitize_line(obstacle, TEST_CHARS_SHOWN)
+    tied_ids = {item.id for item in tied}
+    pairs = [side.pair for side in first.comparisons if side.rival in tied_ids]
+    obstacles = [pair.obstacle for pair in pairs if pair.obstacle]
+    if obstacles:
+        reason = sanitize_line(obstacles[0], TEST_CHARS_SHOWN)
         line += f"; their own tests could not be run on each other, because {reason}"
     return replace(
         plain,
@@ -303,33 +316,38 @@ def _list_flaws(
     first: BallotCandidate, rival: BallotCandidate, passing: Passing
 ) -> list[RivalFailure]:
     """Return the tests that `rival` fails and that `first` has, or ran without a failure."""
-    return [
-        failure
-        for side in list_failed_sides(rival, passing)
-        if side.rival == first.id
-        or get_level(first, passing[side.rival]) == "same change"
-        or ((own := get_side(first, side.rival)) and own.ran >= side.ran)
-        for failure in _list_failures(rival, passing[side.rival])
-    ]
+    flaws = []
+    for side in list_failed_sides(rival, passing):
+        author = passing[side.rival]
+        has_tests = author.id == first.id or get_level(first, author) == "same change"
+        own_side = get_side(first, author.id)
+        if has_tests or (own_side and own_side.ran >= side.ran):
+            flaws += _list_failures(rival, author)
+    return flaws
 
 
 def _list_failures(candidate: BallotCandidate, author: BallotCandidate) -> list[RivalFailure]:
     """Return the tests of `author` that `candidate` fails."""
     side = get_side(candidate, author.id)
-    return [_build_failure(candidate, author, failed) for failed in (side.failed if side else ())]
+    if side is None:
+        return []
+    return [_build_failure(candidate, author, failed) for failed in side.failed]
 
 
 def _build_failure(
     candidate: BallotCandidate, author: BallotCandidate | None, failed: FailedTest
 ) -> RivalFailure:
-    return RivalFailure(
+    failure = RivalFailure(
         candidate=candidate.id,
         agent=candidate.name,
-        test_candidate=author.id if author else "",
-        test_author=author.name if author else "",
+        test_candidate="",
+        test_author="",
         test=failed.test,
         assertion=failed.assertion,
     )
+    if author is None:
+        return failure
+    return replace(failure, test_candidate=author.id, test_author=author.name)
 
 
 def _describe_failure(failure: RivalFailure) -> str:
@@ -340,9 +358,12 @@ def _add_review(finding: RankingFinding, pair: Comparison, passing: Passing) -> 
     """Return `finding` with what the reviewer answered about `pair`, if one was asked."""
     if not pair.reviewed_by:
         return finding
-    answer = "preferred neither" if pair.prefers_neither else "had no consistent preference"
     if favored := passing.get(pair.favored or ""):
         answer = f"preferred {favored.name} in both orders"
+    elif pair.prefers_neither:
+        answer = "preferred neither"
+    else:
+        answer = "had no consistent preference"
     if pair.question:
         answer += ", and says that the task leaves the choice open"
     reviewer = sanitize_line(pair.reviewed_by, TEST_CHARS_SHOWN)

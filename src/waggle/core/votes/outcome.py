@@ -31,15 +31,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model, make_alias_property
 from waggle.core.votes.ballot import UNTESTED, Ballot, BallotCandidate
 from waggle.core.votes.candidates import RulingEffect
-from waggle.core.votes.findings import RankingFinding, compute_finding
-from waggle.core.votes.rivals import get_rival_tests_sort_key
-from waggle.core.votes.rules import (
-    ADVICE_RULE,
-    ALIASES,
-    DEFAULT_RULE,
-    RULES,
-    Rule,
-    Scores,
+from waggle.core.votes.evidence import (
     describe_test_result,
     format_test_summary,
     get_test_result_sort_key,
@@ -47,6 +39,9 @@ from waggle.core.votes.rules import (
     index_passing,
     is_untrusted,
 )
+from waggle.core.votes.findings import RankingFinding, compute_finding
+from waggle.core.votes.rivals import get_rival_tests_sort_key
+from waggle.core.votes.rules import ADVICE_RULE, ALIASES, DEFAULT_RULE, RULES, Rule, Scores
 from waggle.core.votes.verdicts import format_verdict
 
 Status = Literal["open", "leading", "failing", "decided", "contested"]
@@ -68,7 +63,9 @@ class Stage(Struct, frozen=True):
     number: int
 
     def __str__(self) -> str:
-        return f"{self.rule.name}({self.number})" if self.rule.takes else self.rule.name
+        if self.rule.takes:
+            return f"{self.rule.name}({self.number})"
+        return self.rule.name
 
 
 class Place(Struct, frozen=True, kw_only=True):
@@ -107,8 +104,10 @@ class Outcome(Model, frozen=True, kw_only=True):
     @property
     def equals(self) -> tuple[BallotCandidate, ...]:
         """The distinct candidates that pass the task's and each other's tests as the first does."""
-        first = self.places[0].candidate if self.places else None
-        if first is None or not first.checks.passed or self.status != "leading":
+        if not self.places or self.status != "leading":
+            return ()
+        first = self.places[0].candidate
+        if not first.checks.passed:
             return ()
         passing = index_passing(place.candidate for place in self.places)
         keys = {
@@ -119,7 +118,9 @@ class Outcome(Model, frozen=True, kw_only=True):
         by_digest: dict[str, BallotCandidate] = {}
         for item in tied:
             by_digest.setdefault(item.result, item)
-        return tuple(by_digest.values()) if len(by_digest) > 1 else ()
+        if len(by_digest) < 2:
+            return ()
+        return tuple(by_digest.values())
 
     @property
     def winner(self) -> BallotCandidate | None:
@@ -132,24 +133,27 @@ class Outcome(Model, frozen=True, kw_only=True):
 @lru_cache(maxsize=256)
 def parse_rule_expression(expression: str) -> tuple[Stage, ...]:
     """Parse an expression such as `checks > threshold(2) > size`, or raise `invalid`."""
-    stages = []
-    for part in expression.split(">"):
-        match = _STAGE.fullmatch(part.strip())
-        rule = RULES.get(ALIASES.get(match[1], match[1])) if match else None
-        if match is None or rule is None or bool(rule.takes) != bool(match[2]):
-            available = ", ".join(
-                f"{available_rule.name}({available_rule.takes})"
-                if available_rule.takes
-                else available_rule.name
-                for available_rule in RULES.values()
-            )
-            raise WaggleError(
-                "invalid",
-                f"{part.strip()!r} is not a ranking rule",
-                f"Combine these rules with '>': {available}. The default is '{DEFAULT_RULE}'.",
-            )
-        stages.append(Stage(rule, int(match[2] or 0)))
-    return tuple(stages)
+    return tuple(_parse_stage(part.strip()) for part in expression.split(">"))
+
+
+def _parse_stage(text: str) -> Stage:
+    if match := _STAGE.fullmatch(text):
+        name, number = match.groups()
+        rule = RULES.get(ALIASES.get(name, name))
+        if rule is not None and bool(rule.takes) == bool(number):
+            return Stage(rule, int(number or 0))
+    available = ", ".join(map(_format_rule_usage, RULES.values()))
+    raise WaggleError(
+        "invalid",
+        f"{text!r} is not a ranking rule",
+        f"Combine these rules with '>': {available}. The default is '{DEFAULT_RULE}'.",
+    )
+
+
+def _format_rule_usage(rule: Rule) -> str:
+    if rule.takes:
+        return f"{rule.name}({rule.takes})"
+    return rule.name
 
 
 def rank_candidates(
@@ -192,29 +196,34 @@ def rank_candidates(
         _build_ranked_candidate(stages, scores, decided, rank, pair)
         for rank, pair in enumerate(pairs, 1)
     ]
-    if places and ordered[0].id == on_branch and len(places) > 1 and places[0].by != "ruling":
+    if len(places) > 1 and ordered[0].id == on_branch and places[0].by != "ruling":
         places[0] = replace(places[0], by=ON_BRANCH, explain=lambda: _ON_BRANCH_REASON)
     if places and (first := _get_operator_chosen_winner(ballot, ordered[0])):
         places[0] = first
     status = _compute_status(ballot, contenders, decided, forked=forked)
-    rules = [stage.rule.name for stage in stages]
-    computed_scores = scores[rules.index("voices")] if "voices" in rules else None
-    vote_scores = computed_scores or RULES["support"].score(contenders, 0, ballot.track_records)
     outcome = Outcome(
         task=ballot.task,
         rule=" > ".join(map(str, stages)),
         status=status,
         places=tuple(places),
-        said=_explain_first_rank(contenders, status, places, vote_scores) if places else "",
         superseded=tuple(
             candidate for candidate in ballot.candidates if candidate.id not in contender_ids
         ),
     )
-    if (tied := outcome.equals) and places[0].by in _RUNNER_UP_REASONS:
+    if not places:
+        return outcome
+    rules = [stage.rule.name for stage in stages]
+    if "voices" in rules:
+        vote_scores = scores[rules.index("voices")]
+    else:
+        vote_scores = RULES["support"].score(contenders, 0, ballot.track_records)
+    outcome = replace(outcome, said=_explain_first_rank(contenders, status, places, vote_scores))
+    tied = outcome.equals
+    if tied and places[0].by in _RUNNER_UP_REASONS:
         lead = _build_ranked_candidate(stages, scores, decided, 1, tied[:2])
         if reason := _TIE_BREAK_REASONS.get(_name_deciding_rule(lead.by, *tied[:2])):
             outcome = replace(outcome, said=_describe_tie(tied, reason))
-    return _add_finding(outcome) if places else outcome
+    return _add_finding(outcome)
 
 
 def rank_with_advice(
@@ -242,7 +251,8 @@ def _get_leading_test_result(outcome: Outcome) -> tuple[int, ...]:
 
 def _add_finding(outcome: Outcome) -> Outcome:
     """Return `outcome` with its finding, whose line replaces the explanation of the first rank."""
-    ranked, first = [place.candidate for place in outcome.places], outcome.places[0]
+    ranked = [place.candidate for place in outcome.places]
+    first = outcome.places[0]
     is_decided = outcome.status in {"decided", "contested"}
     finding = compute_finding(ranked, outcome.said, is_decided=is_decided)
     if outcome.status == "leading" and first.candidate.checks.lacks_cheat_check:
@@ -255,14 +265,18 @@ def _add_finding(outcome: Outcome) -> Outcome:
 def get_rule_label(by: str) -> str | None:
     """Return the plain name of the rule that `Place.by` names, or None if it names no rule."""
     rule = RULES.get(by.partition("(")[0])
-    return None if rule is None else rule.label or rule.name
+    if rule is None:
+        return None
+    return rule.label or rule.name
 
 
 def _name_deciding_rule(by: str, candidate: BallotCandidate, other: BallotCandidate) -> str:
     """Return `by`, or the half of `unflagged` that ranks `candidate` above `other`."""
     if by != "unflagged":
         return by
-    return "verified" if len(candidate.flags) == len(other.flags) else "warnings"
+    if len(candidate.flags) == len(other.flags):
+        return "verified"
+    return "warnings"
 
 
 _TIE_BREAK_REASONS = {
@@ -283,7 +297,9 @@ _TIE_BREAK_REASONS = {
 def _describe_tie(tied: Sequence[BallotCandidate], reason: str) -> str:
     """Describe a tie in the tests, and then which candidate ranks first and why."""
     names = [candidate.name for candidate in tied]
-    listed = ", ".join(names[:LISTED_NAMES_MAX]) + (" ..." if len(names) > LISTED_NAMES_MAX else "")
+    listed = ", ".join(names[:LISTED_NAMES_MAX])
+    if len(names) > LISTED_NAMES_MAX:
+        listed += " ..."
     prefix = f"The existing tests cannot tell these {len(names)} candidates apart"
     return f"{prefix}: {listed}; {names[0]} {reason}"
 
@@ -345,18 +361,15 @@ def _build_ranked_candidate(
         reason = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
         return Place(rank=rank, candidate=candidate, by=REJECTED, explain=lambda: reason)
     if len(pair) == 1:
-        return Place(
-            rank=rank, candidate=candidate, by="only" if rank == 1 else "last", explain=str
-        )
+        by = "only" if rank == 1 else "last"
+        return Place(rank=rank, candidate=candidate, by=by, explain=str)
     other = pair[1]
-    if other.rejected is not None or candidate.ruling_effect != other.ruling_effect:
-        by, reason = (
-            "ruling",
-            "the operator chose this candidate or ruled out the next candidate",
-        )
-        if other.rejected is not None:
-            by, reason = NEXT_REJECTED, "the next candidate is rejected"
-        return Place(rank=rank, candidate=candidate, by=by, explain=lambda: reason)
+    if other.rejected is not None:
+        reason = "the next candidate is rejected"
+        return Place(rank=rank, candidate=candidate, by=NEXT_REJECTED, explain=lambda: reason)
+    if candidate.ruling_effect != other.ruling_effect:
+        reason = "the operator chose this candidate or ruled out the next candidate"
+        return Place(rank=rank, candidate=candidate, by="ruling", explain=lambda: reason)
     if candidate.id in decided and other.id not in decided:
         reason = _DECIDED_REASON
         return Place(rank=rank, candidate=candidate, by=str(stages[0]), explain=lambda: reason)
@@ -372,27 +385,27 @@ def _place_by_scores(
 ) -> Place:
     """Return the place of `candidate`, with the first stage that ranks it above `other`."""
     for stage, score in zip(stages, scores, strict=True):
-        if score.keys[candidate.id] != score.keys[other.id]:
-            if stage.rule.name == "checks" and is_untrusted(other) and not is_untrusted(candidate):
-                return Place(
-                    rank=rank, candidate=candidate, by="trust", explain=lambda: _TRUST_REASON
-                )
-            explain = partial(_format_score_comparison, score, candidate, other)
-            return Place(rank=rank, candidate=candidate, by=str(stage), explain=explain)
-    same = candidate.result == other.result
-    reason = (
-        "identical to the next candidate"
-        if same
-        else "tied with the next candidate, so the order is random"
-    )
+        if score.keys[candidate.id] == score.keys[other.id]:
+            continue
+        if stage.rule.name == "checks" and is_untrusted(other) and not is_untrusted(candidate):
+            return Place(rank=rank, candidate=candidate, by="trust", explain=lambda: _TRUST_REASON)
+        explain = partial(_format_score_comparison, score, candidate, other)
+        return Place(rank=rank, candidate=candidate, by=str(stage), explain=explain)
+    if candidate.result == other.result:
+        reason = "identical to the next candidate"
+    else:
+        reason = "tied with the next candidate, so the order is random"
     return Place(rank=rank, candidate=candidate, by="lot", explain=lambda: reason)
 
 
 def _format_score_comparison(
     score: Scores, candidate: BallotCandidate, other: BallotCandidate
 ) -> str:
-    first, second = score.describe(candidate), score.describe(other)
-    return first if first == second else f"{first} vs. {second}"
+    first = score.describe(candidate)
+    second = score.describe(other)
+    if first == second:
+        return first
+    return f"{first} vs. {second}"
 
 
 def _explain_first_rank(
@@ -403,7 +416,7 @@ def _explain_first_rank(
 ) -> str:
     """Return a sentence that explains why the first candidate ranks first."""
     first = places[0]
-    candidate, tests = first.candidate, format_test_summary(first.candidate)
+    candidate = first.candidate
     if first.by in {"ruling", RULED_OUT} and first.reason.startswith("the operator"):
         return f"{first.reason[0].upper()}{first.reason[1:]}"
     if status == "failing":
@@ -411,14 +424,26 @@ def _explain_first_rank(
     if status in {"decided", "contested"}:
         return f"{status.capitalize()}: {first.reason or _DECIDED_REASON}"
     if first.by in _UNCONTESTED_LABELS:
+        tests = format_test_summary(candidate)
         return f"{_UNCONTESTED_LABELS[first.by]}, by {candidate.name}: {tests}"
-    # Skip identical candidates. What matters is why the last of them ranks above the others.
-    pairs = pairwise(places)
-    last = next((a for a, b in pairs if a.candidate.result != b.candidate.result), places[-1])
+    return _explain_first_difference(contenders, places, vote_scores)
+
+
+def _explain_first_difference(
+    contenders: Sequence[BallotCandidate], places: Sequence[Place], vote_scores: Scores
+) -> str:
+    """Explain why the first candidate, and those identical to it, rank above the others."""
+    candidate = places[0].candidate
+    last = places[-1]
+    for place, following in pairwise(places):
+        if place.candidate.result != following.candidate.result:
+            last = place
+            break
     if last.by in _RUNNER_UP_REASONS:
         return _describe_lead(contenders, places, last, vote_scores)
-    label = get_rule_label(last.by)
-    return f"{candidate.name} leads{f' on {label}' if label else ''}: {last.reason}"
+    if label := get_rule_label(last.by):
+        return f"{candidate.name} leads on {label}: {last.reason}"
+    return f"{candidate.name} leads: {last.reason}"
 
 
 def _explain_why_no_winner(places: Sequence[Place]) -> str:
@@ -449,7 +474,8 @@ def _describe_lead(
 
     `last` is the lowest-ranked candidate that is identical to the leader.
     """
-    candidate, by = places[0].candidate, last.by
+    candidate = places[0].candidate
+    by = last.by
     other = places[last.rank].candidate if last.rank < len(places) else None
     text = f"{candidate.name} leads"
     tallies = (tally for item in contenders for tally in item.votes)
@@ -461,10 +487,14 @@ def _describe_lead(
         elif has_votes:
             text = f"{text}, and is {vote_scores.describe(candidate)}"
     else:
-        text += f", {vote_scores.describe(candidate)}" if has_votes else ""
+        if has_votes:
+            text = f"{text}, {vote_scores.describe(candidate)}"
         if any(contender.checks != UNTESTED for contender in contenders):
             text = f"{text}; tests: {format_test_summary(candidate)}"
-    if other and (drawback := _RUNNER_UP_REASONS[_name_deciding_rule(by, last.candidate, other)]):
+    if other is None:
+        return text
+    deciding_rule = _name_deciding_rule(by, last.candidate, other)
+    if drawback := _RUNNER_UP_REASONS[deciding_rule]:
         text = f"{text}; {other.name}'s candidate {drawback}"
     return text
 
@@ -502,8 +532,12 @@ def _compute_status(
     if has_remaining:
         chosen.discard(None)
     settled = chosen | decided
-    if not settled:
-        failed = [item for item in contenders if has_failed(item)]
-        proven = [item for item in contenders if not is_untrusted(item)]
-        return "failing" if failed and failed == proven else "leading"
-    return "contested" if len(settled) > 1 or forked else "decided"
+    if len(settled) > 1 or (settled and forked):
+        return "contested"
+    if settled:
+        return "decided"
+    failed = [item for item in contenders if has_failed(item)]
+    trusted = [item for item in contenders if not is_untrusted(item)]
+    if failed and failed == trusted:
+        return "failing"
+    return "leading"

@@ -88,8 +88,9 @@ class RankingFold:
             db, {candidate.task for candidate in added}
         )
         for task in decided_tasks:
-            last = next(iter(rulings.list_for_task(db, task)), None)
-            ruling = None if last is None else (last.candidate, last.made)
+            ruling = None
+            if in_force := rulings.list_for_task(db, task):
+                ruling = in_force[0].candidate, in_force[0].made
             candidates.mark_candidates_by_ruling(db, task, ruling, rulings.get_rejections(db, task))
         checks.fold_checks(tables, by_kind[Check])
         for entry, record in by_kind[VerdictRecord]:

@@ -11,7 +11,7 @@ from msgspec import Meta, Struct
 from waggle.core.log.format.entry import Body, Entry, Id, Name, ShortText
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import decode_json_strings, encode_json_array
-from waggle.core.votes.votes import Vote
+from waggle.core.votes.votes import NEUTRAL_SCORE, Vote
 
 COUNTER_NAME = "waggle-count"
 """The only named voter of a question with a lead, a check or a schema. It votes for the choice.
@@ -69,7 +69,7 @@ DIGESTS: Mapping[str, str] = {
 
 def is_counted_choice(entry: Entry, vote: Vote) -> bool:
     """Return whether `vote` records that the rule has chosen an answer."""
-    return entry.by.name == COUNTER_NAME and vote.raced and vote.score > 50
+    return entry.by.name == COUNTER_NAME and vote.raced and vote.score > NEUTRAL_SCORE
 
 
 def fold_counted_choices(db: sqlite3.Connection, entries: Iterable[tuple[Entry, Vote]]) -> None:
@@ -79,8 +79,9 @@ def fold_counted_choices(db: sqlite3.Connection, entries: Iterable[tuple[Entry, 
 
 def fold_requests(db: sqlite3.Connection, entries: Iterable[tuple[Entry, BallotRequest]]) -> None:
     for entry, body in entries:
-        lists = encode_json_array(body.candidates), encode_json_array(body.judges)
-        row = (body.task, entry.at, entry.replica, *lists, int(body.is_named))
+        candidates = encode_json_array(body.candidates)
+        judges = encode_json_array(body.judges)
+        row = (body.task, entry.at, entry.replica, candidates, judges, int(body.is_named))
         db.execute("INSERT OR IGNORE INTO ballot_request VALUES(?,?,?,?,?,?)", row)
 
 

@@ -6,9 +6,9 @@ from collections.abc import Collection
 
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.comparisons import Comparison
+from waggle.core.votes.evidence import index_passing
 from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.rivals import get_level, get_side
-from waggle.core.votes.rules import index_passing
 
 Pair = tuple[BallotCandidate, BallotCandidate]
 
@@ -23,12 +23,11 @@ def find_pair_to_review(outcome: Outcome, *, is_adviser: bool = False) -> Pair |
     if outcome.finding.kind == "disagree":
         first, second = outcome.finding.candidates
         pairs.insert(0, (passing[first], passing[second]))
-    answered = {
-        (candidate.id, side.rival)
-        for candidate in passing.values()
-        for side in candidate.comparisons
-        if side.pair.reviewer or (is_adviser and side.pair.adviser)
-    }
+    answered = set()
+    for candidate in passing.values():
+        for compared in candidate.comparisons:
+            if compared.pair.reviewer or (is_adviser and compared.pair.adviser):
+                answered.add((candidate.id, compared.rival))
     covered = [leader, *(rival for rival in rivals if (leader.id, rival.id) in answered)]
     for candidate, rival in pairs:
         side = get_side(candidate, rival.id)
@@ -41,10 +40,8 @@ def find_pair_to_review(outcome: Outcome, *, is_adviser: bool = False) -> Pair |
 
 def list_owed_comparisons(outcome: Outcome, among: Collection[str]) -> list[Comparison]:
     """Return the comparisons of two candidates `among` these that wait for the reviewer."""
-    pairs = (
-        side.pair
-        for place in outcome.places
-        for side in place.candidate.comparisons
-        if place.candidate.id in among and side.rival in among
-    )
+    pairs = []
+    for place in outcome.places:
+        if place.candidate.id in among:
+            pairs += [side.pair for side in place.candidate.comparisons if side.rival in among]
     return [pair for pair in dict.fromkeys(pairs) if pair.is_review_owed and not pair.reviewer]

@@ -1,6 +1,6 @@
 """What comparisons say about one candidate. Only those with a passing rival count.
 
-`passing` always maps ids to the candidates that are still in the running; see `rules.is_passing`.
+`passing` always maps ids to the candidates that are still in the running; see evidence.py.
 """
 
 from __future__ import annotations

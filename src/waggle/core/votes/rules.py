@@ -6,14 +6,20 @@ number is written like `threshold(3)`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from msgspec import Struct
 
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import format_count, format_test_name, sanitize_line
-from waggle.core.votes.ballot import UNTESTED, BallotCandidate
+from waggle.base.utils.text import format_count
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.evidence import (
+    describe_test_result,
+    get_test_result_sort_key,
+    has_failed,
+    index_passing,
+)
 from waggle.core.votes.rivals import (
     count_lost_reviews,
     describe_rival_tests,
@@ -34,9 +40,6 @@ from waggle.core.votes.voter_weights import ONE, SCALE_BITS, count_effective_fam
 
 SortKey = int | tuple["SortKey", ...]
 DescribeScore = Callable[[BallotCandidate], str]
-REASON_CHARS_SHOWN = 100
-_OUTDATED_TIER_MAX = 2
-"""A candidate for an earlier text of the task ranks only above failures."""
 
 
 class Scores(Struct, frozen=True):
@@ -79,48 +82,7 @@ def count_rejections(candidate: BallotCandidate) -> int:
     return sum(tally.downs for tally in candidate.votes)
 
 
-# --- tests -------------------------------------------------------------------------------------
-
-
-def is_untrusted(candidate: BallotCandidate) -> bool:
-    """Return whether no trusted device has authored, tested or approved a candidate."""
-    if candidate.group.key != UNTRUSTED_GROUP or candidate.checks != UNTESTED:
-        return False
-    return not any(tally.ups and tally.group.key != UNTRUSTED_GROUP for tally in candidate.votes)
-
-
-def has_failed(candidate: BallotCandidate) -> bool:
-    """Return whether a candidate fails the task's tests or is ruled out by its verdict."""
-    checks, verdict = candidate.checks, candidate.verdict
-    if verdict is None:
-        return bool(checks.failed)
-    # Only the queue excuses tests that fail on the target.
-    is_excused = verdict.already_failing and not (
-        checks.breaks or checks.wrong_answers or checks.cheated_test
-    )
-    # An agent that was cut off after it had fixed the failing tests can still win a race.
-    is_ruled_out = verdict.kind in {"failed", "needs_input"} and not _fixed_tests_before_cutoff(
-        candidate
-    )
-    return is_ruled_out or bool(checks.failed and not is_excused)
-
-
-def is_passing(candidate: BallotCandidate) -> bool:
-    """Return whether a candidate is trusted and still in the running, and so counts as a rival."""
-    is_out = candidate.rejected is not None or candidate.is_outdated
-    return not (is_out or has_failed(candidate) or is_untrusted(candidate))
-
-
-def index_passing(contenders: Iterable[BallotCandidate]) -> dict[str, BallotCandidate]:
-    """Return the passing `contenders` by id, in their order."""
-    return {candidate.id: candidate for candidate in contenders if is_passing(candidate)}
-
-
-def _fixed_tests_before_cutoff(candidate: BallotCandidate) -> bool:
-    verdict = candidate.verdict
-    if verdict is None or verdict.kind != "failed":
-        return False
-    return bool(verdict.proving_tests) and verdict.test_count_change is None
+# --- evidence ----------------------------------------------------------------------------------
 
 
 def _is_verified(candidate: BallotCandidate) -> bool:
@@ -128,116 +90,21 @@ def _is_verified(candidate: BallotCandidate) -> bool:
 
 
 def _describe_warnings(candidate: BallotCandidate) -> str:
-    warnings = format_count(len(candidate.flags), "warning") if candidate.flags else "no warnings"
+    warnings = "no warnings"
+    if candidate.flags:
+        warnings = format_count(len(candidate.flags), "warning")
     if candidate.verdict is None:
         return warnings
-    return f"{'verified' if _is_verified(candidate) else 'not verified'} with {warnings}"
-
-
-def _compute_test_result_tier(candidate: BallotCandidate) -> int:
-    checks, verdict = candidate.checks, candidate.verdict
-    if checks.cheated_test:
-        return -1
-    # A candidate must not lose for lack of an approval that it can get only by leading.
-    lacks_approval = verdict and verdict.awaits_review and not verdict.is_review_owed
-    if verdict and lacks_approval and not checks.wrong_answers:
-        # A review cannot save a change that leaves the failing tests as they were.
-        is_hopeless = has_failed(candidate) and not (
-            checks.breaks or checks.fixes or verdict.is_untested
-        )
-        return 1 if is_hopeless else 2 if checks.failed else 4
-    if has_failed(candidate) or _fixed_tests_before_cutoff(candidate):
-        return 1 if has_failed(candidate) else 3
-    if checks.passed and not checks.skipped_commands:
-        return 6
-    return 0 if is_untrusted(candidate) else 5
-
-
-def get_test_result_sort_key(candidate: BallotCandidate) -> tuple[int, ...]:
-    """Return a key that ranks passed above untested above failed, then by fewest broken tests.
-
-    Untested does not mean failed. A candidate with some or all tests not run ranks above one that
-    failed, unless it is untrusted, since it would otherwise win every unsolved task. A candidate
-    that cheats ranks last, and tests from other candidates only break ties. A candidate that needs
-    review ranks below clean passes and above failures.
-    """
-    checks = candidate.checks
-    tier = _compute_test_result_tier(candidate)
-    capped = min(tier, _OUTDATED_TIER_MAX) if candidate.is_outdated else tier
-    order = (
-        capped,
-        not candidate.is_outdated,
-        tier,
-        -checks.breaks,
-        checks.fixes,
-        checks.passed + checks.unaffected_commands,  # a wider change is not a better one
-        -checks.failed,
-    )
-    return *order, -bool(checks.failed_peer_test)
-
-
-def format_test_summary(candidate: BallotCandidate) -> str:
-    """Describe a candidate's results in the task's own tests."""
-    checks = candidate.checks
-    if checks.cheated_test:
-        test = format_test_name(checks.cheated_test)
-        return f"an invalid run: it passes {test} even when that test expects a wrong value"
-    if not checks.passed and not checks.failed:
-        return "untrusted, not tested on this device" if is_untrusted(candidate) else "no tests run"
-    notes = f" ({checks.flaky} flaky)" if checks.flaky else ""
-    if peer_test := format_test_name(checks.failed_peer_test):
-        notes += f", but fails {peer_test}, another candidate's test that most pass"
-    notes += f", and {checks.skipped_commands} not run" if checks.skipped_commands else ""
-    added = _format_added_tests(candidate)
-    answers = format_answer_summary(checks.right_answers, checks.wrong_answers)
-    if not checks.tests:
-        commands = checks.passed + checks.failed - checks.right_answers - checks.wrong_answers
-        summary = f"{checks.passed - checks.right_answers}/{commands} test commands passed"
-        return f"{summary}{notes}{added}{answers}"
-    # If no test fails, the broken ones were removed, skipped or never reached.
-    state = "broken" if checks.fails else "no longer run"
-    breaks = f"{checks.breaks} {state}" if checks.breaks else ""
-    if 0 < checks.breaks == checks.breaks_edited:
-        breaks += ", all in tests that it edits"
-    compared = ", ".join(filter(None, (f"{checks.fixes} fixed" if checks.fixes else "", breaks)))
-    comparison = f" ({compared})" if compared else ""
-    summary = f"{checks.tests - checks.fails}/{checks.tests} passed{comparison}{notes}"
-    if checks.failed > checks.wrong_answers and not checks.fails and not checks.breaks:
-        summary += ", but the test command fails"  # such as a linter or a coverage threshold
-    return f"{summary}{added}{answers}"
-
-
-def _format_added_tests(candidate: BallotCandidate) -> str:
-    """Return a suffix that counts the added tests, which a race's common test run leaves out."""
-    count = (candidate.verdict.test_count_change or 0) if candidate.verdict else 0
-    return f", adds {format_count(count, 'test')}" if count > 0 else ""
-
-
-def describe_test_result(candidate: BallotCandidate) -> str:
-    """Describe a candidate's test results, with its verdict if that lowers its rank."""
-    summary, verdict = format_test_summary(candidate), candidate.verdict
-    if candidate.is_outdated:
-        return f"{summary}, but {candidate.name}'s change is out of date"
-    if verdict is None or verdict.is_accepted or candidate.checks.cheated_test:
-        return summary
-    if verdict.awaits_review:
-        return f"{summary}, but {candidate.name}'s change needs review"
-    if candidate.checks.failed:
-        return summary
-    reason = sanitize_line(verdict.reason, REASON_CHARS_SHOWN)
-    return f"{summary}, but {candidate.name}'s change is not accepted: {reason}"
-
-
-def format_answer_summary(right: int, wrong: int) -> str:
-    """Describe how a candidate matches the tie-break answers, as a suffix to its test summary."""
-    if wrong:
-        return f", contradicts {wrong} of {format_count(right + wrong, 'answer')}"
-    return f", matches {format_count(right, 'answer')}" if right else ""
+    if _is_verified(candidate):
+        return f"verified with {warnings}"
+    return f"not verified with {warnings}"
 
 
 def _get_earliest_pass_sort_key(candidate: BallotCandidate) -> int:
     checks = candidate.checks
-    return -checks.passed_at if checks.passed and not has_failed(candidate) else -(2**63)
+    if checks.passed and not has_failed(candidate):
+        return -checks.passed_at
+    return -(2**63)
 
 
 # --- weighted votes ------------------------------------------------------------------------------
@@ -260,14 +127,15 @@ def _score_by_agreement(
         for candidate in group:
             keys[candidate.id] = (similarity.keys[candidate.id], author_count)
             counts[candidate.id] = len(group)
-    return Scores(
-        keys,
-        lambda candidate: (
-            f"{format_count(counts[candidate.id], 'candidate')} with this "
-            + ("change" if candidate.commit else "content")
-            + (f", {similarity.describe(candidate)}" if similarity.keys[candidate.id] else "")
-        ),
-    )
+
+    def describe(candidate: BallotCandidate) -> str:
+        noun = "change" if candidate.commit else "content"
+        text = f"{format_count(counts[candidate.id], 'candidate')} with this {noun}"
+        if similarity.keys[candidate.id]:
+            text += f", {similarity.describe(candidate)}"
+        return text
+
+    return Scores(keys, describe)
 
 
 def _score_by_similarity(contenders: Sequence[BallotCandidate], _: int, __: TrackRecords) -> Scores:
@@ -293,28 +161,30 @@ def _score_by_weighted_votes(
     keys: dict[str, SortKey] = {}
     competing_groups = {candidate.group.key: candidate.group for candidate in contenders}
     support_by_digest: dict[str, tuple[Sequence[BallotCandidate], GroupSupport, GroupSupport]] = {}
+    supporters: set[str] = set()
     for group in group_by(contenders, lambda candidate: candidate.result).values():
         pro, con = collect_groups_for_and_against(
             group, competing_groups, count_authors=count_authors
         )
         support_by_digest[group[0].result] = group, pro, con
-        weight = track_records.weights.weigh_approvals(
-            list_trusted_group_strengths(pro)
-        ) + track_records.weights.weigh_rejections(list_trusted_group_strengths(con))
+        approvals = list_trusted_group_strengths(pro)
+        rejections = list_trusted_group_strengths(con)
+        weight = track_records.weights.weigh_approvals(approvals)
+        weight += track_records.weights.weigh_rejections(rejections)
         # Ties are broken by rejections that carry no weight, and then by untrusted votes. In
         # `support` those would outrank warnings and tests, so they are left out.
-        rejected = sum([strength for _, strength in list_trusted_group_strengths(con)])
-        has_untrusted = count_authors and UNTRUSTED_GROUP in pro
-        untrusted = combine_group_strength(*pro[UNTRUSTED_GROUP]) if has_untrusted else 0
-        keys.update(
-            dict.fromkeys([candidate.id for candidate in group], (weight, -rejected, untrusted))
-        )
-    group_count = len(set[str]().union(*[pro for _, pro, _ in support_by_digest.values()]))
+        rejected = sum([strength for _, strength in rejections])
+        untrusted = 0
+        if count_authors and UNTRUSTED_GROUP in pro:
+            untrusted = combine_group_strength(*pro[UNTRUSTED_GROUP])
+        for candidate in group:
+            keys[candidate.id] = (weight, -rejected, untrusted)
+        supporters.update(pro)
 
     def describe(candidate: BallotCandidate) -> str:
         group, pro, con = support_by_digest[candidate.result]
         authors = group if count_authors else ()
-        return describe_support(authors, pro, con, group_count, track_records)
+        return describe_support(authors, pro, con, len(supporters), track_records)
 
     return Scores(keys, describe)
 
@@ -326,14 +196,15 @@ def _score_by_support(
     votes = _score_by_weighted_votes(contenders, number, track_records, count_authors=False)
     passing = index_passing(contenders)
     lost = {item.id: count_lost_reviews(item, passing) for item in contenders}
-    return Scores(
-        {item.id: (-lost[item.id], votes.keys[item.id]) for item in contenders},
-        lambda item: (
-            f"{votes.describe(item)}, and behind in {format_count(lost[item.id], 'pair review')}"
-            if lost[item.id]
-            else votes.describe(item)
-        ),
-    )
+    keys = {item.id: (-lost[item.id], votes.keys[item.id]) for item in contenders}
+
+    def describe(item: BallotCandidate) -> str:
+        text = votes.describe(item)
+        if lost[item.id]:
+            text += f", and behind in {format_count(lost[item.id], 'pair review')}"
+        return text
+
+    return Scores(keys, describe)
 
 
 def _score_by_advice(contenders: Sequence[BallotCandidate], _: int, __: TrackRecords) -> Scores:
@@ -348,19 +219,25 @@ def _estimate_accuracy(group: VoterGroup) -> int:
 
 
 def _score_by_track_record(
-    contenders: Sequence[BallotCandidate], number: int, track_records: TrackRecords
+    contenders: Sequence[BallotCandidate], _: int, track_records: TrackRecords
 ) -> Scores:
     """Score by accuracy. A new name is no better than the average, so it hides no poor record."""
     known = [_estimate_accuracy(group) for group in track_records.groups.values() if group.judged]
-    newcomer = min(ONE // 2, sum(known) // len(known)) if known else ONE // 2
-    return _make_scorer(
-        lambda item: _estimate_accuracy(item.group) if item.group.judged else newcomer,
-        lambda item: format_group_name(item.group, (item.name,)),
-    )(contenders, number, track_records)
+    newcomer = ONE // 2
+    if known:
+        newcomer = min(newcomer, sum(known) // len(known))
+
+    def estimate(item: BallotCandidate) -> int:
+        if item.group.judged:
+            return _estimate_accuracy(item.group)
+        return newcomer
+
+    keys = {item.id: estimate(item) for item in contenders}
+    return Scores(keys, lambda item: format_group_name(item.group, (item.name,)))
 
 
 def _score_by_untrusted_votes(
-    contenders: Sequence[BallotCandidate], number: int, track_records: TrackRecords
+    contenders: Sequence[BallotCandidate], _: int, __: TrackRecords
 ) -> Scores:
     """Score by untrusted approvals, which never lift an invented name above a race agent."""
     has_verified_rival = not all(item.group.unverified for item in contenders)
@@ -371,37 +248,50 @@ def _score_by_untrusted_votes(
         tallies = (*item.votes, *item.opinions)
         return sum(tally.ups for tally in tallies if tally.group.key == UNTRUSTED_GROUP)
 
-    return _make_scorer(count, lambda item: format_count(count(item), "counted approval"))(
-        contenders, number, track_records
-    )
+    keys = {item.id: count(item) for item in contenders}
+    return Scores(keys, lambda item: format_count(count(item), "counted approval"))
 
 
 # --- counting votes ----------------------------------------------------------------------------
 
 
-def _score_by_threshold(
-    contenders: Sequence[BallotCandidate], k: int, track_records: TrackRecords
-) -> Scores:
-    return _make_scorer(
-        lambda candidate: int(count_approvals(candidate) >= k),
-        lambda candidate: f"{count_approvals(candidate)} of {format_count(k, 'required approval')}",
-    )(contenders, k, track_records)
+def _score_by_threshold(contenders: Sequence[BallotCandidate], k: int, _: TrackRecords) -> Scores:
+    keys = {item.id: int(count_approvals(item) >= k) for item in contenders}
+    required = format_count(k, "required approval")
+    return Scores(keys, lambda item: f"{count_approvals(item)} of {required}")
 
 
-def _score_by_lead(
-    contenders: Sequence[BallotCandidate], k: int, track_records: TrackRecords
-) -> Scores:
+def _score_by_lead(contenders: Sequence[BallotCandidate], k: int, _: TrackRecords) -> Scores:
     counts = sorted((count_approvals(candidate) for candidate in contenders), reverse=True)
 
     def get_lead(candidate: BallotCandidate) -> int:
         own = count_approvals(candidate)
-        best_other = counts[1] if len(counts) > 1 and own == counts[0] else counts[0]
-        return own - (best_other if len(counts) > 1 else 0)
+        if len(counts) == 1:
+            return own
+        if own == counts[0]:
+            return own - counts[1]
+        return own - counts[0]
 
-    return _make_scorer(
-        lambda candidate: int(get_lead(candidate) >= k),
-        lambda candidate: f"an approval lead of {get_lead(candidate)} ({k} required)",
-    )(contenders, k, track_records)
+    keys = {item.id: int(get_lead(item) >= k) for item in contenders}
+    return Scores(keys, lambda item: f"an approval lead of {get_lead(item)} ({k} required)")
+
+
+def _get_confidence_sort_key(candidate: BallotCandidate) -> int:
+    if candidate.confidence is None:
+        return -1
+    return candidate.confidence
+
+
+def _describe_confidence(candidate: BallotCandidate) -> str:
+    if candidate.confidence is None:
+        return "no confidence stated"
+    return f"{candidate.confidence}% stated confidence"
+
+
+def _describe_trust(candidate: BallotCandidate) -> str:
+    if candidate.group.key == UNTRUSTED_GROUP:
+        return "from an untrusted device"
+    return "from a trusted device"
 
 
 def _count_net_votes(candidate: BallotCandidate) -> int:
@@ -489,14 +379,7 @@ _ALL_RULES = (
     Rule(
         name="confidence",
         prefers="the higher confidence stated by its author",
-        score=_make_scorer(
-            lambda candidate: -1 if candidate.confidence is None else candidate.confidence,
-            lambda candidate: (
-                "no confidence stated"
-                if candidate.confidence is None
-                else f"{candidate.confidence}% stated confidence"
-            ),
-        ),
+        score=_make_scorer(_get_confidence_sort_key, _describe_confidence),
     ),
     Rule(
         name="voices",
@@ -529,10 +412,7 @@ _ALL_RULES = (
         prefers="a candidate from a trusted device",
         score=_make_scorer(
             lambda candidate: candidate.group.key != UNTRUSTED_GROUP,
-            lambda candidate: (
-                f"from {'an untrusted' if candidate.group.key == UNTRUSTED_GROUP else 'a trusted'}"
-                " device"
-            ),
+            _describe_trust,
         ),
     ),
     Rule(

@@ -133,11 +133,8 @@ def list_for_task(db: sqlite3.Connection, task: str) -> list[RulingInForce]:
         (task,),
     )
     rejected_candidates = get_rejections(db, task)
-    return [
-        ruling
-        for ruling in (RulingInForce(*row) for row in rows)
-        if ruling.candidate not in rejected_candidates
-    ]
+    rulings = [RulingInForce(*row) for row in rows]
+    return [ruling for ruling in rulings if ruling.candidate not in rejected_candidates]
 
 
 def get_rejections(db: sqlite3.Connection, task: str) -> dict[str, RulingInForce]:
@@ -164,11 +161,11 @@ def get_rejection_times(
     """Return every rejected candidate with the time of its rejection in milliseconds."""
     condition, ids = build_filter_sql("task", tasks)
     rows = db.execute(f"SELECT DISTINCT task FROM verdict WHERE rejects AND {condition}", (ids,))
-    return {
-        candidate: rejection.made
-        for (task,) in rows.fetchall()
-        for candidate, rejection in get_rejections(db, task).items()
-    }
+    times = {}
+    for (task,) in rows.fetchall():
+        for candidate, rejection in get_rejections(db, task).items():
+            times[candidate] = rejection.made
+    return times
 
 
 def get_latest_decision_time(db: sqlite3.Connection, task: str) -> int:
@@ -206,9 +203,9 @@ def list_tasks_rejected_since(db: sqlite3.Connection, since_ms: int) -> set[str]
 def filter_tasks_with_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
     """Return those of `tasks` that have a ruling or a decision on one of their candidates."""
     query = "SELECT task FROM json_each(?) JOIN verdict ON task = value"
-    return filter_tasks_with_rulings(db, tasks) | {
-        task for (task,) in db.execute(query, (encode_json_array(tasks),))
-    }
+    with_rulings = filter_tasks_with_rulings(db, tasks)
+    rows = db.execute(query, (encode_json_array(tasks),))
+    return with_rulings | {task for (task,) in rows}
 
 
 def filter_tasks_with_rulings(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:

@@ -9,6 +9,7 @@ from waggle.base.utils.text import format_count
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
 from waggle.core.votes.voter_weights import ONE, SCALE_BITS, count_effective_family_voters
+from waggle.core.votes.votes import STRENGTH_MAX
 
 LISTED_GROUPS_MAX = 3
 """The number of voter groups that are named for a candidate. The rest are only counted."""
@@ -18,9 +19,8 @@ def count_authors_by_group(group: Sequence[BallotCandidate]) -> dict[str, tuple[
     """Count the distinct authors that each voter group has among identical candidates."""
     authors_by_group: dict[str, tuple[VoterGroup, set[str]]] = {}
     for candidate in group:
-        authors_by_group.setdefault(candidate.group.key, (candidate.group, set()))[1].add(
-            candidate.author
-        )
+        _, authors = authors_by_group.setdefault(candidate.group.key, (candidate.group, set()))
+        authors.add(candidate.author)
     return {
         key: (voter_group, len(authors)) for key, (voter_group, authors) in authors_by_group.items()
     }
@@ -43,26 +43,25 @@ def collect_groups_for_and_against(
     `competing_groups` have a candidate of their own for the task, so their rejections are ignored,
     unless the group stands for many unverified names.
     """
-    pro: GroupSupport = {
-        key: (voter_group, n, n * ONE)
-        for key, (voter_group, n) in count_authors_by_group(group).items()
-        if count_authors
-    }
+    pro: GroupSupport = {}
+    if count_authors:
+        for key, (voter_group, n) in count_authors_by_group(group).items():
+            pro[key] = voter_group, n, n * ONE
     con: GroupSupport = {}
     has_verified_rival = not all(item.unverified for item in competing_groups.values())
     for candidate in group:
         for tally in (*candidate.votes, *candidate.opinions):
             voter_group = tally.group
-            own = voter_group.key == candidate.group.key
+            is_own = voter_group.key == candidate.group.key
             # Votes under unverified names may be the author's own, and must not beat a race agent.
-            is_self_support = own and voter_group.unverified and has_verified_rival
+            is_self_support = is_own and voter_group.unverified and has_verified_rival
             if tally.ups and (count_authors or not is_self_support):
-                own &= count_authors
-                _keep_strongest_group_support(
-                    pro, voter_group, own + tally.ups, own * ONE + tally.pro * ONE // 50
-                )
+                authors = int(is_own and count_authors)
+                strength = authors * ONE + tally.pro * ONE // STRENGTH_MAX
+                _keep_strongest_group_support(pro, voter_group, authors + tally.ups, strength)
             if tally.downs and (voter_group.unverified or voter_group.key not in competing_groups):
-                _keep_strongest_group_support(con, voter_group, tally.downs, tally.con * ONE // 50)
+                strength = tally.con * ONE // STRENGTH_MAX
+                _keep_strongest_group_support(con, voter_group, tally.downs, strength)
     return pro, con
 
 
@@ -71,10 +70,9 @@ def _keep_strongest_group_support(
 ) -> None:
     """Record a group's support, unless it already gave more to an identical candidate."""
     before = support.get(voter_group.key)
-    if before is None or combine_group_strength(voter_group, n, strength) > combine_group_strength(
-        *before
-    ):
-        support[voter_group.key] = voter_group, n, strength
+    support_now = voter_group, n, strength
+    if before is None or combine_group_strength(*support_now) > combine_group_strength(*before):
+        support[voter_group.key] = support_now
 
 
 def list_trusted_group_strengths(support: GroupSupport) -> list[tuple[int, int]]:
@@ -88,12 +86,11 @@ def list_trusted_group_strengths(support: GroupSupport) -> list[tuple[int, int]]
 
 def combine_group_strength(voter_group: VoterGroup, n: int, strength: int) -> int:
     """Return the combined strength of `n` voters of a group. It stays below 1 if unverified."""
-    effective_voters = (
-        ONE - (ONE >> min(n + 2, SCALE_BITS))
-        if voter_group.unverified
-        else count_effective_family_voters(n)
-    )
-    return effective_voters * (strength // n) >> 16
+    if voter_group.unverified:
+        effective_voters = ONE - (ONE >> min(n + 2, SCALE_BITS))
+    else:
+        effective_voters = count_effective_family_voters(n)
+    return effective_voters * (strength // n) >> SCALE_BITS
 
 
 def describe_support(
@@ -111,12 +108,16 @@ def describe_support(
         format_group_name(voter_group, names.get(voter_group.key, ()), n)
         for voter_group, n, _ in order[:LISTED_GROUPS_MAX]
     ]
-    more = f" and {len(order) - LISTED_GROUPS_MAX} more" if len(order) > LISTED_GROUPS_MAX else ""
+    text = "backed by no voter"
+    if pro:
+        participants = format_count(group_count, "participant")
+        text = f"backed by {len(pro)} of {participants}: {', '.join(named)}"
+    if len(order) > LISTED_GROUPS_MAX:
+        text += f" and {len(order) - LISTED_GROUPS_MAX} more"
     against = sum([n for key, (_, n, _) in con.items() if key != UNTRUSTED_GROUP])
-    rejected = f", with {format_count(against, 'vote')} against" if against else ""
-    participants = format_count(group_count, "participant")
-    backers = f"{len(pro)} of {participants}: {', '.join(named)}{more}" if pro else "no voter"
-    return f"backed by {backers}{rejected}"
+    if against:
+        text += f", with {format_count(against, 'vote')} against"
+    return text
 
 
 def format_group_name(voter_group: VoterGroup, authors: Sequence[str], n: int = 1) -> str:
@@ -124,7 +125,9 @@ def format_group_name(voter_group: VoterGroup, authors: Sequence[str], n: int = 
     if voter_group.key == UNTRUSTED_GROUP:
         return "untrusted devices"
     # A family's key ends with its kind and name. A device's key is only its id.
-    name = authors[0] if authors else voter_group.key.partition(":")[2] or "a voter"
+    name = voter_group.key.partition(":")[2] or "a voter"
+    if authors:
+        name = authors[0]
     if voter_group.unverified and n > 1:
         return f"{name} and {format_count(n - 1, 'other unverified name')}"
     if not voter_group.judged:

@@ -99,12 +99,16 @@ def find_best_question(outcomes: Iterable[tuple[str, Mapping[str, str]]]) -> Que
         groups = group_by(sorted(values), values.__getitem__)
         # Proportional to the chance that two agree. The lower it is, the more an answer decides.
         agreement = sum(len(members) ** 2 for members in groups.values())
-        rank = any(value.startswith(FAILURE_PREFIXES) for value in groups), agreement
+        has_failure = any(value.startswith(FAILURE_PREFIXES) for value in groups)
+        rank = has_failure, agreement
         if len(groups) > 1:
             order = sorted(groups.items(), key=lambda item: (-len(item[1]), item[0]))
             sides = tuple(ValueGroup(value, tuple(members)) for value, members in order)
             questions.append((rank, Question(call, sides)))
-    return min(questions, key=itemgetter(0))[1] if questions else None
+    if not questions:
+        return None
+    _, best = min(questions, key=itemgetter(0))
+    return best
 
 
 # --- values and answers --------------------------------------------------------------------------
@@ -144,8 +148,9 @@ def fold_values_and_answers(
         elif not body.operator or tables.is_signed_by_operator(
             body, body.get_bytes_to_sign(tables.space)
         ):
-            answerer, signed = body.operator or entry.writer, 1 if body.operator else 0
-            columns = (body.value, body.made, entry.id, device, signed)
+            answerer = body.operator or entry.writer
+            is_signed = bool(body.operator)
+            columns = (body.value, body.made, entry.id, device, is_signed)
             tables.db.execute(_UPSERT_ANSWER, (body.task, body.call, answerer, *columns))
 
 

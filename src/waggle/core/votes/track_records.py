@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 
+from waggle.base.utils.clock import COUNTER_BITS
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.model import make_alias_property
 from waggle.core.log.view.snapshot import ViewSnapshot
@@ -94,7 +95,9 @@ def _get_group_key(family: str, trusted_replicas: frozenset[str]) -> tuple[str, 
     kind = name.partition(":")[0]
     if kind in {"model", "vendor"}:
         return name, None
-    return family, None if kind == "run" else replica
+    if kind == "run":
+        return family, None
+    return family, replica
 
 
 def compute_track_records(view: ViewSnapshot, excluded_task: str) -> TrackRecords:
@@ -112,7 +115,7 @@ def compute_track_records(view: ViewSnapshot, excluded_task: str) -> TrackRecord
     judged = [item for item in recent if item.number in outcomes]
     recent_judged = [item.number for item in judged[-REVIEWED_MAX:]]
     cast_votes = [
-        (number, family, score > 50)
+        (number, family, score > votes.NEUTRAL_SCORE)
         for number, family, score, at in votes.read_track_record_votes(view.db, recent_judged)
         if at < known_since[number]
     ]
@@ -136,20 +139,17 @@ def compute_track_records(view: ViewSnapshot, excluded_task: str) -> TrackRecord
         key=lambda key: (-len(histories[key].judged), -len(histories[key].submissions), key),
     )
     compared = {key: histories[key] for key in sorted(longest[:GROUPS_MAX])}
-    devices = [
-        None,
-        *sorted({item.device for item in compared.values() if item.device is not None}),
-    ]
+    known_devices = {item.device for item in compared.values() if item.device is not None}
+    devices = [None, *sorted(known_devices)]
     newcomer_indexes = {device: len(compared) + number for number, device in enumerate(devices)}
     sources = [*compared.values(), *(VoterHistory(device=device) for device in devices)]
     correct = [item for item in judged if outcomes[item.number]]
     tasks: dict[str, set[str]] = {item.task: set() for item in judged}
     for item in correct:
         tasks[item.task].add(item.result)
-    judged_tasks = [(task, frozenset(recent)) for task, recent in tasks.items()]
-    weights = compute_weights(
-        sources, OutcomeTotals(len(tasks), len(correct), len(judged)), judged_tasks
-    )
+    judged_tasks = [(task, frozenset(digests)) for task, digests in tasks.items()]
+    totals = OutcomeTotals(tasks=len(tasks), right=len(correct), candidates=len(judged))
+    weights = compute_weights(sources, totals, judged_tasks)
     groups = {
         key: VoterGroup(key, number, sum(item.judged), len(item.judged))
         for number, (key, item) in enumerate(compared.items())
@@ -193,7 +193,8 @@ def _build_history(
     submissions: dict[str, str] = {}
     for item in authored:
         submissions.setdefault(item.task, item.result)
-    backed = [item.number for item in authored] + [number for number, approves in voted if approves]
+    backed = [item.number for item in authored]
+    backed += [number for number, approves in voted if approves]
     return VoterHistory(
         judged=[outcomes[number] for number in backed if number in outcomes],
         rejected=[outcomes[number] for number, approves in voted if not approves],
@@ -218,11 +219,10 @@ def _determine_candidate_correctness(
     decisions = rulings.read_past_decisions(view.db, until)
     passed: dict[int, bool] = {}
     known_since: dict[int, int] = {}
+    authors = {item.number: item.author for item in recent}
     test_runs = [
         (number, get_writer_replica(checker), failed, at)
-        for number, checker, failed, is_hidden, at in checks.read_test_runs(
-            view.db, {item.number: item.author for item in recent}
-        )
+        for number, checker, failed, is_hidden, at in checks.read_test_runs(view.db, authors)
         if is_hidden
     ]
     tasks = {item.number: item.task for item in recent}
@@ -245,7 +245,9 @@ def _determine_candidate_correctness(
         if right is None:
             continue
         outcomes[item.number] = right
-        decided_at = task_decisions[0].made << 16 if task_decisions else NEVER
+        decided_at = NEVER
+        if task_decisions:
+            decided_at = task_decisions[0].made << COUNTER_BITS
         known_at = min(known_since.get(item.number, NEVER), decided_at)
         known_since[item.number] = known_at
         if right:
@@ -268,4 +270,6 @@ def _replay_decisions(
         return None
     if digests.get(ruling.candidate or "") == candidate.result:
         return True
-    return False if candidate.at >> 16 <= ruling.made else None
+    if candidate.at >> COUNTER_BITS <= ruling.made:
+        return False
+    return None  # it is newer than the ruling

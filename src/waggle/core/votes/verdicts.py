@@ -119,12 +119,16 @@ def format_verdict_label(verdict: Verdict) -> str:
 def format_verdict(verdict: Verdict) -> str:
     """Return the verdict's name and reason on one line."""
     label = format_verdict_label(verdict)
-    return f"{label}: {verdict.reason}" if verdict.reason else label
+    if verdict.reason:
+        return f"{label}: {verdict.reason}"
+    return label
 
 
 def format_proof_label(verdict: Verdict) -> str:
     """Return what introduces the `proving_tests` of `verdict`."""
-    return "does not build without it" if verdict.proves_only_build else "proven by"
+    if verdict.proves_only_build:
+        return "does not build without it"
+    return "proven by"
 
 
 def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterator[str]:
@@ -138,9 +142,9 @@ def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterato
         ("edited test files", verdict.rewritten_tests),
         ("added tests to", verdict.extended_tests),
     )
-    yield from (
-        f"{title}: {_format_stored_names(names, names_max)}" for title, names in groups if names
-    )
+    for title, names in groups:
+        if names:
+            yield f"{title}: {_format_stored_names(names, names_max)}"
     yield from iter_warning_lines(verdict, names_max)
     if verdict.approved_by:
         yield format_approval(verdict)
@@ -152,13 +156,15 @@ def iter_warning_lines(verdict: Verdict, names_max: int) -> Iterator[str]:
         yield f"added packages: {_format_stored_names(verdict.added_packages, names_max)}"
     if verdict.stray_files:
         yield f"stray files: {_format_stored_names(verdict.stray_files, names_max)}"
-    yield from (f"caveat: {caveat}" for caveat in verdict.caveats[:names_max])
+    for caveat in verdict.caveats[:names_max]:
+        yield f"caveat: {caveat}"
 
 
 def format_approval(verdict: Verdict) -> str:
     """Return the line of evidence that names the agent or the option that approved a candidate."""
-    kind = "an option of the task" if verdict.approved_by == OPENED_BY_TASK else "an agent"
-    return f"approved by: {verdict.approved_by} ({kind})"
+    if verdict.approved_by == OPENED_BY_TASK:
+        return f"approved by: {verdict.approved_by} (an option of the task)"
+    return f"approved by: {verdict.approved_by} (an agent)"
 
 
 def _format_stored_names(names: tuple[str, ...], names_max: int) -> str:
@@ -167,7 +173,9 @@ def _format_stored_names(names: tuple[str, ...], names_max: int) -> str:
         return format_test_names(names, names_max)
     shown = format_test_names(names[:names_max], names_max)
     hidden = len(names) - names_max
-    return f"{shown} and at least {hidden} more" if hidden > 0 else f"{shown} and possibly more"
+    if hidden > 0:
+        return f"{shown} and at least {hidden} more"
+    return f"{shown} and possibly more"
 
 
 class VerdictRecord(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -42,16 +42,20 @@ def fixed_point_log2(numerator: int, denominator: int) -> int:
     nearest = round(units)
     if abs(units - nearest) > _ROUNDING_MARGIN:
         return math.floor(units)
-    return nearest if _is_log2_at_least(numerator, denominator, nearest) else nearest - 1
+    if _is_log2_at_least(numerator, denominator, nearest):
+        return nearest
+    return nearest - 1
 
 
 def _is_log2_at_least(numerator: int, denominator: int, units: int) -> bool:
     """Return whether the fraction raised to the power 2**16 is at least 2**units."""
     common = math.gcd(numerator, denominator)
-    numerator, denominator = numerator // common, denominator // common
+    numerator //= common
+    denominator //= common
     if numerator.bit_count() == denominator.bit_count() == 1:
         return (numerator.bit_length() - denominator.bit_length()) << SCALE_BITS >= units
-    left, right = pow(numerator, ONE), pow(denominator, ONE)
+    left = pow(numerator, ONE)
+    right = pow(denominator, ONE)
     return bool(left << max(-units, 0) >= right << max(units, 0))
 
 
@@ -73,13 +77,17 @@ SHARED_TASKS_MIN = 4
 """This many shared tasks are no evidence of correlation. Three times as many have half weight."""
 AVERAGE_WEIGHT_MIN = ONE // 5
 """The minimum weight of an average group in bits, so that agreement matters even if most fail."""
-FIT_TASKS_MAX, FIT_STEPS, FIT_REGULARIZATION = 256, 3, 10
-"""The fit uses this many judged tasks, takes this many steps, and gives the initial weights the
-strength of this many observations.
-"""
+FIT_TASKS_MAX = 256
+"""The number of judged tasks that the fit uses."""
+FIT_STEPS = 3
+FIT_REGULARIZATION = 10
+"""In the fit, the initial weights have the strength of this many observations."""
 ESTABLISHED_RECORD_MIN = 3
 """An unverified name gets its own voter group after this many judged candidates."""
 _EIGHTHS = 8
+_DECAY_BLOCKS = 4
+_PROBABILITY_MIN = 64
+"""Probabilities stay this many units away from 0 and 1, where the log-odds are infinite."""
 
 VoteMatrix = Sequence[Sequence[int]]
 
@@ -125,12 +133,11 @@ class Weights(Struct, frozen=True):
         parts = _discount_correlated_voters(
             [index for index, _ in ordered], weights, self.correlation
         )
-        return sum(
-            [
-                (weights[index] * part >> 16) * strength >> 16
-                for (index, part), (_, strength) in zip(parts, ordered, strict=True)
-            ]
-        )
+        total = 0
+        for (index, part), (_, strength) in zip(parts, ordered, strict=True):
+            discounted = weights[index] * part >> 16
+            total += discounted * strength >> 16
+        return total
 
     def weigh_rejections(self, support: Sequence[tuple[int, int]]) -> int:
         """Return the combined weight of rejections, at most 0. Correlation is not discounted."""
@@ -147,22 +154,20 @@ def compute_weights(
     records = [_count_outcomes_with_decay(history.judged) for history in histories]
     average = totals.tasks * totals.right * ONE // max(totals.candidates, 1)
     average = _clamp_probability((average + ONE) // (totals.tasks + 2))
-    correlation = _estimate_correlation(
-        pair_counts, [_estimate_accuracy(record, average) for record in records], histories
-    )
+    first_estimates = [_estimate_accuracy(record, average) for record in records]
+    correlation = _estimate_correlation(pair_counts, first_estimates, histories)
     agreement = pair_counts.compute_agreement(correlation)
     # Newcomers are measured against the others but do not affect them.
-    established = [number for number, length in enumerate(pair_counts.lengths) if length] or range(
-        len(histories)
-    )
+    established = [number for number, length in enumerate(pair_counts.lengths) if length]
+    if not established:
+        established = list(range(len(histories)))
     mean_agreement = _mean_at_indexes(agreement, established)
     accuracies = []
     for record, agreed in zip(records, agreement, strict=True):
         good = average * agreed * (ONE - mean_agreement)
         bad = (ONE - average) * (ONE - agreed) * mean_agreement
-        accuracies.append(
-            _clamp_probability(_estimate_accuracy(record, good * ONE // (good + bad)))
-        )
+        prior = good * ONE // (good + bad)
+        accuracies.append(_clamp_probability(_estimate_accuracy(record, prior)))
     mean = _mean_at_indexes(accuracies, established)
     initial = [
         max(mean, AVERAGE_WEIGHT_MIN) + _log_odds(accuracy) - _log_odds(mean)
@@ -173,20 +178,18 @@ def compute_weights(
         for task, right in judged_tasks[-FIT_TASKS_MAX:]
     ]
     weights = _cap_newcomer_weights(_fit_weights(initial, correlation, tasks), histories)
-    rejected_accuracies = (
-        _clamp_probability(_estimate_accuracy(_count_outcomes_with_decay(history.rejected), mean))
-        for history in histories
-    )
-    return Weights(
-        approvals=[
-            weight if history.blind else max(0, weight)
-            for weight, history in zip(weights, histories, strict=True)
-        ],
-        rejections=[
-            min(0, _log_odds(accuracy) - _log_odds(mean)) for accuracy in rejected_accuracies
-        ],
-        correlation=correlation,
-    )
+    approvals = []
+    rejections = []
+    for weight, history in zip(weights, histories, strict=True):
+        if history.blind:
+            approvals.append(weight)
+        else:
+            # With a negative weight, it could lower another candidate's rank by copying it.
+            approvals.append(max(0, weight))
+        record = _count_outcomes_with_decay(history.rejected)
+        accuracy = _clamp_probability(_estimate_accuracy(record, mean))
+        rejections.append(min(0, _log_odds(accuracy) - _log_odds(mean)))
+    return Weights(approvals, rejections, correlation)
 
 
 def _cap_newcomer_weights(weights: Sequence[int], histories: Sequence[VoterHistory]) -> list[int]:
@@ -199,10 +202,13 @@ def _cap_newcomer_weights(weights: Sequence[int], histories: Sequence[VoterHisto
         if len(history.judged) >= ESTABLISHED_RECORD_MIN:
             peers_by_device.setdefault(history.device, []).append(max(0, weight))
     average = {device: sum(peers) // len(peers) for device, peers in peers_by_device.items()}
-    return [
-        weight if history.judged else min(weight, average.get(history.device, weight))
-        for weight, history in zip(weights, histories, strict=True)
-    ]
+    capped = []
+    for weight, history in zip(weights, histories, strict=True):
+        if history.judged:
+            capped.append(weight)
+        else:
+            capped.append(min(weight, average.get(history.device, weight)))
+    return capped
 
 
 # --- track records -------------------------------------------------------------------------------
@@ -211,7 +217,7 @@ def _cap_newcomer_weights(weights: Sequence[int], histories: Sequence[VoterHisto
 def _count_outcomes_with_decay(judged: Sequence[bool]) -> tuple[int, int]:
     """Return the number of correct and of all outcomes, in eighths. Older ones weigh less."""
     right = total = 0
-    for age in range(4):
+    for age in range(_DECAY_BLOCKS):
         end = max(0, len(judged) - DECAY_BLOCK_SIZE * age)
         block = judged[max(0, end - DECAY_BLOCK_SIZE) : end]
         right += (_EIGHTHS >> age) * sum(block)
@@ -226,7 +232,7 @@ def _estimate_accuracy(record: tuple[int, int], prior: int) -> int:
 
 
 def _clamp_probability(probability: int) -> int:
-    return max(64, min(ONE - 64, probability))
+    return max(_PROBABILITY_MIN, min(ONE - _PROBABILITY_MIN, probability))
 
 
 def _log_odds(probability: int) -> int:
@@ -258,14 +264,11 @@ class _PairCounts:
             independence = [max(0, ONE - 2 * coefficient) for coefficient in correlation[number]]
             shared = sum(map(mul, independence, self.shared_tasks[number]))
             identical = sum(map(mul, independence, self.identical[number]))
-            share, weight = (
-                (identical * ONE // shared, length) if shared else (self.mean_agreement, 0)
-            )
-            rates.append(
-                _clamp_probability(
-                    (weight * share + PRIOR_WEIGHT * self.mean_agreement) // (weight + PRIOR_WEIGHT)
-                )
-            )
+            rate = self.mean_agreement
+            if shared:
+                observed = identical * ONE // shared
+                rate = (length * observed + PRIOR_WEIGHT * rate) // (length + PRIOR_WEIGHT)
+            rates.append(_clamp_probability(rate))
         return rates
 
 
@@ -284,28 +287,29 @@ def _estimate_correlation(
     indexes = range(len(histories))
     correlation = [[0] * len(histories) for _ in indexes]
     agreement = pair_counts.compute_agreement(correlation)
-    unverified_devices = [
-        item.device if len(item.judged) < ESTABLISHED_RECORD_MIN else None for item in histories
-    ]
+    unverified_devices = {
+        index: history.device
+        for index, history in enumerate(histories)
+        if len(history.judged) < ESTABLISHED_RECORD_MIN
+    }
     for item in indexes:
+        device = unverified_devices.get(item)
         for other in range(item):
-            if (
-                unverified_devices[item] is not None
-                and unverified_devices[item] == unverified_devices[other]
-            ):
-                correlation[item][other] = correlation[other][item] = (
-                    ONE  # both names may be invented
-                )
-            elif (common := pair_counts.shared_tasks[item][other]) > SHARED_TASKS_MIN:
+            common = pair_counts.shared_tasks[item][other]
+            if device is not None and device == unverified_devices.get(other):
+                coefficient = ONE  # both names may be invented
+            elif common > SHARED_TASKS_MIN:
                 expected = max(
                     (agreement[item] + agreement[other]) // 2,
                     accuracies[item] * accuracies[other] >> 16,
                 )
                 disagreement = (common - pair_counts.identical[item][other]) * ONE // common
                 similarity = max(0, ONE - 4 * disagreement * ONE // (ONE - expected))
-                correlation[item][other] = correlation[other][item] = (
-                    similarity * (common - SHARED_TASKS_MIN) // (common + SHARED_TASKS_MIN)
-                )
+                evidence = common - SHARED_TASKS_MIN
+                coefficient = similarity * evidence // (common + SHARED_TASKS_MIN)
+            else:
+                continue
+            correlation[item][other] = correlation[other][item] = coefficient
     return correlation
 
 
@@ -359,8 +363,10 @@ def _fit_weights(
                     for item, voters in supporters.items()
                 ]
             )
+    if not observations:
+        return initial
     weights = initial
-    for _ in range(FIT_STEPS if observations else 0):
+    for _ in range(FIT_STEPS):
         weights = _take_newton_step(initial, weights, observations)
     return weights
 
@@ -371,18 +377,20 @@ def _take_newton_step(
     observations: Iterable[Sequence[_CandidateSupport]],
 ) -> list[int]:
     """Take one step of Newton's method, treating each weight independently."""
-    gradient, curvature = [0] * len(current), [FIT_REGULARIZATION * ONE] * len(current)
+    gradient = [0] * len(current)
+    curvature = [FIT_REGULARIZATION * ONE] * len(current)
     for groups in observations:
         sums = [_sum_weights(current, parts) for _, parts in groups]
         top = max(0, *sums)
         likelihoods = [_fixed_point_exp(value - top) for value in sums]
         good = sum(value for value, (right, _) in zip(likelihoods, groups, strict=True) if right)
-        total = sum(likelihoods) + _fixed_point_exp(
-            -top
-        )  # the right answer may be one that nobody produced
+        # The right answer may be one that nobody produced.
+        total = sum(likelihoods) + _fixed_point_exp(-top)
         for value, (right, parts) in zip(likelihoods, groups, strict=True):
             share = value * ONE // total
-            residual = (value * ONE // max(good, 1) if right else 0) - share
+            residual = -share
+            if right:
+                residual += value * ONE // max(good, 1)
             curve = (share * (ONE - share) >> 16) * len(parts)
             for voter, part in parts:
                 gradient[voter] += residual * part >> 16
@@ -397,7 +405,7 @@ def _take_newton_step(
 
 def _fixed_point_exp(exponent: int) -> int:
     """Return e**exponent for an exponent of at most 0, using a power of two and a polynomial."""
-    exponent = exponent * 94548 >> 16
+    exponent = exponent * 94548 >> 16  # times log2(e)
     fraction = exponent & (ONE - 1)
     value = 3638 + (fraction * 729 >> 16)
     value = 15743 + (fraction * value >> 16)

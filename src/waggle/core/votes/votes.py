@@ -26,6 +26,10 @@ from waggle.core.votes import candidates
 from waggle.core.votes.candidate_entries import FollowUps, Text
 from waggle.core.votes.families import get_agent_family
 
+NEUTRAL_SCORE = 50
+"""The score that abstains. A higher one approves, and a lower one rejects."""
+STRENGTH_MAX = 50
+"""The greatest distance of a score from `NEUTRAL_SCORE`."""
 LISTED_VOTES_MAX = 20
 ANY_DEVICE = "*"
 """In an electorate, the device of a name that counts once, wherever it votes."""
@@ -126,17 +130,22 @@ def fold_votes(tables: Tables, entries: Iterable[tuple[Entry, Vote]]) -> None:
             continue
         voter = tables.intern_name(entry.writer)
         family = tables.intern_name(get_agent_family(entry.by, entry.writer, raced=body.raced))
+        candidate = tables.intern_name(body.candidate)
         # Use only integers and strings: sqlite3 looks up an adapter for every None and bool.
-        reason, blind = body.reason or "", 1 if body.blind else 0
-        candidate, raced = tables.intern_name(body.candidate), 1 if body.raced else 0
+        reason = body.reason or ""
+        blind = 1 if body.blind else 0
+        raced = 1 if body.raced else 0
         rows.append((candidate, voter, family, body.score, entry.at, reason, blind, raced))
     candidate_numbers = {vote[0] for vote in rows}
     authors = candidates.get_author_numbers(tables.db, candidate_numbers)
-    # A vote on one's own candidate is not counted. An early vote waits for its candidate.
-    tables.db.executemany(
-        _UPSERT_VOTE,
-        [(*vote, 1 if authors.get(vote[0], vote[1]) != vote[1] else 0) for vote in rows],
-    )
+    counted_rows = []
+    for row in rows:
+        candidate = row[0]
+        voter = row[1]
+        # A vote on one's own candidate is not counted. An early vote waits for its candidate.
+        counted = 1 if authors.get(candidate, voter) != voter else 0
+        counted_rows.append((*row, counted))
+    tables.db.executemany(_UPSERT_VOTE, counted_rows)
 
 
 def activate_pending_votes(db: sqlite3.Connection, candidate: int, author: int) -> None:
@@ -177,7 +186,9 @@ def read_track_record_votes(
 def identify_voter(writer: str, electorate: Sequence[str]) -> str:
     """Return the member of `electorate` as which a vote by `writer` would count."""
     anywhere = f"{ANY_DEVICE}/{get_writer_name(writer)}"
-    return anywhere if anywhere in electorate else writer
+    if anywhere in electorate:
+        return anywhere
+    return writer
 
 
 def count_approving_first_votes(
