@@ -73,7 +73,7 @@ class Judges(Struct, frozen=True, kw_only=True):
         unheard = {
             name: spec
             for name, spec in self.list_specs().items()
-            if not tally.has_heard(f"{replica}/{name}")
+            if not tally.has_voted_on_all(f"{replica}/{name}")
         }
         electors = {
             name: spec
@@ -210,7 +210,7 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
             jobs = [
                 group.create_task(collector.collect_votes(name, spec, shown))
                 for name, spec in judges.items()
-                if not decision.tally.has_heard(f"{self.space.replica}/{name}")
+                if not decision.tally.has_voted_on_all(f"{self.space.replica}/{name}")
             ]
         if failures := [failure for job in jobs if (failure := job.result())]:
             raise self._build_stalled_error(failures)

@@ -23,7 +23,7 @@ from waggle.core.state.tasks import TaskAdd
 from waggle.core.votes import ballot
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.checks import HIDDEN_TEST_LABEL, MUTATED_TESTS, Check
-from waggle.core.votes.rules import get_test_result_sort_key
+from waggle.core.votes.evidence import get_test_result_sort_key
 from waggle.core.votes.votes import Vote
 from waggle.core.winners import leaderboard
 

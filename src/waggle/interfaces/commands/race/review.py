@@ -18,9 +18,9 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.evidence import is_passing
 from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.review_order import find_pair_to_review
-from waggle.core.votes.rules import is_passing
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.race.request import RaceRequest

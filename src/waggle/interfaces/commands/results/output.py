@@ -27,6 +27,7 @@ from waggle.base.utils.text import (
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.checks import list_failures
+from waggle.core.votes.evidence import format_test_summary
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.outcome import Status, get_rule_label
 from waggle.core.votes.rules import (
@@ -35,7 +36,6 @@ from waggle.core.votes.rules import (
     count_effective_voters,
     count_rejections,
     format_fixed_point,
-    format_test_summary,
 )
 from waggle.core.votes.track_records import UNTRUSTED_GROUP
 from waggle.core.votes.verdicts import Verdict, format_approval

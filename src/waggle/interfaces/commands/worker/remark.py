@@ -30,7 +30,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.votes.ballot import BallotCandidate, find_candidate_by_agent
 from waggle.core.votes.candidates import CandidateOrigin
-from waggle.core.votes.rules import has_failed
+from waggle.core.votes.evidence import has_failed
 from waggle.core.votes.verdicts import REASON_CHARS_MAX, format_verdict
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context, Durable
