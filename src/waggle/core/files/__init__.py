@@ -11,5 +11,5 @@ notifier.py        waits for changes in directories
 synchronizer.py    one pass over all files: saves local changes and writes incoming ones
 secret_lines.py    lines that stay on this device
 watcher.py         synchronizes as soon as a file changes, alongside the sync daemon
-textmerge.py       merges concurrent edits of a text, as pure functions
+textmerge          merges concurrent edits of a text, as pure functions
 """

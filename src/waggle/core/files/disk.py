@@ -21,6 +21,7 @@ STAGING_DIR = "files"
 """The store directory where new versions are staged and replaced ones are kept for a while."""
 O_NOATIME = getattr(os, "O_NOATIME", 0)
 _NEW_MODE = 0o666
+_SWAP_ATTEMPTS = 9
 
 
 class UnshareableFileError(Exception):
@@ -103,11 +104,9 @@ class SharedFiles:
         Nothing is overwritten: whatever was being written at that moment ends up under
         `staged_name`.
         """
-        full_path, staged_path = (
-            self._resolve_for_writing(path),
-            os.path.join(self.staging_dir, staged_name),
-        )
-        for _ in range(9):  # retry if the file is created or removed between the calls
+        full_path = self._resolve_for_writing(path)
+        staged_path = os.path.join(self.staging_dir, staged_name)
+        for _ in range(_SWAP_ATTEMPTS):  # the file may be created or removed between the calls
             with contextlib.suppress(FileNotFoundError):  # there is no file to swap with
                 if syscalls.exchange_files(staged_path, full_path):
                     return
@@ -141,9 +140,9 @@ class SharedFiles:
 
     def _can_exchange(self, staged_path: str, full_path: str) -> bool:
         """Return whether the two paths could be swapped if neither were moved concurrently."""
-        return os.stat(staged_path).st_dev == os.stat(
-            os.path.dirname(full_path)
-        ).st_dev and supports_atomic_exchange(self.staging_dir)
+        staging_device = os.stat(staged_path).st_dev
+        target_device = os.stat(os.path.dirname(full_path)).st_dev
+        return staging_device == target_device and supports_atomic_exchange(self.staging_dir)
 
     def _replace_by_rename(self, full_path: str, staged_path: str) -> None:
         """Replace a file by renaming, where swapping is unsupported, and keep the old copy."""
@@ -215,11 +214,7 @@ def is_shareable(path: str) -> bool:
 
 def find_shared_root(path: str, shared_paths: Collection[str]) -> str | None:
     """Return the shared file or directory that `path` belongs to, if any."""
-    return next(
-        (
-            shared_path
-            for shared_path in shared_paths
-            if path == shared_path or path.startswith(f"{shared_path}/")
-        ),
-        None,
-    )
+    for shared_path in shared_paths:
+        if path == shared_path or path.startswith(f"{shared_path}/"):
+            return shared_path
+    return None

@@ -23,23 +23,21 @@ def find_concurrent_edits(space: LocalSpace, path: str, text: Text) -> list[Line
     changes = []
     for save in list_file_saves(space.refresh_view(), path)[-RECENT_SAVES:]:
         with suppress(UnreadableTextError):  # Such a save has no effect yet.
-            texts = (
-                read_blob_text(space, save.base),
-                read_blob_text(space, save.text),
-            )
-            changes.append(SavedChange(save.replica, *texts))
+            base = read_blob_text(space, save.base)
+            saved = read_blob_text(space, save.text)
+            changes.append(SavedChange(save.replica, base, saved))
     return find_line_conflicts(text, changes)
 
 
 def list_changed_lines(space: LocalSpace, save: StoredSave) -> tuple[list[str], list[str]]:
     """Return the lines that `save` added and those that it removed, or none if it is unreadable."""
     try:
-        old, new = (
-            Counter((read_blob_text(space, oid) or "").splitlines())
-            for oid in (save.base, save.text)
-        )
+        base = read_blob_text(space, save.base) or ""
+        saved = read_blob_text(space, save.text) or ""
     except UnreadableTextError:
-        old = new = Counter()
+        return [], []
+    old = Counter(base.splitlines())
+    new = Counter(saved.splitlines())
     return [*(new - old).elements()], [*(old - new).elements()]
 
 

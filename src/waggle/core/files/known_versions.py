@@ -73,12 +73,16 @@ class FileNotice(Struct, frozen=True):
 
 def compress_text(text: Text) -> bytearray | None:
     """Compress a text for storage."""
-    return None if text is None else bytearray(zlib.compress(text.encode(), 1))
+    if text is None:
+        return None
+    return bytearray(zlib.compress(text.encode(), level=1))
 
 
 def decompress_text(data: bytes | None) -> Text:
     """Decompress a stored text."""
-    return None if data is None else zlib.decompress(data).decode()
+    if data is None:
+        return None
+    return zlib.decompress(data).decode()
 
 
 class VersionStore:
@@ -90,10 +94,18 @@ class VersionStore:
         make_commits_durable(self.db)
         if self._read_schema_version() < _VERSION:
             with self.transaction():
-                if (version := self._read_schema_version()) < _VERSION:
-                    for statement in (_MIGRATION_FROM_V1,) if version else _SCHEMA.split(";\n"):
-                        self.db.execute(statement)
-                    self.db.execute(f"PRAGMA user_version={_VERSION}")
+                self._upgrade_schema()
+
+    def _upgrade_schema(self) -> None:
+        version = self._read_schema_version()
+        if version >= _VERSION:
+            return  # another process upgraded it before this one got the write lock
+        if version:
+            self.db.execute(_MIGRATION_FROM_V1)
+        else:
+            for statement in _SCHEMA.split(";\n"):
+                self.db.execute(statement)
+        self.db.execute(f"PRAGMA user_version={_VERSION}")
 
     def _read_schema_version(self) -> int:
         return int(self.db.execute("PRAGMA user_version").fetchone()[0])
@@ -154,17 +166,19 @@ class VersionStore:
 
         One day of versions is kept, or less if they are very large.
         """
-        common_count = next(
-            (n for n, (a, b) in enumerate(zip(before, after, strict=False)) if a is not b),
-            min(len(before), len(after)),
-        )
+        common_count = 0
+        for old_version, new_version in zip(before, after, strict=False):
+            if old_version is not new_version:
+                break
+            common_count += 1
         self._delete_versions(path, "LIMIT -1 OFFSET ?", common_count)
         rows = [
             (path, version.at, compress_text(version.text), version.was_seen)
             for version in after[common_count:]
         ]
         self.db.executemany("INSERT INTO held(path, at, text, known) VALUES(?,?,?,?)", rows)
-        expired_count, size = len(after), 0
+        expired_count = len(after)
+        size = 0
         while (
             expired_count
             and size < HISTORY_CHARS_MAX
@@ -191,9 +205,8 @@ class VersionStore:
         readings: dict[str, list[tuple[int, Reading]]] = {}
         rows = self.db.execute("SELECT n, path, at, text, was_read FROM reading ORDER BY n")
         for n, path, timestamp, text, was_read in rows:
-            readings.setdefault(path, []).append(
-                (n, Reading(timestamp, decompress_text(text), bool(was_read)))
-            )
+            reading = Reading(timestamp, decompress_text(text), bool(was_read))
+            readings.setdefault(path, []).append((n, reading))
         return readings
 
     def delete_saved_disk_readings(self, path: str, last_number: int) -> None:

@@ -46,10 +46,13 @@ def compute_merged_text(space: LocalSpace, store: VersionStore, path: str) -> Te
     """
     file_saves = list_file_saves(space.refresh_view(), path)
     prefix_hashes = _hash_saves_cumulatively(file_saves)
-    cached, start, text = store.load_merge_cache(path), 0, None
+    cached = store.load_merge_cache(path)
+    start = 0
+    text: Text = None
     for count in range(len(file_saves), 0, -1):
         if prefix_hashes[count - 1] in cached:
-            start, text = count, decompress_text(cached[prefix_hashes[count - 1]])
+            start = count
+            text = decompress_text(cached[prefix_hashes[count - 1]])
             break
     is_complete = True
     for save, prefix_hash in zip(file_saves[start:], prefix_hashes[start:], strict=True):

@@ -112,5 +112,8 @@ class WatchfilesNotifier(ChangeNotifier):
 def create_notifier(timeout_s: float) -> ChangeNotifier:
     """Return the best notifier that works here. Each of its waits takes at most `timeout_s`."""
     with contextlib.suppress(OSError, ImportError):  # changes are then found after each timeout
-        return (InotifyNotifier if sys.platform == "linux" else WatchfilesNotifier)(timeout_s)
+        if sys.platform == "linux":
+            return InotifyNotifier(timeout_s)
+        else:  # noqa: RET505 - mypy skips the branch of another platform only in this form
+            return WatchfilesNotifier(timeout_s)
     return ChangeNotifier(timeout_s)

@@ -71,17 +71,12 @@ class SharedFileReader:
             return
         self.unshareable.pop(path, None)
         if text != self._last_texts.get(path):
-            self._pending.append(
-                (
-                    path,
-                    Reading(
-                        self._get_change_time(path), text, self._was_previous_version_read(path)
-                    ),
-                )
-            )
+            changed_at = self._get_change_time(path)
+            was_read = self._track_version(path)
+            self._pending.append((path, Reading(changed_at, text, was_read)))
             self._last_texts[path] = text
         elif self._tracks_reads and path not in self._open_files and not is_shadowed:
-            self._was_previous_version_read(path)
+            self._track_version(path)
 
     def _get_change_time(self, path: str) -> float:
         """Return when a file was written or removed, as far as the file system can tell."""
@@ -95,13 +90,17 @@ class SharedFileReader:
             full_path = os.path.dirname(full_path)
         return min(now, os.lstat(full_path).st_mtime)
 
-    def _was_previous_version_read(self, path: str) -> bool:
-        """Return whether anyone read the file's previous version, or True if that is unknown."""
+    def _track_version(self, path: str) -> bool:
+        """Start to detect reads of a file's current version.
+
+        Return whether anyone read its previous version, or True if that is unknown.
+        """
         if not self._tracks_reads:
             return True
-        fd, last_read_ns = self._open_files.pop(path, (-1, 0))
-        was_read = fd < 0 or os.fstat(fd).st_atime_ns > last_read_ns
-        if fd >= 0:
+        was_read = True
+        if path in self._open_files:
+            fd, last_read_ns = self._open_files.pop(path)
+            was_read = os.fstat(fd).st_atime_ns > last_read_ns
             os.close(fd)
         if len(self._open_files) < _OPEN_FILES_MAX:
             try:
@@ -128,7 +127,7 @@ class SharedFileReader:
         The caller must hold the lock.
         """
         self._last_texts[path] = text
-        return self._was_previous_version_read(path)
+        return self._track_version(path)
 
     def close(self) -> None:
         """Close the files that were kept open."""

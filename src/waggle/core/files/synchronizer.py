@@ -54,7 +54,9 @@ class FileSynchronizer:
     """Synchronizes the shared files of a working tree. Only one process may do so at a time."""
 
     def __init__(self, space: LocalSpace, store: VersionStore, reader: SharedFileReader) -> None:
-        self.space, self.store, self.reader = space, store, reader
+        self.space = space
+        self.store = store
+        self.reader = reader
         self.files: SharedFiles = reader.files
         self._file_states = store.load_file_states()
         self._pending = store.load_pending_disk_readings()
@@ -72,7 +74,8 @@ class FileSynchronizer:
         """Store new readings, save settled changes, and write incoming changes to disk."""
         self._store_readings(self.reader.take_readings())
         self._scan_replaced_for_late_writes(now)
-        shared_paths, self.is_unsettled = self.store.list_shared_paths(), False
+        shared_paths = self.store.list_shared_paths()
+        self.is_unsettled = False
         self._mark_unreadable_files_blocked()
         for path in self._find_paths_ready_to_save(now, shared_paths):
             self._append_changes_to_log(path, now)
@@ -122,7 +125,8 @@ class FileSynchronizer:
             del missing[path], latest[path]
         present = [path for path in latest if path not in missing]
         settled = [path for path in present if now - latest[path].at >= SAVE_DELAY_S]
-        self.is_unsettled |= len(settled) < len(present)
+        if len(settled) < len(present):
+            self.is_unsettled = True
         for shared_path in {find_shared_root(path, shared_paths) or path for path in missing}:
             missing_in_root = [
                 path for path in missing if find_shared_root(path, shared_paths) == shared_path
@@ -156,7 +160,8 @@ class FileSynchronizer:
 
     def _discard_readings(self, path: str) -> None:
         """Discard a file's pending readings without saving them."""
-        self.store.delete_saved_disk_readings(path, self._pending.pop(path)[-1][0])
+        last_number, _ = self._pending.pop(path)[-1]
+        self.store.delete_saved_disk_readings(path, last_number)
 
     def _is_root_missing(self, shared_path: str) -> bool:
         """Return whether a shared directory that had files is gone, for example unmounted."""
@@ -171,7 +176,8 @@ class FileSynchronizer:
         rows = self._pending[path]
         before = self._get_history(path)
         history = before[:]
-        changes = [*infer_changes_and_extend_history(history, [reading for _, reading in rows])]
+        readings = [reading for _, reading in rows]
+        changes = list(infer_changes_and_extend_history(history, readings))
         drafts = [
             self._build_save_draft(path, change) for change in changes if change.should_publish
         ]
@@ -186,12 +192,11 @@ class FileSynchronizer:
         with self.store.transaction():
             self._histories[path] = self.store.update_history(path, before, history)
             self.store.delete_saved_disk_readings(path, rows[-1][0])
+            latest_text = history[-1].text
             for change in changes:
-                if notice := _format_change_notice(change, history[-1].text):
+                if notice := _format_change_notice(change, latest_text):
                     self.store.add_notice(path, now, notice)
-            if (latest_text := history[-1].text) != strip_secret_lines(
-                latest_text, self._make_secret_finder(path)
-            ):
+            if latest_text != strip_secret_lines(latest_text, self._make_secret_finder(path)):
                 self.store.add_notice(path, now, SECRETS_NOTICE)
         del self._pending[path]
 
@@ -203,7 +208,8 @@ class FileSynchronizer:
 
     def _build_save_draft(self, path: str, change: TextChange) -> Draft | None:
         find_secrets = self._make_secret_finder(path)
-        base, text = (strip_secret_lines(item, find_secrets) for item in (change.base, change.text))
+        base = strip_secret_lines(change.base, find_secrets)
+        text = strip_secret_lines(change.text, find_secrets)
         if base == text:
             return None
         digest = sha256(repr((path, change.at, change.text)).encode()).hexdigest()
@@ -248,9 +254,8 @@ class FileSynchronizer:
             self.is_unsettled = True
             return
         if path in self.reader.unshareable or self._is_root_missing(shared_path):
-            self._set_blocked_reason(
-                path, self.reader.unshareable.get(path, f"the directory {shared_path} is missing")
-            )
+            reason = self.reader.unshareable.get(path, f"the directory {shared_path} is missing")
+            self._set_blocked_reason(path, reason)
             return
         try:
             self._swap_file(path, text, now)
@@ -264,9 +269,8 @@ class FileSynchronizer:
         where the replaced file is.
         """
         self._write_count += 1
-        replaced = ReplacedFile(
-            f"{int(now * 1000)}-{os.getpid()}-{self._write_count}", path, now, text
-        )
+        staged_name = f"{int(now * 1000)}-{os.getpid()}-{self._write_count}"
+        replaced = ReplacedFile(staged_name, path, now, text)
         if text is not None:
             self.files.stage_text(path, text, replaced.name)
         self._signal_crash_point("prepared")
@@ -278,9 +282,8 @@ class FileSynchronizer:
                 self.store.save_replaced_file(replaced)
                 history = self._get_history(path)
                 new_history = [*history, FileVersion(now, text, was_seen=False)]
-                history = self._histories[path] = self.store.update_history(
-                    path, history, new_history
-                )
+                history = self.store.update_history(path, history, new_history)
+                self._histories[path] = history
             self._signal_crash_point("noted")
             if text is None:
                 self.files.move_aside(path, replaced.name)
@@ -288,7 +291,7 @@ class FileSynchronizer:
                 self.files.swap_in_staged(path, replaced.name)
             self._signal_crash_point("exchanged")
             was_read = self.reader.record_write(path, text)
-        previous_state = self._file_states.get(path)
+        previous_text = self._file_states.get(path, FileState(None, 0, "")).text
         with self.store.transaction():
             if was_read and len(history) > 1 and not history[-2].was_seen:
                 new_history = [
@@ -298,11 +301,7 @@ class FileSynchronizer:
                 ]
                 self._histories[path] = self.store.update_history(path, history, new_history)
             self._record_file_state(path, text, now)
-            self.store.save_replaced_file(
-                ReplacedFile(
-                    replaced.name, path, now, previous_state.text if previous_state else None
-                )
-            )
+            self.store.save_replaced_file(ReplacedFile(staged_name, path, now, previous_text))
         self._signal_crash_point("written")
         self._scan_replaced_for_late_writes(now)
 
@@ -325,7 +324,7 @@ class FileSynchronizer:
 
 def _format_change_notice(change: TextChange, current_text: Text) -> str:
     """Return the notice that the user should see about a change, or an empty string."""
-    if change.kind not in {"stale", "cut"}:
+    if change.should_publish:
         return ""
     written_lines = {line.strip() for line in (change.text or "").splitlines()}
     restored_lines = [
@@ -333,12 +332,13 @@ def _format_change_notice(change: TextChange, current_text: Text) -> str:
         for line in re.split(r"\r?\n", current_text or "")
         if line.strip() not in written_lines | {""}
     ]
-    count = "1 line" if len(restored_lines) == 1 else f"{len(restored_lines)} lines"
-    cause = (
-        "an outdated copy was written" if change.kind == "stale" else "a truncated copy was written"
-    )
-    return (
-        f"{count} restored after {cause}. If you meant to delete them, delete them again."
-        if restored_lines
-        else ""
-    )
+    if not restored_lines:
+        return ""
+    count = f"{len(restored_lines)} lines"
+    if len(restored_lines) == 1:
+        count = "1 line"
+    if change.kind == "stale":
+        cause = "an outdated copy was written"
+    else:
+        cause = "a truncated copy was written"
+    return f"{count} restored after {cause}. If you meant to delete them, delete them again."

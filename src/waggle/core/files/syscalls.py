@@ -30,7 +30,8 @@ def rename_no_replace(source: str, target: str) -> bool:
 
 
 def _rename_with_flags(mode: str, source: str, target: str) -> bool:
-    source_bytes, target_bytes = os.fsencode(source), os.fsencode(target)
+    source_bytes = os.fsencode(source)
+    target_bytes = os.fsencode(target)
     try:
         if sys.platform == "linux":
             failed = _load_libc().renameat2(

@@ -44,20 +44,20 @@ def open_synchronizer(
 
     A `long_running` synchronizer also tracks whether the files are read.
     """
-    root, store_dir = space.repository.work_tree, space.store_dir
+    root = space.repository.work_tree
+    store_dir = space.store_dir
     if root is None:
         raise WaggleError(
             "environment", "this repository has no working tree", "Use a clone that is not bare."
         )
     require_main_worktree(space.repository)  # elsewhere, every shared file would look deleted
     with hold_lock(store_dir, LOCK_NAME, wait_ms), closing(VersionStore(store_dir)) as store:
-        last_texts = {path: reader.text for path, reader in store.load_file_states().items()}
+        last_texts = {path: state.text for path, state in store.load_file_states().items()}
         files = SharedFiles(root, store_dir)
-        with closing(
-            SharedFileReader(
-                files, last_texts, lambda: space.runtime.now_ms() / 1000, long_running=long_running
-            )
-        ) as reader:
+        reader = SharedFileReader(
+            files, last_texts, lambda: space.runtime.now_ms() / 1000, long_running=long_running
+        )
+        with closing(reader):
             yield FileSynchronizer(space, store, reader)
 
 
@@ -75,11 +75,8 @@ def start_watcher(
                     open_synchronizer(space, long_running=True, wait_ms=5000) as synchronizer,
                 ):
                     _sync_until_stopped(synchronizer, stopped)
-            except (
-                WaggleError,
-                OSError,
-                sqlite3.Error,
-            ) as error:  # may be temporary, such as a full disk
+            except (WaggleError, OSError, sqlite3.Error) as error:
+                # It may be temporary, such as a full disk.
                 if str(error) != last_error:
                     last_error = str(error)
                     report(f"shared files are not syncing: {last_error}")
@@ -91,7 +88,8 @@ def start_watcher(
 def _sync_until_stopped(synchronizer: FileSynchronizer, stopped: threading.Event) -> None:
     """Save and write back in this thread, while another thread reads changes immediately."""
     shared_paths = synchronizer.store.list_shared_paths()
-    finished, errors = threading.Event(), list[BaseException]()
+    finished = threading.Event()
+    errors: list[OSError] = []
 
     def read_changes() -> None:
         try:

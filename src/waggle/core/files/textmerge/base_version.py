@@ -44,9 +44,8 @@ class FileVersion(Struct, frozen=True, dict=True):
     @cached_property
     def line_keys(self) -> frozenset[tuple[str, str, int]]:
         """The keys of its non-empty lines."""
-        return frozenset(
-            key for key in compute_line_keys(split_lines(self.text or "")[0]) if key[0]
-        )
+        lines, _ = split_lines(self.text or "")
+        return frozenset(key for key in compute_line_keys(lines) if key[0])
 
 
 class Reading(Struct, frozen=True):
@@ -107,22 +106,21 @@ def _is_partial_write(text: Text, next_text: Text) -> bool:
 
 def infer_change(history: Sequence[FileVersion], reading: Reading) -> TextChange:
     """Return the change that a reading represents, given the file's versions, oldest first."""
-    text, at = reading.text, reading.at
+    text = reading.text
+    at = reading.at
     last = history[-1] if history else FileVersion(at, None)
     if text is None:
         return TextChange(at, last.text, None, "deleted")
     if last.text and _is_truncated(last.text, text):
         return TextChange(at, text, text, "cut")
     recent = [version for version in history if at - version.at <= DAY_S or version is last]
-    nearest = _find_nearest_version(
-        [version for version in recent if version.was_seen] or recent, text
-    )
+    seen = [version for version in recent if version.was_seen]
+    nearest = _find_nearest_version(seen or recent, text)
     if nearest is None:
         return TextChange(at, None, text, "new")
     if nearest.text != text:
-        return TextChange(
-            at, nearest.text, text, "changed" if nearest.text == last.text else "old copy"
-        )
+        kind: ChangeKind = "changed" if nearest.text == last.text else "old copy"
+        return TextChange(at, nearest.text, text, kind)
     if reading.was_read and _is_intentional_undo(history, FileVersion(at, text)):
         return TextChange(at, last.text, text, "undone")
     return TextChange(at, text, text, "stale")
@@ -150,7 +148,7 @@ def _find_nearest_version(history: Sequence[FileVersion], text: str) -> FileVers
     best_weight = (float("inf"), True, 0, 0)
     for distance, differs, order, version in sorted(rows, key=lambda row: row[:3]):
         if distance * _EDITED_LINE_WEIGHT / 2 > best_weight[0]:
-            break
+            break  # even if all differences are edited lines, no further version can be nearer
         weight = (
             _compute_edit_distance(version, target, distance),
             differs,
@@ -158,51 +156,56 @@ def _find_nearest_version(history: Sequence[FileVersion], text: str) -> FileVers
             order,
         )
         if weight < best_weight:
-            best, best_weight = version, weight
+            best = version
+            best_weight = weight
     return best
 
 
 def _compute_edit_distance(first: FileVersion, second: FileVersion, distance: int) -> float:
-    removed, added = first.line_keys - second.line_keys, second.line_keys - first.line_keys
+    removed = first.line_keys - second.line_keys
+    added = second.line_keys - first.line_keys
     if not removed or not added or len(removed) * len(added) >= _PAIRS_MAX:
         return distance
+    # `distance` counts an edited line twice: as removed and as added.
     return distance - (2 - _EDITED_LINE_WEIGHT) * _count_edited_lines(removed, added)
 
 
 def _count_shared_tokens(first: FileVersion, second: FileVersion) -> int:
     """Count the tokens common to the removed and the added lines. It only breaks ties."""
-    removed, added = (
-        Counter(word for key in keys for word in key[0].split())
-        for keys in (first.line_keys - second.line_keys, second.line_keys - first.line_keys)
-    )
+    removed = _count_tokens(first.line_keys - second.line_keys)
+    added = _count_tokens(second.line_keys - first.line_keys)
     return (removed & added).total()
+
+
+def _count_tokens(keys: frozenset[tuple[str, str, int]]) -> Counter[str]:
+    tokens: Counter[str] = Counter()
+    for line, _, _ in keys:
+        tokens.update(line.split())
+    return tokens
 
 
 def _count_edited_lines(
     removed: frozenset[tuple[str, str, int]], added: frozenset[tuple[str, str, int]]
 ) -> int:
-    unmatched, count = sorted(added), 0
+    unmatched = sorted(added)
+    count = 0
     for key in sorted(removed):
-        match = next(
-            (added_key for added_key in unmatched if is_edit_of(key[0], added_key[0])), None
-        )
-        if match is not None:
-            unmatched.remove(match)
-            count += 1
+        for added_key in unmatched:
+            if is_edit_of(key[0], added_key[0]):
+                unmatched.remove(added_key)
+                count += 1
+                break
     return count
 
 
 def _is_intentional_undo(history: Sequence[FileVersion], restored: FileVersion) -> bool:
     """Return whether an older text was intended: it edits lines, or promptly undoes a save."""
     last = history[-1]
-    removed, added = last.line_keys - restored.line_keys, restored.line_keys - last.line_keys
+    removed = last.line_keys - restored.line_keys
+    added = restored.line_keys - last.line_keys
     if _count_edited_lines(removed, added) == len(removed):
         return True
-    previous = next(
-        (version for version in reversed(history[:-1]) if version.text != last.text), None
-    )
-    return (
-        previous is not None
-        and previous.text == restored.text
-        and restored.at - last.at <= UNDO_WINDOW_S
-    )
+    for previous in reversed(history[:-1]):
+        if previous.text != last.text:
+            return previous.text == restored.text and restored.at - last.at <= UNDO_WINDOW_S
+    return False

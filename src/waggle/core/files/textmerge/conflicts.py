@@ -37,32 +37,31 @@ def find_line_conflicts(current: Text, changes: Iterable[SavedChange]) -> list[L
     for number, line in enumerate((current or "").splitlines(), 1):
         line_numbers.setdefault(normalize_line(line), number)
     versions: dict[str, dict[int, str]] = defaultdict(dict)
-    for item in changes:
-        for old, new in _iter_replaced_lines(
-            (item.base or "").splitlines(), (item.text or "").splitlines()
-        ):
-            if normalize_line(new) in line_numbers and normalize_line(old) not in line_numbers:
-                versions[normalize_line(old)].setdefault(line_numbers[normalize_line(new)], item.by)
-    conflicts = [sorted(numbers.items()) for numbers in versions.values() if len(numbers) > 1]
-    return sorted(
-        (
-            LineConflict(tuple(n for n, _ in item), tuple(by for _, by in item))
-            for item in conflicts
-        ),
-        key=lambda item: item.lines,
-    )
+    for change in changes:
+        base_lines = (change.base or "").splitlines()
+        saved_lines = (change.text or "").splitlines()
+        for old_line, new_line in _iter_replaced_lines(base_lines, saved_lines):
+            old = normalize_line(old_line)
+            new = normalize_line(new_line)
+            if new in line_numbers and old not in line_numbers:
+                versions[old].setdefault(line_numbers[new], change.by)
+    conflicts = []
+    for author_by_number in versions.values():
+        if len(author_by_number) > 1:
+            numbers = tuple(sorted(author_by_number))
+            authors = tuple(author_by_number[number] for number in numbers)
+            conflicts.append(LineConflict(numbers, authors))
+    return sorted(conflicts, key=lambda conflict: conflict.lines)
 
 
 def _iter_replaced_lines(old: Sequence[str], new: Sequence[str]) -> Iterable[tuple[str, str]]:
     """Yield the pairs of lines in which the second replaced the first."""
     if len(old) > _LINES_MAX or len(new) > _LINES_MAX:
         return
-    for operation, old_start, old_end, new_start, new_end in SequenceMatcher(
-        None, old, new
-    ).get_opcodes():
-        if operation == "replace" and old_end - old_start == new_end - new_start:
-            yield from (
-                pair
-                for pair in zip(old[old_start:old_end], new[new_start:new_end], strict=True)
-                if all(pair)
-            )
+    opcodes = SequenceMatcher(None, old, new).get_opcodes()
+    for operation, old_start, old_end, new_start, new_end in opcodes:
+        if operation != "replace" or old_end - old_start != new_end - new_start:
+            continue
+        for old_line, new_line in zip(old[old_start:old_end], new[new_start:new_end], strict=True):
+            if old_line and new_line:
+                yield old_line, new_line

@@ -34,44 +34,43 @@ def merge_front_matter(base: Lines, ours: Lines, theirs: Lines) -> list[str]:
 
 
 def _merge_mappings(base: Lines, ours: Lines, theirs: Lines, depth: int = 0) -> list[str]:
-    base_fields, our_fields, their_fields = (
-        _split_into_fields(base),
-        _split_into_fields(ours),
-        _split_into_fields(theirs),
-    )
+    base_fields = _split_into_fields(base)
+    our_fields = _split_into_fields(ours)
+    their_fields = _split_into_fields(theirs)
     lines: list[str] = []
     for key in _merge_key_order([*our_fields], [*their_fields]):
-        base_field, our_field, their_field = (
-            base_fields.get(key, ()),
-            our_fields.get(key, ()),
-            their_fields.get(key, ()),
-        )
-        # A key that one side deleted and the other changed is kept.
-        if their_field == base_field or (not their_field and our_field != base_field):
-            lines += our_field
-        else:
-            nested = (
-                None
-                if our_field in (base_field, their_field)
-                else _merge_nested_mapping(base_field, our_field, their_field, depth + 1)
-            )
-            lines += their_field if nested is None else nested
+        base_field = base_fields.get(key, ())
+        our_field = our_fields.get(key, ())
+        their_field = their_fields.get(key, ())
+        lines += _merge_field(base_field, our_field, their_field, depth)
     return lines
+
+
+def _merge_field(base_field: Lines, our_field: Lines, their_field: Lines, depth: int) -> Lines:
+    if their_field == base_field:
+        return our_field
+    if our_field in (base_field, their_field):
+        return their_field
+    if not their_field:
+        return our_field  # a key that one side deleted and the other changed is kept
+    nested = _merge_nested_mapping(base_field, our_field, their_field, depth + 1)
+    if nested is None:
+        return their_field
+    return nested
 
 
 def _merge_nested_mapping(
     base_field: Lines, our_field: Lines, their_field: Lines, depth: int
 ) -> Lines | None:
     """Merge a key that both sides changed, or return None unless both have a mapping under it."""
-    ours, theirs = _get_nested_lines(our_field), _get_nested_lines(their_field)
+    ours = _get_nested_lines(our_field)
+    theirs = _get_nested_lines(their_field)
     if ours is None or theirs is None or depth > _DEPTH_MAX:
         return None
     if ours and theirs and _get_indent_width(ours[0]) != _get_indent_width(theirs[0]):
         return None
-    return [
-        their_field[0],
-        *_merge_mappings(_get_nested_lines(base_field) or (), ours, theirs, depth),
-    ]
+    base = _get_nested_lines(base_field) or ()
+    return [their_field[0], *_merge_mappings(base, ours, theirs, depth)]
 
 
 def _split_into_fields(lines: Lines) -> Mapping[Key, Lines]:
@@ -104,24 +103,28 @@ def _is_continuation(key_line: str, line: str) -> bool:
 def _get_field_name(line: str) -> str:
     name, colon, value = line.strip().partition(":")
     is_key = colon and not name.startswith("#") and (not value or value[0].isspace())
-    return f"{name.rstrip()}:" if is_key else line.strip()
+    if is_key:
+        return f"{name.rstrip()}:"
+    return line.strip()
 
 
 def _get_nested_lines(field: Lines) -> Lines | None:
     """Return the lines under a key if they are a mapping or empty, and None otherwise."""
     if not field or not field[0].rstrip().endswith(":"):
         return None
-    is_list = len(field) > 1 and field[1].lstrip().startswith("- ")
-    return (
-        field[1:]
-        if len(field) == 1 or (_get_field_name(field[1]).endswith(":") and not is_list)
-        else None
-    )
+    nested = field[1:]
+    if not nested:
+        return nested
+    is_list = nested[0].lstrip().startswith("- ")
+    if is_list or not _get_field_name(nested[0]).endswith(":"):
+        return None
+    return nested
 
 
 def _merge_key_order(ours: Sequence[Key], theirs: Sequence[Key]) -> list[Key]:
     """Return all keys, with each new key after the key that it followed in `theirs`."""
-    order, position = [*ours], -1
+    order = list(ours)
+    position = -1
     for key in theirs:
         if key in ours:
             position = order.index(key)

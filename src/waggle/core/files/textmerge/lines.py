@@ -37,7 +37,10 @@ def split_lines(text: str) -> tuple[Sequence[str], Layout]:
     has_bom = text.startswith("\ufeff")
     crlf = text.count("\r\n") * 2 > text.count("\n")
     text = text.removeprefix("\ufeff").replace("\r\n", "\n").removesuffix("\n")
-    return tuple(_join_wrapped_paragraphs(text.split("\n"))) if text else (), Layout(has_bom, crlf)
+    layout = Layout(has_bom, crlf)
+    if not text:
+        return (), layout
+    return tuple(_join_wrapped_paragraphs(text.split("\n"))), layout
 
 
 def join_lines(lines: Sequence[str], layout: Layout) -> str:
@@ -45,7 +48,9 @@ def join_lines(lines: Sequence[str], layout: Layout) -> str:
     text = "".join(f"{line}\n" for line in lines)
     if layout.crlf:
         text = text.replace("\n", "\r\n")
-    return f"\ufeff{text}" if layout.has_bom else text
+    if layout.has_bom:
+        text = f"\ufeff{text}"
+    return text
 
 
 def can_be_adjacent(above: str, below: str) -> bool:
@@ -67,19 +72,23 @@ def _is_wrapped_prose(lines: Sequence[str]) -> bool:
 
 def _join_wrapped_paragraphs(lines: list[str]) -> list[str]:
     joined: list[str] = []
-    front_matter_end, fenced, index = find_front_matter_end(lines), False, 0
+    front_matter_end = find_front_matter_end(lines)
+    fenced = False
+    index = 0
     while index < len(lines):
         line = lines[index]
         if line.lstrip().startswith(("```", "~~~")):
             fenced = not fenced
         end = index + 1
-        if not (
-            fenced or index <= front_matter_end or not line.strip() or _STANDALONE_LINE.match(line)
-        ):
+        is_verbatim = fenced or index <= front_matter_end
+        if not is_verbatim and line.strip() and not _STANDALONE_LINE.match(line):
             while end < len(lines) and lines[end].strip() and not _BLOCK_START.match(lines[end]):
                 end += 1
         block = lines[index:end]
-        joined += ["\n".join(block)] if _is_wrapped_prose(block[:-1]) else block
+        if _is_wrapped_prose(block[:-1]):
+            joined.append("\n".join(block))
+        else:
+            joined += block
         index = end
     return joined
 
@@ -91,8 +100,9 @@ def normalize_line(line: str) -> str:
         cells = [cell.strip().strip(":") for cell in line.strip().strip("|").split("|")]
         if all(cell and not cell.strip("-") for cell in cells):
             return f"|---|{len(cells)}"  # a table's separator row, of any width
-    marker = _LIST_MARKER.match(line)
-    return " ".join(line[marker.end() if marker else 0 :].split())
+    if marker := _LIST_MARKER.match(line):
+        line = line[marker.end() :]
+    return " ".join(line.split())
 
 
 def find_repeated_lines(texts: Iterable[Sequence[str]]) -> set[str]:
@@ -108,26 +118,27 @@ def compute_line_keys(lines: Sequence[str], repeated: Collection[str] = ()) -> l
     """Return the key of each line. For the lines in `repeated`, it includes their heading."""
     keys: list[Key] = []
     occurrences: Counter[tuple[str, str]] = Counter()
-    above, heading = "", ""
+    above = ""
+    heading = ""
     for line in lines:
         normalized = normalize_line(line)
         if normalized.startswith("#"):
             heading = normalized
-        identity = (
-            normalized,
-            above
-            if not normalized
-            else heading
-            if normalized in repeated and normalized != heading
-            else "",
-        )
+        if not normalized:
+            context = above
+        elif normalized in repeated and normalized != heading:
+            context = heading
+        else:
+            context = ""
+        identity = (normalized, context)
         occurrences[identity] += 1
         keys.append((*identity, occurrences[identity]))
         above = normalized or above
     return keys
 
 
-_LONG_PARAGRAPH_TOKENS, _SIMILARITY_MIN = 25, 0.7
+_LONG_PARAGRAPH_TOKENS = 25
+_SIMILARITY_MIN = 0.7
 _CHECKBOX = re.compile(r"\[.\] ")
 _KEY_PREFIX = re.compile(r"[^:|]{1,40}:\s")
 
@@ -148,9 +159,9 @@ def is_edit_of(first: str, second: str) -> bool:
         return True
     if _CHECKBOX.sub("", first, count=1) == _CHECKBOX.sub("", second, count=1):
         return True
-    token_counts = Counter(first.split()), Counter(second.split())
-    shorter, longer = sorted(counts.total() for counts in token_counts)
-    return (
-        shorter >= _LONG_PARAGRAPH_TOKENS
-        and (token_counts[0] & token_counts[1]).total() > _SIMILARITY_MIN * longer
-    )
+    first_tokens = Counter(first.split())
+    second_tokens = Counter(second.split())
+    shorter, longer = sorted((first_tokens.total(), second_tokens.total()))
+    if shorter < _LONG_PARAGRAPH_TOKENS:
+        return False
+    return (first_tokens & second_tokens).total() > _SIMILARITY_MIN * longer

@@ -38,18 +38,26 @@ def merge_text(base: Text, current: Text, saved: Text) -> Text:
         return saved
     if saved is None:
         return current
-    (base_lines, base_layout), (ours, our_layout) = split_lines(base or ""), split_lines(current)
+    base_lines, base_layout = split_lines(base or "")
+    ours, our_layout = split_lines(current)
     theirs, their_layout = split_lines(saved)
-    body_starts = [find_front_matter_end(lines) + 1 for lines in (base_lines, ours, theirs)]
-    lines = [
-        *merge_front_matter(
-            base_lines[: body_starts[0]], ours[: body_starts[1]], theirs[: body_starts[2]]
-        ),
-        *_merge_lines(
-            base_lines[body_starts[0] :], ours[body_starts[1] :], theirs[body_starts[2] :]
-        ),
-    ]
-    return join_lines(lines, their_layout if base and base_layout != their_layout else our_layout)
+    base_front, base_body = _split_off_front_matter(base_lines)
+    our_front, our_body = _split_off_front_matter(ours)
+    their_front, their_body = _split_off_front_matter(theirs)
+    lines = merge_front_matter(base_front, our_front, their_front)
+    lines += _merge_lines(base_body, our_body, their_body)
+    if base and base_layout != their_layout:
+        return join_lines(lines, their_layout)
+    return join_lines(lines, our_layout)
+
+
+def _split_off_front_matter(lines: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
+    body_start = find_front_matter_end(lines) + 1
+    return lines[:body_start], lines[body_start:]
+
+
+def _index_by_key(lines: Sequence[str], repeated: set[str]) -> dict[Key, str]:
+    return dict(zip(compute_line_keys(lines, repeated), lines, strict=True))
 
 
 def _merge_lines(base: Sequence[str], ours: Sequence[str], theirs: Sequence[str]) -> Sequence[str]:
@@ -58,36 +66,33 @@ def _merge_lines(base: Sequence[str], ours: Sequence[str], theirs: Sequence[str]
     if base == theirs:
         return ours
     merged_paragraphs = merge_paragraphs(base, ours, theirs, _merge_lines)
-    ours, theirs = (
-        tuple(merged_paragraphs.get(line, line) for line in lines) for lines in (ours, theirs)
-    )
+    ours = tuple(merged_paragraphs.get(line, line) for line in ours)
+    theirs = tuple(merged_paragraphs.get(line, line) for line in theirs)
     repeated = find_repeated_lines((base, ours, theirs))
-    base_lines, our_lines, their_lines = (
-        dict(zip(compute_line_keys(lines, repeated), lines, strict=True))
-        for lines in (base, ours, theirs)
-    )
+    base_lines = _index_by_key(base, repeated)
+    our_lines = _index_by_key(ours, repeated)
+    their_lines = _index_by_key(theirs, repeated)
     kept_keys = {
         key
         for key in {**our_lines, **their_lines}
         if (key in our_lines) == (key in their_lines) or key not in base_lines
     }
     # Use the order of the side that reordered the lines.
-    they_reordered = [key for key in base_lines if key in their_lines] != [
-        key for key in their_lines if key in base_lines
-    ]
-    skeleton, other = (
-        (list(their_lines), list(our_lines))
-        if they_reordered
-        else (list(our_lines), list(their_lines))
-    )
+    base_order = [key for key in base_lines if key in their_lines]
+    their_order = [key for key in their_lines if key in base_lines]
+    if their_order != base_order:
+        skeleton = list(their_lines)
+        other = list(our_lines)
+    else:
+        skeleton = list(our_lines)
+        other = list(their_lines)
     insertions = _find_insertion_points(skeleton, other, base_lines, kept_keys)
     order = insertions.get(-1, [])[:]
     for position, key in enumerate(skeleton):
         order += [key, *insertions.get(position, ())]
     inserted = {key for keys in insertions.values() for key in keys}
-    return _render_merged_lines(
-        [key for key in order if key in kept_keys], inserted, base_lines, our_lines, their_lines
-    )
+    kept_order = [key for key in order if key in kept_keys]
+    return _render_merged_lines(kept_order, inserted, base_lines, our_lines, their_lines)
 
 
 def _find_insertion_points(
@@ -102,7 +107,9 @@ def _find_insertion_points(
     not, it stays before the next one.
     """
     anchors = _map_lines_to_skeleton_positions(skeleton, base_lines)
-    other_keys, insertions, position = set(other), dict[int, list[Key]](), -1
+    other_keys = set(other)
+    insertions: dict[int, list[Key]] = {}
+    position = -1
     moved = _find_moved_lines(skeleton, base_lines)
     next_anchors = _find_next_anchors(other, anchors, len(skeleton))
     for key, (end, next_key) in zip(other, next_anchors, strict=True):
@@ -128,7 +135,9 @@ def _map_lines_to_skeleton_positions(
     last to the last.
     """
     index = {key: position for position, key in enumerate(skeleton)}
-    anchors, removed, previous = dict(index), list[Key](), -1
+    anchors = dict(index)
+    removed: list[Key] = []
+    previous = -1
     for key in [*base_lines, None]:
         if key is not None and key not in index:
             removed.append(key)
@@ -136,9 +145,12 @@ def _map_lines_to_skeleton_positions(
         end = len(skeleton) if key is None else index[key]
         for number, removed_key in enumerate(removed, 1):
             remaining = len(removed) - number
-            position = previous + number if number <= remaining else end - 1 - remaining
+            position = previous + number
+            if number > remaining:  # the second half is counted from the end
+                position = end - 1 - remaining
             anchors[removed_key] = max(previous, min(position, end - 1))
-        removed, previous = [], end
+        removed = []
+        previous = end
     return anchors
 
 
@@ -166,10 +178,13 @@ def _find_moved_lines(skeleton: Sequence[Key], base_lines: Mapping[Key, str]) ->
         position = bisect_left(tails, base_index[key])
         tails[position : position + 1] = [base_index[key]]
         lengths.append(position)
-    wanted_length, last, moved = len(tails) - 1, len(base_index), set[Key]()
+    wanted_length = len(tails) - 1
+    last = len(base_index)
+    moved: set[Key] = set()
     for key, length in zip(reversed(common), reversed(lengths), strict=True):
         if length == wanted_length and base_index[key] < last:
-            wanted_length, last = wanted_length - 1, base_index[key]
+            wanted_length -= 1
+            last = base_index[key]
         else:
             moved.add(key)
     return moved
@@ -190,15 +205,23 @@ def _render_merged_lines(
     last: Key | None = None
     fenced = False
     for key in order:
-        ours, theirs, original = our_lines.get(key), their_lines.get(key), base_lines.get(key)
         is_blank = not key[0]
         if is_blank and lines and not lines[-1].strip() and (key in inserted or last in inserted):
             continue  # both sides added an empty line
-        line = theirs if ours is None or (theirs is not None and ours == original) else ours
-        line = line or ""
+        line = _choose_variant(base_lines.get(key), our_lines.get(key), their_lines.get(key))
         if lines and not (fenced or can_be_adjacent(lines[-1], line)):
             lines.append("")
-        fenced ^= line.lstrip().startswith(("```", "~~~"))
+        if line.lstrip().startswith(("```", "~~~")):
+            fenced = not fenced
         lines.append(line)
         last = key
     return lines
+
+
+def _choose_variant(original: str | None, ours: str | None, theirs: str | None) -> str:
+    """Choose among lines with the same key, which can differ in their bullets and spacing."""
+    if ours is None:
+        return theirs or ""
+    if theirs is not None and ours == original:
+        return theirs
+    return ours

@@ -24,38 +24,28 @@ def merge_paragraphs(
     wrapped = [line for line in base if "\n" in line]
     if not wrapped:
         return {}
-    base_keys, our_keys, their_keys = (
-        {normalize_line(line) for line in lines} for lines in (base, ours, theirs)
-    )
-    replaced = [
-        line
-        for line in wrapped
-        if normalize_line(line) not in our_keys and normalize_line(line) not in their_keys
-    ]
-    our_additions = [
-        line
-        for line in ours
-        if normalize_line(line) not in base_keys and normalize_line(line) not in their_keys
-    ]
-    their_additions = [
-        line
-        for line in theirs
-        if normalize_line(line) not in base_keys and normalize_line(line) not in our_keys
-    ]
+    base_keys = set(map(normalize_line, base))
+    our_keys = set(map(normalize_line, ours))
+    their_keys = set(map(normalize_line, theirs))
+    replaced = _exclude_lines(wrapped, our_keys | their_keys)
+    our_additions = _exclude_lines(ours, base_keys | their_keys)
+    their_additions = _exclude_lines(theirs, base_keys | our_keys)
     merged: dict[str, str] = {}
     if len(replaced) * (len(our_additions) + len(their_additions)) > _PAIRS_MAX:
         return merged
     for line in replaced:
-        our_version, their_version = (
-            _find_most_similar(line, our_additions, merged),
-            _find_most_similar(line, their_additions, merged),
-        )
+        our_version = _find_most_similar(line, our_additions, merged)
+        their_version = _find_most_similar(line, their_additions, merged)
         if our_version and their_version:
-            parts = merge(*(_split_sentences(part) for part in (line, our_version, their_version)))
-            merged[our_version] = merged[their_version] = _wrap_like(
-                " ".join(filter(None, parts)), our_version
-            )
+            sentences = merge(*map(_split_sentences, (line, our_version, their_version)))
+            paragraph = _wrap_like(" ".join(filter(None, sentences)), our_version)
+            merged[our_version] = paragraph
+            merged[their_version] = paragraph
     return merged
+
+
+def _exclude_lines(lines: Sequence[str], normalized: set[str]) -> list[str]:
+    return [line for line in lines if normalize_line(line) not in normalized]
 
 
 def _split_sentences(paragraph: str) -> tuple[str, ...]:
@@ -69,20 +59,23 @@ def _find_most_similar(paragraph: str, others: Sequence[str], used: Collection[s
         ((tokens & Counter(other.split())).total(), other) for other in others if other not in used
     ]
     shared_count, best = max(rows, default=(0, None))
-    return best if best and 2 * shared_count > max(tokens.total(), len(best.split())) else None
+    if best and 2 * shared_count > max(tokens.total(), len(best.split())):
+        return best
+    return None
+
+
+def _get_indent(line: str) -> str:
+    return line[: len(line) - len(line.lstrip())]
 
 
 def _wrap_like(text: str, template: str) -> str:
     """Wrap and indent `text` in the same way as the paragraph `template`."""
     lines = template.split("\n")
-    first_indent, next_indent = (
-        line[: len(line) - len(line.lstrip())] for line in (lines[0], lines[-1])
-    )
     return textwrap.fill(
         text,
         max(map(len, lines)),
-        initial_indent=first_indent,
-        subsequent_indent=next_indent,
+        initial_indent=_get_indent(lines[0]),
+        subsequent_indent=_get_indent(lines[-1]),
         break_long_words=False,
         break_on_hyphens=False,
     )
