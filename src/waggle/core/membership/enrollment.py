@@ -28,16 +28,18 @@ def load_invitation(secret: str | None, path: str | None, cwd: str) -> Invitatio
             f"both {SECRET_VARIABLE} and {FILE_VARIABLE} are set",
             "Nothing was started. Unset one of them.",
         )
+    variable = SECRET_VARIABLE
     if path:
+        variable = FILE_VARIABLE
         secret = _read_secret_file(os.path.join(cwd, path))
     secret = (secret or "").strip()
     try:
         return decode_secret(secret)
     except ValueError as error:
+        problem = str(error) if secret else "it is empty"
         raise WaggleError(
             "invalid",
-            f"the invitation in {FILE_VARIABLE if path else SECRET_VARIABLE} is malformed: "
-            f"{error if secret else 'it is empty'}",
+            f"the invitation in {variable} is malformed: {problem}",
             "Nothing was started. Use the whole line that `waggle members invite` printed.",
         ) from None
 
@@ -145,11 +147,15 @@ def raise_if_revoked(space: LocalSpace) -> None:
 def _require_not_revoked(space: LocalSpace, key: str) -> None:
     for stored in pools.list_invitations(space.view.db):
         if stored.key == key and stored.revoked_ms is not None:
-            reason = f": {sanitize_line(stored.reason)}" if stored.reason else ""
+            message = (
+                f"the invitation to pool {stored.pool} was revoked at "
+                f"{format_epoch_ms(stored.revoked_ms)}"
+            )
+            if stored.reason:
+                message += f": {sanitize_line(stored.reason)}"
             raise WaggleError(
                 "not_allowed",
-                f"the invitation to pool {stored.pool} was revoked at "
-                f"{format_epoch_ms(stored.revoked_ms)}{reason}",
+                message,
                 f"No agents run with it any more. {_advise_new_invitation(stored.pool)}",
             )
 

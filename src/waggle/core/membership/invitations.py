@@ -76,7 +76,8 @@ def revoke_pool(
     ]
     made_ms = space.next_decision_time(pools.get_last_decision_time(db, pool))
     bodies: list[Body] = []
-    for start in range(0, len(kept) or 1, KEPT_LOGS_MAX):
+    # A pool without workers needs one revocation too.
+    for start in range(0, max(len(kept), 1), KEPT_LOGS_MAX):
         chunk = tuple(kept[start : start + KEPT_LOGS_MAX])
         unsigned = Revoke(
             pool=pool, kept=chunk, reason=reason, made=made_ms, operator="", signature=""

@@ -46,11 +46,14 @@ def select_devices_to_retire(
 
 def _require_retirable(replica: str, log: Replica | None) -> None:
     if log is not None and log.own:
-        problem, hint = "is this device", "Retire it from another device."
+        problem = "is this device"
+        hint = "Retire it from another device."
     elif log is None or not log.entries:
-        problem, hint = "has no log here", "Run `waggle sync`, and see `waggle members`."
+        problem = "has no log here"
+        hint = "Run `waggle sync`, and see `waggle members`."
     elif log.forked == "open":
-        problem, hint = "has a forked log", "Resolve the fork first; see `waggle verify`."
+        problem = "has a forked log"
+        hint = "Resolve the fork first; see `waggle verify`."
     else:
         return
     raise WaggleError("invalid", f"nothing was retired: {shorten_id(replica)} {problem}", hint)

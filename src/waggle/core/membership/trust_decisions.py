@@ -100,7 +100,9 @@ def list_consequences(
     distrusted = space.get_distrusted_replicas()
     notes = []
     for decision in decisions:
-        subject = f"{shorten_id(decision.replica)}: " if len(decisions) > 1 else ""
+        subject = ""
+        if len(decisions) > 1:
+            subject = f"{shorten_id(decision.replica)}: "
         consequences = _iter_consequences(decision, logs[decision.replica], distrusted)
         notes += [subject + note for note in consequences]
     return notes
