@@ -5,6 +5,7 @@ journal         this device's durable appends, its key and its settings
 storage         all devices' logs in git, verified before anything uses them
 view            the tables folded from the logs, which can be rebuilt at any time
 space           one space of a store: append, commit and read
+replica_switch  continues a store under a new replica
 store_creation  creates a store
 audit           verifies the logs
 """

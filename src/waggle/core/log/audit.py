@@ -34,7 +34,7 @@ from waggle.core.log.format.chain import (
 )
 from waggle.core.log.format.entry import Body
 from waggle.core.log.format.invitations import Invite, Revoke
-from waggle.core.log.format.segment import CONTENT_DIR
+from waggle.core.log.format.segment import COMMIT_TREE_FIELD, CONTENT_DIR
 from waggle.core.log.format.statements import find_rejection_reason
 from waggle.core.log.journal.journal import Journal
 from waggle.core.log.space import LocalSpace
@@ -139,9 +139,12 @@ class JournalTail:
 
     def compare_entry(self, link: Link) -> None:
         """Compare a committed entry with the journal's copy, if the journal still has it."""
-        if self._next is None or self._next[0] != link.seq:
+        if self._next is None:
             return
-        if self._next[1] != link.id or self._next[2] != link.line:
+        seq, entry_id, line = self._next
+        if seq != link.seq:
+            return
+        if entry_id != link.id or line != link.line:
             reason = "the journal and git have different entries at this position"
             self._report.add(self._journal.replica, link.seq, reason)
         self._next = next(self._rows, None)
@@ -154,18 +157,17 @@ class JournalTail:
             links, refusal = parse_lines_until_invalid(head, [line])
             if seq != head.seq + 1:
                 reason = f"the journal continues at {seq}, but the log in git ends at {head.seq}"
-                return self._report.add(replica, seq, reason)
-            if refusal is not None or links[0].id != entry_id:
-                reason = (
-                    refusal.reason
-                    if refusal
-                    else "the journal's id does not match the running hash"
-                )
-                return self._report.add(replica, seq, reason)
+                self._report.add(replica, seq, reason)
+                return
+            if refusal is not None:
+                self._report.add(replica, seq, refusal.reason)
+                return
+            if links[0].id != entry_id:
+                self._report.add(replica, seq, "the journal's id does not match the running hash")
+                return
             yield links[0]
             head = Head(seq, entry_id, links[0].envelope.at)
             self._next = next(self._rows, None)
-        return None
 
 
 _CANDIDATE_KIND = "candidate.publish"
@@ -217,8 +219,11 @@ class _Verifier:
         try:
             refs, forks = self._read_log_and_fork_refs()
             tips = self._read_tips()
-            own_replica = {self.journal.replica} if self.journal.get_head(self.space)[0] else set()
-            for replica in sorted({*refs, *forks, *tips, *own_replica}):
+            replicas = {*refs, *forks, *tips}
+            own_seq, _, _ = self.journal.get_head(self.space)
+            if own_seq:
+                replicas.add(self.journal.replica)
+            for replica in sorted(replicas):
                 ends = [*tips.get(replica, ()), *forks.get(replica, ())]
                 self._verify_log(replica, refs.get(replica), ends, tips.get(replica, []))
             self._report_unsent_commits()
@@ -255,7 +260,9 @@ class _Verifier:
     def _verify_log(self, replica: str, ref: str | None, ends: list[str], tips: list[str]) -> None:
         """Verify a log's longest known chain in full, and compare its other chains with that."""
         self.report.logs += 1
-        chains = list(dict.fromkeys([*ends, *([ref] if ref else [])]))
+        if ref:
+            ends = [*ends, ref]
+        chains = list(dict.fromkeys(ends))
         if tips and ref is None:
             self.report.add(
                 replica, 0, "its ref is missing; git may prune objects that only the ref kept alive"
@@ -268,9 +275,10 @@ class _Verifier:
             tail = JournalTail(self.journal, self.space, self.report)
         if chains:
             head = self._verify_chain(replica, chains[0], tail)
-        for link in tail.verify_uncommitted(head) if tail else ():
-            self.report.unsealed += 1
-            self._verify_entry(replica, link)
+        if tail is not None:
+            for link in tail.verify_uncommitted(head):
+                self.report.unsealed += 1
+                self._verify_entry(replica, link)
         if replica in self.future_entries:
             first, count = self.future_entries[replica]
             reason = f"{format_count(count, 'entry')} with future timestamps, deferred until then"
@@ -389,8 +397,9 @@ class _Verifier:
     def _report_missing_commit_objects(self, replica: str, seq: int, commit: str) -> None:
         """Report a candidate's commit if it or its root tree is missing."""
         try:
-            head = self.objects.read_bytes(commit, CONTENT_BYTES_HARD_MAX)
-            self.objects.read_bytes(head[5:45].decode("ascii", "replace"), CONTENT_BYTES_HARD_MAX)
+            raw_commit = self.objects.read_bytes(commit, CONTENT_BYTES_HARD_MAX)
+            tree = raw_commit[COMMIT_TREE_FIELD].decode("ascii", "replace")
+            self.objects.read_bytes(tree, CONTENT_BYTES_HARD_MAX)
         except MissingObjectError:
             self.report.add(replica, seq, f"its commit {commit[:12]} is missing")
         except TooLargeError as error:
@@ -399,9 +408,8 @@ class _Verifier:
     def _report_gossip_forks(self) -> None:
         """Report the forks that are proved only by gossip, not by segments."""
         reported = {fork.replica for fork in self.report.forks}
-        for replica in sorted(
-            fork_proofs.get_fork_seqs_by_replica(self.journal, self.space).keys() - reported
-        ):
+        proven = fork_proofs.get_fork_seqs_by_replica(self.journal, self.space)
+        for replica in sorted(proven.keys() - reported):
             log = (self.space, replica)
             proof = fork_proofs.load_proof(self.journal, log)
             if proof is None:
@@ -414,7 +422,8 @@ class _Verifier:
                 )
                 continue
             first, second = proof.sides
-            segments, ids = (first.frame or "", second.frame or ""), (first.id, second.id)
+            segments = (first.frame or "", second.frame or "")
+            ids = (first.id, second.id)
             self.report.forks.append(Fork(replica=replica, seq=proof.seq, frames=segments, ids=ids))
 
     def _report_rejected_logs(self) -> None:

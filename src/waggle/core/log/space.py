@@ -13,7 +13,6 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import cached_property
 from typing import TYPE_CHECKING, Self
 
-import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
@@ -23,8 +22,14 @@ from waggle.base.utils.clock import AUTO_COMMIT_ENTRIES, is_in_future, timestamp
 from waggle.base.utils.ids import validate_space_name
 from waggle.base.utils.sqlite import hold_lock, is_unwritable_error
 from waggle.core.log.format.chain import Head
-from waggle.core.log.format.entry import Agent, Body, get_body_fields, validate_body
-from waggle.core.log.format.line import encode_body, to_line_key
+from waggle.core.log.format.entry import (
+    Agent,
+    Body,
+    get_body_fields,
+    iter_free_texts,
+    validate_body,
+)
+from waggle.core.log.format.line import encode_body, to_line_key, validate_attachment
 from waggle.core.log.journal import config, identity
 from waggle.core.log.journal.identity import Identity
 from waggle.core.log.journal.journal import ClockAheadError, Journal, PendingLine, Written
@@ -114,10 +119,9 @@ class LocalSpace:
         self.snapshots = SnapshotHolder(registry)
 
     def _open_view(self, *, copy: bool) -> None:
-        listed, trusted = self.config.trust == "listed", frozenset(self.config.trusted)
-        operators, policy = (
-            frozenset(self.config.operators),
-            TrustPolicy(listed=listed, trusted=trusted),
+        operators = frozenset(self.config.operators)
+        policy = TrustPolicy(
+            listed=self.config.trust == "listed", trusted=frozenset(self.config.trusted)
         )
         self.view = View(self.store_dir, self.name, self.registry, operators, policy, copy=copy)
         reader = LogReader(self.name, self.journal, self.live_buffer, lambda: self.objects)
@@ -197,21 +201,15 @@ class LocalSpace:
         return self._owner
 
     def _create_identity(self) -> Identity:
+        from waggle.core.log.replica_switch import switch_after_copy
+
         with hold_lock(self.store_dir, "seal"):
             self.journal.reload_replica()
             owner = identity.load_current_identity(self.store_dir, self.journal)
             if owner is not None:
-                return owner
-            from waggle.core.log.storage.segments import collect_diverged_entries
-
-            runtime, journal = self.runtime, self.journal
-            reclaimed = {
-                name: collect_diverged_entries(self.objects, journal, name)
-                for name in journal.list_spaces()
-            }
-            return identity.rotate_identity(
-                self.store_dir, journal, runtime.entropy, runtime.now_ms(), reclaimed
-            )
+                return owner  # another process has created it meanwhile
+            runtime = self.runtime
+            return switch_after_copy(self.journal, self.objects, runtime.entropy, runtime.now_ms())
 
     def restart_as_new_replica(self, replica: str, kept: Sequence[PendingLine]) -> None:
         """Switch to a new replica if `replica` is still the writer, and re-append `kept`."""
@@ -219,7 +217,8 @@ class LocalSpace:
             self.journal.reload_replica()
             if self.journal.replica != replica:
                 return
-            runtime, reclaimed = self.runtime, {self.name: kept}
+            runtime = self.runtime
+            reclaimed = {self.name: kept}
             self._owner = identity.rotate_identity(
                 self.store_dir, self.journal, runtime.entropy, runtime.now_ms(), reclaimed
             )
@@ -306,24 +305,30 @@ class LocalSpace:
         except ClockAheadError:
             self._switch_replica_if_log_in_future()
             written = self._append_to_journal(pending)
-        self.last_written = written[-1] if written and written[-1].fresh else self.last_written
+        if not written:
+            return written
+        last = written[-1]
+        if last.fresh:
+            self.last_written = last
+        is_check_due = last.seq % COMMIT_CHECK_INTERVAL < len(written)
         if (
-            written
-            and written[-1].seq % COMMIT_CHECK_INTERVAL < len(written)
-            and written[-1].seq - self.journal.get_committed_seq(self.name) >= AUTO_COMMIT_ENTRIES
+            is_check_due
+            and last.seq - self.journal.get_committed_seq(self.name) >= AUTO_COMMIT_ENTRIES
         ):
             self.commit_journal()
         return written
 
     def _append_to_journal(self, pending: Sequence[PendingLine]) -> list[Written]:
         # New entries are ordered after everything that this view has shown, from any device.
-        now_ms, seen_at = self.runtime.now_ms(), self.view.get_latest_timestamp()
+        now_ms = self.runtime.now_ms()
+        seen_at = self.view.get_latest_timestamp()
         return self.journal.append(self.name, pending, now_ms, seen_at)
 
     def _encode_draft(self, draft: Draft, author: Mapping[str, str]) -> PendingLine:
         for path, data in draft.content.items():
-            _validate_attachment(path, data, self.config.content_bytes_max)
-        kind, key = draft.body.KIND, to_line_key(draft.key)
+            validate_attachment(path, data, self.config.content_bytes_max)
+        kind = draft.body.KIND
+        key = to_line_key(draft.key)
         encoded = encode_body(kind, author, get_body_fields(draft.body), key=key)
         validate_body(self.updater.decoders[kind], encoded)
         return PendingLine(encoded, draft.key, draft.content, draft.commits)
@@ -343,16 +348,14 @@ class LocalSpace:
     def _quarantine_if_secret(
         self, draft: Draft, item: PendingLine, local_secrets: Mapping[str, str]
     ) -> None:
-        texts = list(_iter_free_texts(draft.body))
+        texts = list(iter_free_texts(draft.body))
         if not (texts or local_secrets or draft.diff or draft.content):
             return
         from waggle.base.secretscan.scanner import find_local_secrets, scan_diff, scan_text
 
-        findings = [
-            finding
-            for location, text in texts
-            for finding in scan_text(text, location=location, local_secrets=local_secrets)
-        ]
+        findings: list[SecretFinding] = []
+        for location, text in texts:
+            findings += scan_text(text, location=location, local_secrets=local_secrets)
         if local_secrets and not findings:  # names, keys and flags may also contain a local secret
             findings += find_local_secrets(
                 item.encoded.decode(), local_secrets, location=draft.body.KIND
@@ -360,9 +363,8 @@ class LocalSpace:
         if draft.diff:
             findings += scan_diff(draft.diff, local_secrets=local_secrets)
         for path, data in draft.content.items():
-            findings += scan_text(
-                data.decode(errors="replace"), location=path, local_secrets=local_secrets
-            )
+            text = data.decode(errors="replace")
+            findings += scan_text(text, location=path, local_secrets=local_secrets)
         if findings:
             from waggle.core.log.journal import quarantine
 
@@ -384,30 +386,15 @@ class LocalSpace:
     def _switch_replica_if_log_in_future(self) -> None:
         """Switch to a new replica if this log is ahead of the wall clock by more than the drift."""
         with hold_lock(self.store_dir, "seal"):
-            latest = max(
-                self.journal.get_head(self.name)[2], int(self.journal.get_meta("clock") or 0)
-            )
-            if not is_in_future(latest, self.runtime.now_ms()):
-                return
-            self._become_new_replica(self._create_committer())
+            _, _, last_timestamp = self.journal.get_head(self.name)
+            inherited_clock = int(self.journal.get_meta("clock") or 0)
+            if is_in_future(max(last_timestamp, inherited_clock), self.runtime.now_ms()):
+                self._become_new_replica(self._create_committer())
 
     def _become_new_replica(self, committer: JournalCommitter) -> None:
-        """Commit what is intact and switch to a new replica. The commit lock must be held.
+        from waggle.core.log.replica_switch import commit_and_switch
 
-        Entries with timestamps in the future are appended again with the current time.
-        """
-        from waggle.core.log.storage.segments import collect_future_entries
-
-        now_ms, future_entries = self.runtime.now_ms(), {}
-        for space in self.journal.list_spaces():
-            committer.commit_and_verify_all(space)
-            future_entries[space] = collect_future_entries(
-                self.objects, self.journal, space, now_ms
-            )
-        entropy = self.runtime.entropy
-        self._owner = identity.rotate_identity(
-            self.store_dir, self.journal, entropy, now_ms, future_entries
-        )
+        self._owner = commit_and_switch(committer, self.runtime.entropy, self.runtime.now_ms())
 
     def _create_committer(self) -> JournalCommitter:
         from waggle.core.log.storage.commit import JournalCommitter
@@ -430,8 +417,9 @@ class LocalSpace:
 
         with self._lock_committer() as committer:
             log = self.name, self.journal.replica
-            is_in_log = get_verified_seq(self.journal, self.objects, log, ancestor)
-            return committer.prepare_tip(self.name) if is_in_log else None
+            if not get_verified_seq(self.journal, self.objects, log, ancestor):
+                return None
+            return committer.prepare_tip(self.name)
 
     def commit_prepared_tip(self, tip: PreparedTip) -> list[CommittedSegment]:
         """Add the result of `prepare_tip` to the log, and return the new segment, if any."""
@@ -560,30 +548,3 @@ class LocalSpace:
         """Refresh the view and return its version, its accepted vector and its digest."""
         self.refresh_view()
         return self.view.version, self.view.get_accepted_heads(), self.view.compute_digest()
-
-
-def _iter_free_texts(body: Body) -> Iterator[tuple[str, str]]:
-    """Yield `(field name, text)` for each free-text value in `body`."""
-    for name in body.TEXTS:
-        text = getattr(body, name)
-        for part in text if isinstance(text, (list, tuple)) else (text,):
-            values = msgspec.structs.astuple(part) if isinstance(part, Struct) else (part,)
-            yield from ((name, value) for value in values if value and isinstance(value, str))
-
-
-def _validate_attachment(path: str, data: bytes, limit: int) -> None:
-    parts = path.split("/")
-    if not path or any(part in {"", ".", ".."} or "\0" in part for part in parts):
-        raise WaggleError(
-            "invalid",
-            f"{path!r} is not a valid path in a candidate",
-            "Use a relative path without `..`.",
-        )
-    if ".git" in {part.lower() for part in parts}:
-        raise WaggleError("invalid", f"{path!r} is inside a .git directory", "Omit that file.")
-    if len(data) > limit:
-        raise WaggleError(
-            "limit",
-            f"{path} has {len(data)} bytes; the limit is {limit}",
-            "Omit the file, or raise content_bytes_max in .git/waggle/config.toml.",
-        )

@@ -18,9 +18,9 @@ from waggle.core.log.format.sshsig import format_public_key
 from waggle.core.log.journal import config, identity
 from waggle.core.log.journal.identity import Identity
 from waggle.core.log.journal.journal import Journal
+from waggle.core.log.replica_switch import switch_after_copy
 from waggle.core.log.space import Runtime
 from waggle.core.log.storage.commit import add_allowed_signers
-from waggle.core.log.storage.segments import collect_diverged_entries
 
 UNSAFE_FILESYSTEMS = frozenset(
     {"nfs", "nfs4", "cifs", "smb", "smb2", "smb3", "smbfs", "9p", "afs", "afpfs", "ceph", "lustre",
@@ -68,20 +68,15 @@ def initialize_store(
     store_dir = repository.store_dir
     with translate_write_errors(store_dir):
         os.makedirs(store_dir, exist_ok=True)
-        if (shared_mode := read_shared_mode(objects.git)) is not None:
+        shared_mode = read_shared_mode(objects.git)
+        if shared_mode is not None:
             share_store_for_reading(shared_mode, store_dir)
     with closing(Journal(store_dir)) as journal, hold_lock(store_dir, "seal"):
         journal.reload_replica()
         owner = identity.load_current_identity(store_dir, journal)
         created = owner is None
         if owner is None:
-            committed = {
-                name: collect_diverged_entries(objects, journal, name)
-                for name in journal.list_spaces()
-            }
-            owner = identity.rotate_identity(
-                store_dir, journal, runtime.entropy, runtime.now_ms(), committed
-            )
+            owner = switch_after_copy(journal, objects, runtime.entropy, runtime.now_ms())
         settings = config.load_config(store_dir)
         all_operators = tuple(dict.fromkeys((*settings.operators, *operators)))
         path = os.path.join(store_dir, config.CONFIG_FILE)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
-from itertools import accumulate
 
 import msgspec
 from msgspec import Struct
@@ -71,11 +70,9 @@ def parse_lines_until_invalid(
             return links, Refusal(seq + 1, f"not a valid entry: {error}")
         if parsed_envelope.at <= timestamp:
             return links, Refusal(seq + 1, "its timestamp is not later than the previous entry's")
-        seq, timestamp, entry_id = (
-            seq + 1,
-            parsed_envelope.at,
-            compute_next_hash(entry_id, line),
-        )
+        seq += 1
+        timestamp = parsed_envelope.at
+        entry_id = compute_next_hash(entry_id, line)
         links.append(Link(seq, entry_id, line, parsed_envelope))
     return links, None
 
@@ -89,8 +86,11 @@ def _decode_checked_envelope(line: bytes) -> Envelope:
     """
     if not line.isascii():
         line.decode()
-    array_count = line.count(b"[") if _OPEN_BRACKET in line else 0
-    if array_count + line.count(b"{") > NESTING_MAX and _measure_nesting_depth(line) > NESTING_MAX:
+    bracket_count = line.count(b"{")
+    if _OPEN_BRACKET in line:
+        bracket_count += line.count(b"[")
+    # Counting is cheap, and a line with few brackets cannot be nested deeply.
+    if bracket_count > NESTING_MAX and _measure_nesting_depth(line) > NESTING_MAX:
         raise msgspec.ValidationError(f"it is nested more than {NESTING_MAX} levels deep")
     parsed_envelope = decode_envelope(line)
     if not (line.startswith(b'{"at":%d,' % parsed_envelope.at) and line.endswith(b"}")):
@@ -101,8 +101,15 @@ def _decode_checked_envelope(line: bytes) -> Envelope:
 
 
 def _measure_nesting_depth(line: bytes) -> int:
-    steps = ((byte in b"[{") - (byte in b"]}") for byte in _JSON_STRING.sub(b"", line))
-    return max(accumulate(steps, initial=0))
+    depth = 0
+    deepest = 0
+    for byte in _JSON_STRING.sub(b"", line):
+        if byte in b"[{":
+            depth += 1
+            deepest = max(deepest, depth)
+        elif byte in b"]}":
+            depth -= 1
+    return deepest
 
 
 def count_links_before_future(links: Sequence[Link], wall_ms: int) -> int:

@@ -8,7 +8,7 @@ because lines are stored raw and a version skips what it does not recognize.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Annotated, ClassVar
 
@@ -168,6 +168,21 @@ def get_body_fields(body: Body) -> dict[str, object]:
     return msgspec.to_builtins(body)  # type: ignore[no-any-return]
 
 
+def iter_free_texts(body: Body) -> Iterator[tuple[str, str]]:
+    """Yield `(field name, text)` for each free-text value in `body`."""
+    for name in body.TEXTS:
+        parts = getattr(body, name)
+        if not isinstance(parts, (list, tuple)):
+            parts = (parts,)
+        for part in parts:
+            values: tuple[object, ...] = (part,)
+            if isinstance(part, Struct):
+                values = msgspec.structs.astuple(part)
+            for value in values:
+                if value and isinstance(value, str):
+                    yield name, value
+
+
 def validate_body(decode: Callable[[bytes], Body], encoded: bytes) -> None:
     """Check that an encoded body decodes as it will for every reader, or raise `invalid`."""
     try:
@@ -192,4 +207,6 @@ def map_references_to_original_ids(body: Body, original_ids: Mapping[str, str]) 
             changes[name] = original_ids[ref]
         elif isinstance(ref, tuple) and not original_ids.keys().isdisjoint(ref):
             changes[name] = tuple(original_ids.get(entry_id, entry_id) for entry_id in ref)
-    return msgspec.structs.replace(body, **changes) if changes else body
+    if not changes:
+        return body
+    return msgspec.structs.replace(body, **changes)

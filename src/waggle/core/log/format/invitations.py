@@ -31,7 +31,7 @@ ReplicaId = Annotated[str, Meta(pattern=f"^[0-9a-f]{{{REPLICA_CHARS}}}\\Z")]
 
 
 class Invite(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
-    """Lets whoever holds a private key add workers to a pool."""
+    """Lets the holder of a private key add workers to a pool."""
 
     KIND: ClassVar[str] = "member.invite"
     SEAL: ClassVar[str] = "waggle-pool"

@@ -16,6 +16,9 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import ENTRY_BYTES_MAX, KEY_CHARS_MAX, NAME_CHARS_MAX
 from waggle.core.log.format.entry import encode_canonical
 
+_TIMESTAMP_BYTES_MAX = 32
+"""The room that an encoded body leaves for `prepend_timestamp`."""
+
 
 def validate_name(label: str, text: str) -> str:
     """Return the name of an agent, session, model or vendor, or raise `invalid`."""
@@ -26,6 +29,25 @@ def validate_name(label: str, text: str) -> str:
             f"Use 1 to {NAME_CHARS_MAX} printable characters, without leading or trailing spaces.",
         )
     return text
+
+
+def validate_attachment(path: str, data: bytes, limit: int) -> None:
+    """Raise `invalid` for a file's unsafe `path`, or `limit` if its `data` is too large."""
+    parts = path.split("/")
+    if not path or any(part in {"", ".", ".."} or "\0" in part for part in parts):
+        raise WaggleError(
+            "invalid",
+            f"{path!r} is not a valid path in a candidate",
+            "Use a relative path without `..`.",
+        )
+    if ".git" in {part.lower() for part in parts}:
+        raise WaggleError("invalid", f"{path!r} is inside a .git directory", "Omit that file.")
+    if len(data) > limit:
+        raise WaggleError(
+            "limit",
+            f"{path} has {len(data)} bytes; the limit is {limit}",
+            "Omit the file, or raise content_bytes_max in .git/waggle/config.toml.",
+        )
 
 
 # --- idempotency keys ----------------------------------------------------------------------------
@@ -49,7 +71,8 @@ def to_line_key(key: str | None) -> str | None:
     """Convert a journal key to the form that appears in the log line, or raise `invalid`."""
     if key is not None and key.count("\n") == 3:
         _, key, _, part = key.split("\n")
-        key = f"{key}/{part}" if part else key
+        if part:
+            key = f"{key}/{part}"
     return validate_idempotency_key(key)
 
 
@@ -111,7 +134,7 @@ def encode_body(
             f"the text of {kind} is not valid Unicode: {error.reason}",
             "Send UTF-8 without lone surrogates.",
         ) from error
-    if len(encoded) + 32 > ENTRY_BYTES_MAX:
+    if len(encoded) + _TIMESTAMP_BYTES_MAX > ENTRY_BYTES_MAX:
         raise WaggleError(
             "limit",
             f"the entry would be {len(encoded)} bytes; the limit is {ENTRY_BYTES_MAX}",

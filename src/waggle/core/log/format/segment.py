@@ -22,7 +22,11 @@ from waggle.core.log.format.chain import Head, Link, Refusal, parse_lines_until_
 
 ENTRIES_FILE = "entries.jsonl"
 CONTENT_DIR = "content"
+COMMIT_TREE_FIELD = slice(5, 45)
+"""The id of the tree in a raw commit, which starts with `tree <id>`."""
 _STATEMENT_FIELDS = ["space", "replica", "first", "last", "hash"]
+_SUMMARY_KINDS_MAX = 6
+_SEQ_DIGITS_MAX = 15
 
 
 class SegmentStatement(Struct, frozen=True, kw_only=True):
@@ -40,7 +44,8 @@ def format_segment_message(statement: SegmentStatement, kinds: Sequence[str]) ->
 
     `kinds` lists the kind of each entry in the segment.
     """
-    summary = ", ".join(f"{count} {kind}" for kind, count in sorted(Counter(kinds).items())[:6])
+    counts = sorted(Counter(kinds).items())[:_SUMMARY_KINDS_MAX]
+    summary = ", ".join(f"{count} {kind}" for kind, count in counts)
     fields = "\n".join(f"{name}: {getattr(statement, name)}" for name in _STATEMENT_FIELDS)
     return f"waggle {statement.first}-{statement.last}: {summary}\n\n{fields}\n"
 
@@ -62,7 +67,7 @@ def parse_segment_message(text: str) -> SegmentStatement:
 
 
 def _is_seq(text: str) -> bool:
-    return text.isascii() and text.isdigit() and len(text) < 16
+    return text.isascii() and text.isdigit() and len(text) <= _SEQ_DIGITS_MAX
 
 
 def format_commit_identity(replica: str, at_seconds: int) -> bytes:

@@ -23,7 +23,9 @@ TOKEN_PREFIX = "w1."  # noqa: S105 - a format marker, not a secret
 ID_PREFIX_CHARS = 8
 LOGS_MAX = 10_000
 """The maximum number of logs in one token."""
-_REPLICA_BYTES, _ID_PREFIX_BYTES, _SEQ_BYTES = REPLICA_CHARS // 2, ID_PREFIX_CHARS // 2, 6
+_REPLICA_BYTES = REPLICA_CHARS // 2
+_SEQ_BYTES = 6
+_ID_PREFIX_BYTES = ID_PREFIX_CHARS // 2
 _ROW_BYTES = _REPLICA_BYTES + _SEQ_BYTES + _ID_PREFIX_BYTES
 
 

@@ -24,6 +24,8 @@ _HASH = b"sha512"
 _KEY_FIELD = slice(33, 65)
 """The raw key in a signature. It follows the magic, the version and the algorithm's name."""
 _SIGNATURE_FIELD = slice(-64, None)
+_FORMAT_VERSION = 1
+_ARMOR_WIDTH = 70
 
 
 def _encode_string(data: bytes) -> bytes:
@@ -54,9 +56,9 @@ def sign_message(key: Ed25519PrivateKey, message: bytes, namespace: str = GIT_NA
 def _armor_signature(public_key: bytes, namespace: str, signature: bytes) -> str:
     signature_blob = _encode_string(_ALGORITHM) + _encode_string(signature)
     fields = (encode_public_key(public_key), namespace.encode(), b"", _HASH, signature_blob)
-    blob = _MAGIC + struct.pack(">I", 1) + b"".join(map(_encode_string, fields))
+    blob = _MAGIC + struct.pack(">I", _FORMAT_VERSION) + b"".join(map(_encode_string, fields))
     text = base64.b64encode(blob).decode()
-    rows = "\n".join(text[i : i + 70] for i in range(0, len(text), 70))
+    rows = "\n".join(text[i : i + _ARMOR_WIDTH] for i in range(0, len(text), _ARMOR_WIDTH))
     return f"{_BEGIN}{rows}\n{_END}"
 
 
@@ -74,14 +76,14 @@ def verify_and_get_public_key(
         blob = base64.b64decode(text[len(_BEGIN) : -len(_END)])
     except binascii.Error as error:
         raise ValueError("the signature is not base64") from error
-    public_key, signature = blob[_KEY_FIELD], blob[_SIGNATURE_FIELD]
+    public_key = blob[_KEY_FIELD]
+    signature = blob[_SIGNATURE_FIELD]
     # Require the canonical encoding, or anyone could give a signed commit a different id.
     if _armor_signature(public_key, namespace, signature) != text:
         raise ValueError("it is not a canonical Ed25519 SSH signature for this purpose")
+    signed_blob = _build_signed_blob(message, namespace)
     try:
-        Ed25519PublicKey.from_public_bytes(public_key).verify(
-            signature, _build_signed_blob(message, namespace)
-        )
+        Ed25519PublicKey.from_public_bytes(public_key).verify(signature, signed_blob)
     except InvalidSignature as error:
         raise ValueError("the signature does not match the content") from error
     return public_key

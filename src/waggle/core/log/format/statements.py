@@ -63,8 +63,6 @@ def find_rejection_reason(
         signer = sshsig.verify_and_get_public_key(statement.signature, payload, statement.SEAL)
     except ValueError as error:
         return str(error)
-    return (
-        None
-        if sshsig.format_public_key(signer) == statement.operator
-        else "it was signed with a different key"
-    )
+    if sshsig.format_public_key(signer) != statement.operator:
+        return "it was signed with a different key"
+    return None

@@ -52,7 +52,10 @@ class Config(Struct, frozen=True, kw_only=True):
     trust: Literal["first_use", "listed"] = "first_use"
     """Whether all valid logs are accepted, or only those of explicitly trusted replicas."""
     trusted: tuple[str, ...] = ()
-    """With `listed`, the replicas that are trusted in addition to the operator's decisions."""
+    """With `listed`, further replicas whose logs are accepted.
+
+    This does not make their results trusted, which takes a decision of the operator.
+    """
     project: str = ""
     """The project id for live sync, in hex. If empty, it is derived from the root commit."""
     mcp_commands: bool = False
@@ -97,16 +100,16 @@ def load_config(store_dir: str) -> Config:
 def _build_config(settings: Mapping[str, object]) -> Config:
     """Build a validated Config from a parsed table, or raise ValueError."""
     unknown_names = find_unknown_settings(settings, Config)
-    return _validate_and_normalize_config(
-        convert_settings_to_struct({**settings, "unknown": unknown_names}, Config)
-    )
+    config = convert_settings_to_struct({**settings, "unknown": unknown_names}, Config)
+    return _validate_and_normalize_config(config)
 
 
 def find_unknown_settings(
     settings: Mapping[str, object], struct_type: type[Struct]
 ) -> tuple[str, ...]:
     """Return the unrecognized names in `settings`, which are misspelled or from a newer version."""
-    return tuple(sorted(settings.keys() - ({*struct_type.__struct_fields__} - {"unknown"})))
+    known_names = set(struct_type.__struct_fields__) - {"unknown"}
+    return tuple(sorted(settings.keys() - known_names))
 
 
 def format_unknown_settings(names: Sequence[str]) -> str:
@@ -127,10 +130,8 @@ def convert_settings_to_struct(settings: Mapping[str, object], struct_type: type
                 msgspec.convert(settings[name], hints[name])
             except msgspec.ValidationError:
                 value_text = json.dumps(settings[name], default=str, ensure_ascii=False)
-                message = (
-                    f"{name} is {value_text}, but must be {_describe_allowed_values(hints[name])}"
-                )
-                raise ValueError(message) from error
+                allowed = _describe_allowed_values(hints[name])
+                raise ValueError(f"{name} is {value_text}, but must be {allowed}") from error
         raise
 
 
@@ -146,7 +147,9 @@ def _describe_allowed_values(hint: Any) -> str:  # noqa: ANN401 - any type annot
     """Describe the values that a setting of type `hint` can have."""
     if get_origin(hint) is Literal:
         return " or ".join(json.dumps(choice) for choice in get_args(hint))
-    base_type = get_args(hint)[0] if type(None) in get_args(hint) else get_origin(hint) or hint
+    base_type = get_origin(hint) or hint
+    if type(None) in get_args(hint):  # an optional setting
+        base_type = get_args(hint)[0]
     return _TYPE_DESCRIPTIONS.get(base_type, "a table")
 
 
@@ -194,7 +197,10 @@ def update_config(store_dir: str, **changes: Any) -> None:  # noqa: ANN401 - set
     except ValueError as error:
         raise WaggleError("invalid", str(error), "Use a different value.") from error
     for name, value in changes.items():
-        document[name] = value if isinstance(value, dict) else list(value)
+        if isinstance(value, dict):
+            document[name] = value
+        else:
+            document[name] = list(value)
     write_private_file(path, tomlkit.dumps(document))
 
 

@@ -131,26 +131,28 @@ class HeartbeatStore:
             previous = _load_agent_heartbeat(db, replica, name)
             if previous is None and lease is None:
                 return None
-            unbroken = previous is not None and now_ms <= previous.at + previous.lease * 1000
+            counter = _advance_counter(db, replica, now_ms, now_ms)
             heartbeat = Heartbeat(
-                name=name,
-                counter=_advance_counter(db, replica, now_ms, now_ms),
-                at=now_ms,
-                since=min(previous.since, now_ms) if previous and unbroken else now_ms,
-                lease=lease or (previous.lease if previous else 0),
-                note=(previous.note if previous else "") if note is None else note,
-                doing=(previous.doing if previous else None) if doing is None else doing or None,
+                name=name, counter=counter, at=now_ms, since=now_ms, lease=lease or 0
             )
-            _save_heartbeat(
-                db,
-                ReceivedHeartbeat(
-                    replica=replica, heartbeat=heartbeat, received_ms=now_ms, live=True
-                ),
+            had_expired = False
+            if previous is not None:
+                had_expired = now_ms > previous.at + previous.lease * 1000
+                heartbeat = replace(
+                    previous, counter=counter, at=now_ms, lease=lease or previous.lease
+                )
+                if had_expired or previous.since > now_ms:
+                    heartbeat = replace(heartbeat, since=now_ms)
+            if note is not None:
+                heartbeat = replace(heartbeat, note=note)
+            if doing is not None:
+                heartbeat = replace(heartbeat, doing=doing or None)
+            received = ReceivedHeartbeat(
+                replica=replica, heartbeat=heartbeat, received_ms=now_ms, live=True
             )
+            _save_heartbeat(db, received)
             _evict_excess_agents(db, replica)
-            return RenewalResult(
-                heartbeat=heartbeat, had_expired=previous is not None and not unbroken
-            )
+            return RenewalResult(heartbeat=heartbeat, had_expired=had_expired)
 
         return self.database.write(transaction)
 
@@ -173,9 +175,8 @@ class HeartbeatStore:
             row = db.execute(query, (replica,)).fetchone()
             if row is None:
                 return None
-            return row[0], [
-                received.heartbeat for received in _load_replica_heartbeats(db, replica).values()
-            ]
+            stored = _load_replica_heartbeats(db, replica)
+            return row[0], [received.heartbeat for received in stored.values()]
 
         return self.database.read(transaction, None)
 
@@ -232,9 +233,12 @@ class HeartbeatStore:
 
         def transaction(db: sqlite3.Connection) -> MergeResult:
             query = "SELECT counter, coalesce(body, x'') FROM record WHERE replica=?"
-            stored = db.execute(query, (signed.replica,)).fetchone() or (0, b"")
-            if (record.counter, signed.body) <= stored:
-                return MergeResult(status="known" if signed.body == stored[1] else "older")
+            row = db.execute(query, (signed.replica,)).fetchone()
+            stored_counter, stored_body = row or (0, b"")
+            if (record.counter, signed.body) <= (stored_counter, stored_body):
+                if signed.body == stored_body:
+                    return MergeResult(status="known")
+                return MergeResult(status="older")
             if signed.replica == own_replica:
                 _advance_counter(db, own_replica, record.counter + 1, now_ms)
                 return MergeResult(
@@ -343,7 +347,9 @@ def _load_agent_heartbeat(db: sqlite3.Connection, replica: str, name: str) -> He
     """Return one agent's heartbeat, or None."""
     query = f"{_SELECT_HEARTBEATS} WHERE replica=? AND name=?"
     row = db.execute(query, (replica, name)).fetchone()
-    return None if row is None else _decode_heartbeat_row(row).heartbeat
+    if row is None:
+        return None
+    return _decode_heartbeat_row(row).heartbeat
 
 
 def _decode_heartbeat_row(row: tuple[Any, ...]) -> ReceivedHeartbeat:
@@ -381,7 +387,8 @@ def _save_heartbeat(db: sqlite3.Connection, received: ReceivedHeartbeat) -> None
 def _advance_counter(db: sqlite3.Connection, replica: str, minimum: int, now_ms: int) -> int:
     """Advance this replica's counter to at least `minimum` and mark its record as unsigned."""
     row = db.execute("SELECT counter FROM record WHERE replica=?", (replica,)).fetchone()
-    counter = max(minimum, row[0] + 1 if row else 1)
+    (last_counter,) = row or (0,)
+    counter = max(minimum, last_counter + 1)
     db.execute(
         "INSERT OR REPLACE INTO record VALUES(?,?,NULL,NULL,NULL,?,0)", (replica, counter, now_ms)
     )

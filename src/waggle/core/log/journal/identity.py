@@ -33,6 +33,11 @@ if TYPE_CHECKING:
 KEY_FILE = "key"
 _STATX_BTIME = 0x800
 _AT_FDCWD = -100
+# The layout of `struct statx`; see statx(2).
+_STATX_BYTES = 256
+_STATX_MASK_FIELD = slice(0, 4)
+_STATX_BIRTH_SECONDS_FIELD = slice(80, 88)
+_STATX_BIRTH_NANOS_FIELD = slice(88, 92)
 
 
 def get_birth_time_ns(path: str) -> int:
@@ -43,14 +48,15 @@ def get_birth_time_ns(path: str) -> int:
     import ctypes
 
     statx = getattr(ctypes.CDLL(None), "statx", None)
-    buffer = ctypes.create_string_buffer(256)
+    buffer = ctypes.create_string_buffer(_STATX_BYTES)
     if statx is None or statx(_AT_FDCWD, os.fsencode(path), 0, _STATX_BTIME, buffer):
         return 0
     raw = buffer.raw
-    if not int.from_bytes(raw[0:4], sys.byteorder) & _STATX_BTIME:
+    if not int.from_bytes(raw[_STATX_MASK_FIELD], sys.byteorder) & _STATX_BTIME:
         return 0
-    seconds = int.from_bytes(raw[80:88], sys.byteorder, signed=True)
-    return seconds * 1_000_000_000 + int.from_bytes(raw[88:92], sys.byteorder)
+    seconds = int.from_bytes(raw[_STATX_BIRTH_SECONDS_FIELD], sys.byteorder, signed=True)
+    nanos = int.from_bytes(raw[_STATX_BIRTH_NANOS_FIELD], sys.byteorder)
+    return seconds * 1_000_000_000 + nanos
 
 
 class Identity:
@@ -69,7 +75,9 @@ class Identity:
         if os.stat(journal_path).st_ino != self.inode:
             return False
         actual_birth_ns = get_birth_time_ns(journal_path)
-        return 0 in (actual_birth_ns, self.birth_time_ns) or actual_birth_ns == self.birth_time_ns
+        if actual_birth_ns == 0 or self.birth_time_ns == 0:
+            return True  # without birth times, only the inode can be compared
+        return actual_birth_ns == self.birth_time_ns
 
     def get_private_key(self) -> Ed25519PrivateKey:
         """Return the key that signs log segments."""
@@ -152,7 +160,9 @@ def load_current_identity(store_dir: str, journal: Journal) -> Identity | None:
     owner = load_identity(store_dir)
     if owner is None or owner.replica != journal.replica or not owner.matches_journal(journal.path):
         return None
-    return None if journal.is_rolled_back() else owner
+    if journal.is_rolled_back():
+        return None
+    return owner
 
 
 def _finish_key_rotation(store_dir: str, journal: Journal) -> None:
@@ -183,13 +193,10 @@ def rotate_identity(
     save_identity(store_dir, new_identity, NEXT_KEY_FILE)
     committed = reclaimed or {}
     with journal.transaction():
-        pending_by_space = {
-            space: [
-                *committed.get(space, ()),
-                *_salvage_uncommitted_entries(store_dir, journal, space),
-            ]
-            for space in journal.list_spaces()
-        }
+        pending_by_space = {}
+        for space in journal.list_spaces():
+            uncommitted = _salvage_uncommitted_entries(store_dir, journal, space)
+            pending_by_space[space] = [*committed.get(space, ()), *uncommitted]
         journal.switch_replica(new_identity.replica, pending_by_space, wall_ms)
     journal.reload_replica()
     _finish_key_rotation(store_dir, journal)
@@ -200,12 +207,15 @@ def _salvage_uncommitted_entries(store_dir: str, journal: Journal, space: str) -
     """Return the uncommitted entries, ready to be appended again, and set corrupt ones aside."""
     pending = []
     rows = journal.read_entries(space, journal.get_own_committed_seq(space))
-    previous_id = journal.get_previous_id(space, rows[0][0]) if rows else None
+    if not rows:
+        return []
+    previous_id = journal.get_previous_id(space, rows[0][0])
     for index, (seq, stored_id, line) in enumerate(rows):
-        entry_id = compute_next_hash(previous_id, line) if previous_id else stored_id
-        if entry_id != stored_id and not _is_referenced_by_next_line(
-            entry_id, rows[index + 1 : index + 2]
-        ):
+        entry_id = stored_id
+        if previous_id:
+            entry_id = compute_next_hash(previous_id, line)
+        following = rows[index + 1 : index + 2]
+        if entry_id != stored_id and not _is_referenced_by_next_line(entry_id, following):
             _save_damaged_line(store_dir, f"{space}-{journal.replica}-{seq}", line)
             journal.delete_idempotency_key(space, stored_id)
             previous_id = stored_id

@@ -32,7 +32,9 @@ def withhold_from_children() -> None:
 def remove_from(environ: Mapping[str, str]) -> Mapping[str, str]:
     """Return `environ` without the invitation."""
     names = _list_revealing_variables(environ)
-    return {name: environ[name] for name in environ if name not in names} if names else environ
+    if not names:
+        return environ
+    return {name: environ[name] for name in environ if name not in names}
 
 
 def get_variable(environ: Mapping[str, str], name: str) -> str | None:

@@ -112,7 +112,10 @@ class Journal:
     def __init__(self, store_dir: str, *, copy: bool = False) -> None:
         """Open the journal. With `copy`, open a read-only copy in memory."""
         self.path = os.path.join(store_dir, JOURNAL_FILE)
-        self.db = load_in_memory_copy(self.path) if copy else connect_database(self.path)
+        if copy:
+            self.db = load_in_memory_copy(self.path)
+        else:
+            self.db = connect_database(self.path)
         self.replica = ""
         self._cached_tips: tuple[object, dict[str, list[Tip]]] = (None, {})
         """The last result of `get_all_tips`, after what it is valid for."""
@@ -169,7 +172,9 @@ class Journal:
     def find_integrity_problem(self) -> str | None:
         """Check the whole file's structure. Return the first problem, or None if it is intact."""
         (report,) = self.db.execute("PRAGMA quick_check(1)").fetchone()
-        return None if report == "ok" else str(report)
+        if report == "ok":
+            return None
+        return str(report)
 
     def query_extra_table(self, table: str, query: str, values: Sequence[object]) -> list[Any]:
         """Query a table that another module keeps here. Return no rows if it does not exist yet."""
@@ -354,18 +359,20 @@ class Journal:
 
     def get_all_tips(self, space: str) -> dict[str, list[Tip]]:
         """Return the verified tips of each log, by replica. A forked log has several."""
-        # What a transaction sees may be rolled back without changing the token.
-        key = None if self.db.in_transaction else (space, self.get_change_token())
-        if key is None or key != self._cached_tips[0]:
+        if self.db.in_transaction:
+            # What a transaction sees may be rolled back without changing the token.
+            self._cached_tips = None, {}
+            return self._query_all_tips(space)
+        key = (space, self.get_change_token())
+        if key != self._cached_tips[0]:
             self._cached_tips = key, self._query_all_tips(space)
         return dict(self._cached_tips[1])
 
     def _query_all_tips(self, space: str) -> dict[str, list[Tip]]:
         tips_by_replica: dict[str, list[Tip]] = {}
-        for replica, *tip in self.db.execute(
-            "SELECT replica, oid, seq, id FROM tip WHERE space=? ORDER BY replica, oid", (space,)
-        ):
-            tips_by_replica.setdefault(replica, []).append((tip[0], tip[1], tip[2]))
+        query = "SELECT replica, oid, seq, id FROM tip WHERE space=? ORDER BY replica, oid"
+        for replica, oid, seq, entry_id in self.db.execute(query, (space,)):
+            tips_by_replica.setdefault(replica, []).append((oid, seq, entry_id))
         return tips_by_replica
 
     def get_tips(self, space: str, replica: str) -> list[Tip]:
@@ -409,14 +416,10 @@ class Journal:
         journal and not by another copy (see `is_rolled_back`).
         """
         committed_ends = [last for _, last, _, oid in self.list_segments(space) if oid]
-        tips = self.get_tips(space, self.replica)
-        return max(
-            (
-                0,
-                *committed_ends,
-                *(seq for _, seq, id_ in tips if self.get_id_at(space, seq) == id_),
-            )
-        )
+        for _, seq, entry_id in self.get_tips(space, self.replica):
+            if self.get_id_at(space, seq) == entry_id:
+                committed_ends.append(seq)
+        return max(committed_ends, default=0)
 
     def list_former_replicas(self) -> list[str]:
         """Return the replicas that previously wrote to this store, oldest first."""
@@ -449,9 +452,8 @@ def insert_entries(
     seen_at: int = 0,
 ) -> list[Written]:
     """Append entries within an open transaction; see `Journal.append`."""
-    seq, last_id, timestamp = db.execute(_SELECT_HEAD, (space,)).fetchone() or _get_initial_head(
-        db, space
-    )
+    head = db.execute(_SELECT_HEAD, (space,)).fetchone()
+    seq, last_id, timestamp = head or _get_initial_head(db, space)
     if is_in_future(timestamp, wall_ms):
         raise ClockAheadError(f"the log is more than {DRIFT_MS_MAX // 60_000} minutes ahead")
     timestamp = advance_clock(timestamp, seen_at, wall_ms)
@@ -464,7 +466,8 @@ def insert_entries(
             if existing is not None:
                 written.append(existing)
                 continue
-        seq, timestamp = seq + 1, next_timestamp(timestamp, now)
+        seq += 1
+        timestamp = next_timestamp(timestamp, now)
         line = prepend_timestamp(timestamp, item.encoded)
         last_id = compute_next_hash(last_id, line)
         # sqlite3 looks up adapters for bytes, which takes longer than copying to a bytearray.

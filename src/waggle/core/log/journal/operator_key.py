@@ -59,9 +59,9 @@ def ensure_public_key(
             return _read_public_key(path)
         if not os.path.exists(path):
             _write_key_pair(path, derive_private_key(new_seed))
-        key = _load_unencrypted_key(path) or _unlock_key(
-            path, prompt or _make_passphrase_prompter()
-        )
+        key = _load_unencrypted_key(path)
+        if key is None:
+            key = _unlock_key(path, prompt or _make_passphrase_prompter())
         write_private_file(f"{path}.pub", f"{derive_public_key(key)}\n")
         return derive_public_key(key)
 
@@ -130,7 +130,9 @@ def _make_passphrase_prompter() -> PassphrasePrompt | None:
     """Return a function that prompts on the terminal, or None if there is no terminal."""
     import getpass
 
-    return getpass.getpass if sys.stdin.isatty() and sys.stderr.isatty() else None
+    if sys.stdin.isatty() and sys.stderr.isatty():
+        return getpass.getpass
+    return None
 
 
 def _raise_if_race_agent(environ: Mapping[str, str]) -> None:
@@ -211,11 +213,9 @@ def _offer_passphrase(path: str, key: Ed25519PrivateKey, prompt: PassphrasePromp
 def _write_key_pair(path: str, key: Ed25519PrivateKey, passphrase: str = "") -> None:
     from cryptography.hazmat.primitives import serialization
 
-    encryption = (
-        serialization.BestAvailableEncryption(passphrase.encode())
-        if passphrase
-        else serialization.NoEncryption()
-    )
+    encryption: serialization.KeySerializationEncryption = serialization.NoEncryption()
+    if passphrase:
+        encryption = serialization.BestAvailableEncryption(passphrase.encode())
     text = key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, encryption
     ).decode()

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from waggle.base.git.repo import Repo
 
 _DRAFT_FILE = "draft.json"
+_SHOWN_FINDINGS_MAX = 5
 
 
 class QuarantinedContent(Struct, frozen=True, kw_only=True):
@@ -113,13 +114,15 @@ def delete_quarantined(objects: Repo, space: str, oid: str) -> None:
 
 def make_suspected_secret_error(oid: str, findings: Sequence[SecretFinding]) -> WaggleError:
     """Return the error that reports where suspected secrets are, without revealing them."""
+    shown = findings[:_SHOWN_FINDINGS_MAX]
     locations = "; ".join(
-        f"{finding.place}:{finding.line} looks like {finding.rule}" for finding in findings[:5]
+        f"{finding.place}:{finding.line} looks like {finding.rule}" for finding in shown
     )
-    more = f" and {len(findings) - 5} more" if len(findings) > 5 else ""
+    if len(findings) > len(shown):
+        locations += f" and {len(findings) - len(shown)} more"
     return WaggleError(
         "held",
-        f"{locations}{more}; quarantined locally as {oid[:12]} and not added to the log",
+        f"{locations}; quarantined locally as {oid[:12]} and not added to the log",
         "Remove the secret and try again. If it is not a secret, the operator can run `waggle "
         f"release {oid[:12]}`.",
     )

@@ -52,9 +52,8 @@ def filter_publishable(
     requested = list(commits)
     self_contained: set[str] = set()
     for commit, parents in unpublished.items():
-        if commit in requested and self_contained.issuperset(
-            parent for parent in parents if parent in unpublished
-        ):
+        unpublished_parents = [parent for parent in parents if parent in unpublished]
+        if commit in requested and self_contained.issuperset(unpublished_parents):
             self_contained.add(commit)
     return [commit for commit in requested if commit in self_contained or commit not in unpublished]
 
@@ -119,10 +118,10 @@ def delete_withheld_refs(
 
 def format_withheld_candidates(withheld: WithheldCandidates) -> str:
     """Describe the candidates whose files are not sent, and why."""
-    subject = (
-        "1 candidate is based"
-        if withheld.results == 1
-        else f"{withheld.results} candidates are based"
-    )
-    commits = "a commit" if withheld.commits == 1 else f"{withheld.commits} commits"
+    subject = f"{withheld.results} candidates are based"
+    if withheld.results == 1:
+        subject = "1 candidate is based"
+    commits = f"{withheld.commits} commits"
+    if withheld.commits == 1:
+        commits = "a commit"
     return f"{subject} on {commits} ({format_size(withheld.bytes)}) that no remote has"

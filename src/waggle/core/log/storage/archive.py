@@ -46,7 +46,8 @@ def get_local_archive_dir(space: str) -> str:
 
 def write_archive(objects: Repo, head: str | None, logs: Mapping[str, str], now_ms: int) -> str:
     """Add `logs` (replica to segment) to the archive that ends at `head`. Return the new head."""
-    tree, author = objects.write_tree({}), _AUTHOR % (now_ms // 1000)
+    tree = objects.write_tree({})
+    author = _AUTHOR % (now_ms // 1000)
 
     def write_commit(parents: list[str], lines: str) -> str:
         text = f"{_SUBJECT}\n{lines}"
@@ -70,11 +71,15 @@ def parse_archive_commit(commit: bytes) -> tuple[str | None, dict[str, str]]:
     nothing else is kept reachable.
     """
     subject, *lines = commit.partition(b"\n\n")[2].decode(errors="replace").split("\n")
-    parents = parse_commit_parents(commit) if subject == _SUBJECT else []
+    if subject != _SUBJECT:
+        return None, {}
+    parents = parse_commit_parents(commit)
+    if not parents:
+        return None, {}
     segments = set(parents[1:])
     pairs = (line.partition(" ") for line in lines)
     logs = {replica: oid for replica, _, oid in pairs if oid in segments and is_replica_id(replica)}
-    return (parents[0] if parents else None), logs
+    return parents[0], logs
 
 
 class ArchiveReader:
@@ -109,11 +114,16 @@ class ArchiveReader:
         with suppress(MissingObjectError, TooLargeError, ValueError):
             while oid is not None:
                 kind, data = self._objects.read_object(oid, SEGMENT_OBJECT_BYTES_MAX)
-                oid, batch = parse_archive_commit(data) if kind == "commit" else (None, {})
+                if kind != "commit":
+                    break
+                oid, batch = parse_archive_commit(data)
                 if oid is not None and not batch:
                     batch = self._name_filtered_logs(parse_commit_parents(data)[1:])
                 batches.append(batch)
-        return {replica: tip for batch in reversed(batches) for replica, tip in batch.items()}
+        index: dict[str, str] = {}
+        for batch in reversed(batches):
+            index.update(batch)
+        return index
 
     def _name_filtered_logs(self, parents: list[str]) -> dict[str, str]:
         """Return the logs of a batch whose parents a history filter has replaced."""

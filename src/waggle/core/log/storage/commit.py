@@ -73,7 +73,8 @@ def add_allowed_signers(store_dir: str, keys: Mapping[str, str]) -> str:
     rows = {f'{replica}{_PRINCIPAL_DOMAIN} namespaces="git" {key}' for replica, key in keys.items()}
     existing = _read_line_set(path)
     if existing is None or not rows <= existing:
-        write_private_file(path, "".join(f"{row}\n" for row in sorted(rows | (existing or set()))))
+        all_rows = sorted(rows.union(existing or ()))
+        write_private_file(path, "".join(f"{row}\n" for row in all_rows))
     return path
 
 
@@ -222,16 +223,22 @@ class JournalCommitter:
 
         Return None if they do not fit into one, or if the log is not in its usual state.
         """
-        replica, end_seq = self.journal.replica, self.journal.get_head(space)[0]
+        replica = self.journal.replica
+        end_seq, _, _ = self.journal.get_head(space)
         tips = self.journal.get_tips(space, replica)
-        if len(tips) != 1 or self.objects.refs.get(format_log_ref(space, replica)) != tips[0][0]:
+        if len(tips) != 1:
+            return None
+        tip, committed_seq, _ = tips[0]
+        if self.objects.refs.get(format_log_ref(space, replica)) != tip:
             return None
         can_trim = not self.objects.is_gc_running()
         for earlier in self._list_untrimmed_segments(space):
             self._verify_in_git(earlier)  # the push reads them
         plan = self._plan_segment(space)
         if plan is None:
-            return PreparedTip(replica, tips[0][0]) if tips[0][1] >= end_seq else None
+            if committed_seq < end_seq:
+                return None
+            return PreparedTip(replica, tip)
         if plan.last < end_seq:
             return None
         self.on_crash_point("planned")
@@ -251,7 +258,8 @@ class JournalCommitter:
 
     def has_corrupt_entry(self, space: str) -> bool:
         """Return whether an entry of the next segment is corrupt."""
-        return not self._read_next_entries(space, self.journal.get_committed_seq(space))[1]
+        _, are_intact = self._read_next_entries(space, self.journal.get_committed_seq(space))
+        return not are_intact
 
     def _read_next_entries(self, space: str, after: int) -> tuple[list[tuple[int, bytes]], bool]:
         """Return up to one segment of lines that follow `after`, and whether all were intact.
@@ -262,9 +270,9 @@ class JournalCommitter:
         lines: list[tuple[int, bytes]] = []
         previous_id = self.journal.get_previous_id(space, after + 1)
         for seq, entry_id, line in self.journal.read_entries(space, after, SEGMENT_ENTRIES_MAX):
-            if seq != after + 1 + len(lines) or (
-                previous_id and compute_next_hash(previous_id, line) != entry_id
-            ):
+            if seq != after + 1 + len(lines):
+                return lines, False
+            if previous_id and compute_next_hash(previous_id, line) != entry_id:
                 return lines, False
             lines.append((seq, line))
             previous_id = entry_id
@@ -272,7 +280,8 @@ class JournalCommitter:
 
     def _list_untrimmed_segments(self, space: str) -> list[SegmentPlan]:
         """Return the committed segments whose entries are still in the journal, oldest first."""
-        return [SegmentPlan(space, *row) for row in self.journal.list_segments(space) if row[3]]
+        plans = [SegmentPlan(space, *row) for row in self.journal.list_segments(space)]
+        return [plan for plan in plans if plan.oid]
 
     def _restore_lost_objects(self, space: str) -> None:
         """Rewrite what git has lost of the untrimmed segments and of the newest one's ref."""
@@ -293,17 +302,18 @@ class JournalCommitter:
     def _plan_segment(self, space: str) -> SegmentPlan | None:
         tips = self.journal.get_tips(space, self.journal.replica)
         parent, after, _ = max(tips, key=lambda tip: tip[1], default=(None, 0, ""))
-        size, last = 0, after
         entries, _ = self._read_next_entries(space, after)
         for row in self.journal.list_segments(space):
-            if row[3] is not None:
-                continue
             plan = SegmentPlan(space, *row)
+            if plan.oid is not None:
+                continue
             if after + len(entries) < plan.last:
                 return None
             if not self._is_superseded(plan, parent):
                 return plan  # an interrupted plan must be repeated exactly
             self.journal.discard_planned_segment(space)
+        size = 0
+        last = after
         for seq, line in entries:
             size += len(line) + 1
             if last > after and size > SEGMENT_BYTES_MAX:
@@ -325,11 +335,11 @@ class JournalCommitter:
 
         Repeating the plan would then fork the log.
         """
-        local_ref = format_log_ref(plan.space, self.journal.replica)
-        return tip != plan.parent and self._write_segment(plan) not in {
-            tip,
-            self.objects.refs.get(local_ref),
-        }
+        if tip == plan.parent:
+            return False
+        oid = self._write_segment(plan)
+        local_tip = self.objects.refs.get(format_log_ref(plan.space, self.journal.replica))
+        return oid not in {tip, local_tip}
 
     def _read_planned_rows(self, plan: SegmentPlan) -> list[tuple[int, str, bytes]]:
         rows = self.journal.read_entries(plan.space, plan.first - 1, plan.last - plan.first + 1)
@@ -359,7 +369,9 @@ class JournalCommitter:
             last=plan.last,
             hash=rows[-1][1],
         )
-        parents = [plan.parent] if plan.parent else []
+        parents = []
+        if plan.parent:
+            parents.append(plan.parent)
         parents += [oid for oid in self.journal.get_attached_commits(*span) if oid != plan.parent]
         if plan.oid is not None and not all(map(self.objects.is_object_readable, parents)):
             raise LostSegmentError(plan.oid)  # a history filter has pruned an attached commit
@@ -434,10 +446,10 @@ class JournalCommitter:
         return True
 
     def _is_ancestor_of_planned_segment(self, current: str, plan: SegmentPlan) -> bool:
+        if plan.parent is None:
+            return False
         # If someone moved the ref back, it still points at an ancestor of the plan's parent.
-        if plan.parent is None or current == plan.parent:
-            return current == plan.parent
-        return self.objects.is_ancestor(current, plan.parent)
+        return current == plan.parent or self.objects.is_ancestor(current, plan.parent)
 
     def _trim_journal(self, space: str, keep_from: int) -> None:
         """Remove the entries of older segments from the journal after verifying each in git.

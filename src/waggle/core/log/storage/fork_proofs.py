@@ -108,9 +108,9 @@ def _drop_oversized_lines(side: ForkSide) -> ForkSide:
 def _evict_unknown_log_proof(journal: Journal, db: sqlite3.Connection) -> bool:
     """Delete the proof for one log that is not in git. Call this within a transaction."""
     in_git = {space: journal.get_all_tips(space) for space in journal.list_spaces()}
-    for log in db.execute("SELECT space, replica FROM proof").fetchall():
-        if log[1] not in in_git.get(log[0], ()):
-            db.execute("DELETE FROM proof WHERE space=? AND replica=?", log)
+    for space, replica in db.execute("SELECT space, replica FROM proof").fetchall():
+        if replica not in in_git.get(space, ()):
+            db.execute("DELETE FROM proof WHERE space=? AND replica=?", (space, replica))
             return True
     return False
 

@@ -149,9 +149,10 @@ class LiveBuffer:
             min(bytes_max, MESSAGE_BYTES_MAX),
         )
         rows = self._query_rows(query, values, tuple[int, str, bytes, bytes | None, bytes])
-        count = max(
-            (position for position, row in enumerate(rows, 1) if row[3] is not None), default=0
-        )
+        count = 0
+        for position, (_, _, _, signature, _) in enumerate(rows, 1):
+            if signature is not None:
+                count = position
         if not count or rows[0][0] != after + 1:
             return None
         seq, entry_id, _, signature, key = rows[count - 1]
@@ -177,7 +178,9 @@ class LiveBuffer:
         """Return a query's rows as `row_type`, or no rows if the file is missing or corrupt."""
         try:
             db = self._db or self._open()
-            rows: list[Any] = [] if db is None else db.execute(query, values).fetchall()
+            if db is None:
+                return []
+            rows: list[Any] = db.execute(query, values).fetchall()
             return msgspec.convert(rows, list[row_type])  # type: ignore[valid-type]
         except sqlite3.ProgrammingError:
             raise  # a bug in the caller, such as use from another thread
@@ -206,7 +209,8 @@ class LiveBuffer:
         if db.execute("PRAGMA user_version").fetchone() != (SCHEMA_VERSION,):
             self.close()
             return None
-        self._inode, self._open_count = inode, self._open_count + 1
+        self._inode = inode
+        self._open_count += 1
         return db
 
 
@@ -296,7 +300,8 @@ class LiveBufferWriter(LiveBuffer):
 
     def _open(self) -> sqlite3.Connection:
         self._db = self._file.open()
-        self._inode, self._open_count = os.stat(self.path).st_ino, self._open_count + 1
+        self._inode = os.stat(self.path).st_ino
+        self._open_count += 1
         return self._db
 
     def _try_transaction(self, transaction: Transaction[T]) -> T:
@@ -331,7 +336,9 @@ class LiveBufferWriter(LiveBuffer):
         """Return the buffered range of a log, or None."""
         query = "SELECT base, seq, id, at, key, bytes FROM run WHERE replica=?"
         row = db.execute(query, (replica,)).fetchone()
-        return None if row is None else msgspec.convert(row, LineRange)
+        if row is None:
+            return None
+        return msgspec.convert(row, LineRange)
 
     def save_range(
         self, db: sqlite3.Connection, state: LogStateLike, line_range: LineRange
@@ -411,7 +418,8 @@ class LiveBufferWriter(LiveBuffer):
         rows = db.execute("SELECT replica FROM run ORDER BY turn").fetchall()
         in_git = self._get_replicas_in_git()
         unknown_replicas = [replica for (replica,) in rows if replica not in in_git]
-        for replica in unknown_replicas[: max(0, len(unknown_replicas) + 1 - UNKNOWN_LOGS_MAX)]:
+        excess = max(0, len(unknown_replicas) + 1 - UNKNOWN_LOGS_MAX)
+        for replica in unknown_replicas[:excess]:
             self.delete_log(db, replica)
 
     def _get_replicas_in_git(self) -> set[str]:

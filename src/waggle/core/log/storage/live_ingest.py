@@ -79,9 +79,8 @@ class LiveIngester(LiveBufferWriter):
         self._logs = logs
         self._forked_replicas = set(fork_proofs.get_fork_seqs_by_replica(journal, space))
         for replica in self._forked_replicas & self.get_heads().keys():
-            self.discard_log(
-                replica
-            )  # a crash happened between saving the proof and discarding the lines
+            # A crash happened between saving the proof and discarding the lines.
+            self.discard_log(replica)
 
     def ingest_message(self, message: SignedLines) -> MessageOutcome:
         """Verify and store a message from any source, and return the outcome.
@@ -121,10 +120,9 @@ class LiveIngester(LiveBufferWriter):
         if len(tips) > 1:
             self.discard_log(replica)
             return MessageOutcome(status="forked", reason="git has two histories of it")
+        tip = tips[0] if tips else None
         try:
-            self.run_transaction(
-                lambda db: self._load_log_state(db, log, tips[0] if tips else None)
-            )
+            self.run_transaction(lambda db: self._load_log_state(db, log, tip))
         except ForkDetectedError as fork_error:
             return self._record_fork(log, fork_error)
         return None
@@ -141,10 +139,13 @@ class LiveIngester(LiveBufferWriter):
         if entry_id is None and head.seq <= self.journal.get_head(self.space)[0]:
             log = (self.space, head.replica)
             tips = self.journal.get_tips(*log)
-            segment = find_segment_at_seq(self._logs, log, tips[0], head.seq) if tips else None
-            entry_id = (
-                segment[1] if segment else head.hash
-            )  # too old to look up, so it proves nothing
+            segment = None
+            if tips:
+                segment = find_segment_at_seq(self._logs, log, tips[0], head.seq)
+            if segment is None:
+                # It is too old to look up, so it proves nothing.
+                return MessageOutcome(status="duplicate")
+            _, entry_id = segment
         if entry_id == head.hash:
             return MessageOutcome(status="duplicate")
         try:
@@ -160,7 +161,8 @@ class LiveIngester(LiveBufferWriter):
     ) -> MessageOutcome:
         head = message.head
         state = self._load_log_state(db, log, tip)
-        base, end = state.line_range.base, state.line_range.seq
+        base = state.line_range.base
+        end = state.line_range.seq
         if base <= head.seq <= end and state.get_id_at(head.seq) == head.hash:
             return MessageOutcome(status="duplicate")
         try:
@@ -190,17 +192,16 @@ class LiveIngester(LiveBufferWriter):
 
         `pending_heads` are the stored heads of the log up to the end of the message.
         """
-        line_range, head = state.line_range, message.head
+        line_range = state.line_range
+        head = message.head
         new_lines = message.lines[line_range.seq + 1 - message.first :]
         links, refusal = parse_lines_until_invalid(state.get_head(), new_lines)
         if refusal is None and links[-1].id == head.hash:
             for seq, pending_side in pending_heads:
-                later_lines = tuple(link.line for link in links[seq - line_range.seq :])
-                raise_if_forked(
-                    seq,
-                    pending_side,
-                    ForkSide(id=links[seq - line_range.seq - 1].id, head=head, lines=later_lines),
-                )
+                count = seq - line_range.seq
+                later_lines = tuple(link.line for link in links[count:])
+                side = ForkSide(id=links[count - 1].id, head=head, lines=later_lines)
+                raise_if_forked(seq, pending_side, side)
             return self._append_links(db, state, head, links)
         _raise_if_lines_diverge(state, message)
         if refusal is not None and compute_chain_ids(line_range.id, new_lines)[-1] == head.hash:
@@ -255,7 +256,8 @@ class LiveIngester(LiveBufferWriter):
 
     def _advance_buffer_start(self, db: sqlite3.Connection, state: LogState, seq: int) -> LogState:
         """Move the start of the buffered range to `seq`, where git now ends."""
-        line_range, log = state.line_range, state.log
+        line_range = state.line_range
+        log = state.log
         count, size, head_count = self.trim_through(db, log[1], seq)
         empty_state = LogState(db, self._logs, log, state.tip)
         if line_range.seq > seq:
@@ -291,15 +293,16 @@ def _raise_if_lines_diverge(state: LogState, message: SignedLines) -> None:
     The lines are authentic if they produce the signed hash from their starting point.
     """
     end = state.line_range.seq
-    previous_id = state.get_id_at(message.first - 1) if message.first <= end else None
+    if message.first > end:
+        return
+    previous_id = state.get_id_at(message.first - 1)
     if previous_id is None:
         return
     message_ids = compute_chain_ids(previous_id, message.lines)
     if message_ids[-1] == message.head.hash:
         lines = message.lines[end + 1 - message.first :]
-        state.raise_if_id_conflicts(
-            end, ForkSide(id=message_ids[end - message.first], head=message.head, lines=lines)
-        )
+        side = ForkSide(id=message_ids[end - message.first], head=message.head, lines=lines)
+        state.raise_if_id_conflicts(end, side)
 
 
 def _make_refused_outcome(reason: str) -> MessageOutcome:

@@ -56,8 +56,13 @@ class LogState:
         self.tip = tip
         self.is_new = line_range is None
         """Whether the live buffer has nothing for this log yet."""
-        seq, entry_id = (tip[1], tip[2]) if tip else (0, compute_genesis_hash(*log))
-        timestamp = None if tip else 0
+        if tip:
+            _, seq, entry_id = tip
+            timestamp = None  # `get_head` reads it from the segment
+        else:
+            seq = 0
+            entry_id = compute_genesis_hash(*log)
+            timestamp = 0
         self.line_range = line_range or LineRange(
             base=seq, seq=seq, id=entry_id, at=timestamp, key=b"", size=0
         )
@@ -67,9 +72,9 @@ class LogState:
     def get_head(self) -> Head:
         """Return the head of everything known, which the next line must follow."""
         timestamp = self.line_range.at
-        if timestamp is None:
-            timestamp = self._logs.get_last_timestamp(self.tip[0]) if self.tip else 0
-        return Head(self.line_range.seq, self.line_range.id, timestamp)
+        if timestamp is None and self.tip:
+            timestamp = self._logs.get_last_timestamp(self.tip[0])
+        return Head(self.line_range.seq, self.line_range.id, timestamp or 0)
 
     def get_id_at(self, seq: int) -> str | None:
         """Return the log's id at a known `seq`, or None if finding it would take too long.
@@ -80,8 +85,13 @@ class LogState:
             return self.line_range.id
         if seq > self.line_range.base:
             return live_buffer.get_buffered_id(self._db, self.log[1], seq)
+        if seq == 0:
+            return compute_genesis_hash(*self.log)
         segment = self.find_segment(seq)
-        return compute_genesis_hash(*self.log) if seq == 0 else segment and segment[1]
+        if segment is None:
+            return None
+        _, entry_id = segment
+        return entry_id
 
     def find_segment(
         self, seq: int, segments_max: int = LOOKBACK_SEGMENTS
@@ -99,21 +109,19 @@ class LogState:
         entry_id = self.get_id_at(seq)
         if entry_id is None or entry_id == claimed.id:
             return
-        side = (
-            self._build_fork_side_from_buffer(seq)
-            if seq > self.line_range.base
-            else self._build_fork_side_from_segment(seq)
-        )
+        if seq > self.line_range.base:
+            side = self._build_fork_side_from_buffer(seq)
+        else:
+            side = self._build_fork_side_from_segment(seq)
         if side is not None:
             raise_if_forked(seq, side, claimed)
 
     def list_pending_heads(self, first: int, last: int) -> list[tuple[int, ForkSide]]:
         """Return the stored signed heads with a seq from `first` to `last`, in order."""
+        rows = live_buffer.query_pending_heads(self._db, self.log[1], first, last)
         return [
             (seq, ForkSide(id=entry_id, head=self._make_signed_head(seq, entry_id, signature)))
-            for seq, entry_id, signature in live_buffer.query_pending_heads(
-                self._db, self.log[1], first, last
-            )
+            for seq, entry_id, signature in rows
         ]
 
     def _make_signed_head(self, seq: int, entry_id: str, signature: bytes) -> SignedHead:
@@ -125,10 +133,10 @@ class LogState:
 
     def _build_fork_side_from_buffer(self, seq: int) -> ForkSide | None:
         """Return the buffered id at `seq` as a fork side, with the lines up to the next head."""
-        first_id, lines = "", []
-        for line_seq, entry_id, line, signature in live_buffer.iter_buffered_lines(
-            self._db, self.log[1], seq
-        ):
+        first_id = ""
+        lines = []
+        rows = live_buffer.iter_buffered_lines(self._db, self.log[1], seq)
+        for line_seq, entry_id, line, signature in rows:
             if line_seq == seq:
                 first_id = entry_id
             else:
@@ -140,7 +148,10 @@ class LogState:
 
     def _build_fork_side_from_segment(self, seq: int) -> ForkSide | None:
         segment = self.find_segment(seq)
-        return None if segment is None else ForkSide(id=segment[1], frame=segment[0])
+        if segment is None:
+            return None
+        oid, entry_id = segment
+        return ForkSide(id=entry_id, frame=oid)
 
 
 def compute_chain_ids(previous_id: str, lines: Sequence[bytes]) -> list[str]:
@@ -173,8 +184,10 @@ def find_segment_at_seq(
                 containing = commit_id, statement.first
         if containing is None:
             return None
-        lines = split_entry_lines(logs.objects.read_file(containing[0], ENTRIES_FILE))
-        return containing[0], compute_chain_ids(previous_id, lines[: seq - containing[1] + 1])[-1]
+        commit_id, first_seq = containing
+        lines = split_entry_lines(logs.objects.read_file(commit_id, ENTRIES_FILE))
+        entry_ids = compute_chain_ids(previous_id, lines[: seq - first_seq + 1])
+        return commit_id, entry_ids[-1]
     except (InvalidSegmentError, MissingObjectError, ValueError):
         # The repository has lost verified objects, which `waggle verify` reports in detail.
         return None

@@ -58,22 +58,26 @@ class LogReader:
     def get_log_ends(self) -> dict[str, LogEnds]:
         """Return the ends of every local log, by replica. More than one end means a fork."""
         self.journal.reload_replica()  # another process may have created a new replica
-        buffered = (
-            self.live_buffer.get_heads()
-        )  # read first: lines trimmed from it are in git by then
+        # Read the buffer first: lines that are trimmed from it are in git by then.
+        buffered = self.live_buffer.get_heads()
         ends: dict[str, list[tuple[str | None, int]]] = {
             replica: [(oid, seq) for oid, seq, _ in tips]
             for replica, tips in self.journal.get_all_tips(self.space).items()
         }
-        seq = self.journal.get_head(self.space)[0]
-        if seq:
-            own_ends = ends.setdefault(self.journal.replica, [])
-            if len(own_ends) < 2:
-                ends[self.journal.replica] = [(own_ends[0][0] if own_ends else None, seq)]
+        own_replica = self.journal.replica
+        own_seq, _, _ = self.journal.get_head(self.space)
+        if own_seq:
+            own_ends = ends.setdefault(own_replica, [(None, 0)])
+            if len(own_ends) == 1:
+                oid, _ = own_ends[0]
+                ends[own_replica] = [(oid, own_seq)]
         for replica, head in buffered.items():
-            replica_ends = ends.setdefault(replica, [])
-            if replica != self.journal.replica and len(replica_ends) < 2:
-                oid, seq = replica_ends[0] if replica_ends else (None, 0)
+            if replica == own_replica:
+                ends.setdefault(replica, [])
+                continue
+            replica_ends = ends.setdefault(replica, [(None, 0)])
+            if len(replica_ends) == 1:
+                oid, seq = replica_ends[0]
                 ends[replica] = [(oid, max(seq, head.seq))]
         return dict(ends)
 
@@ -87,9 +91,9 @@ class LogReader:
                 [link for _, link in logs.iter_valid_links(oid, self.space, replica)]
                 for oid in oids
             ]
-        batches = (
-            self.read_batches(replica, ends[0][0], self.get_initial_head(replica)) if ends else ()
-        )
+        if not ends:
+            return [[]]
+        batches = self.read_batches(replica, ends[0][0], self.get_initial_head(replica))
         return [[link for links in batches for link in links]]
 
     def has_entry(self, replica: str, ends: LogEnds, head: Head) -> bool:
@@ -101,9 +105,8 @@ class LogReader:
         """
         if not head.seq or len(ends) > 1 or replica == self.journal.replica:
             return True
-        buffered = self.live_buffer.has_entry(
-            replica, head
-        )  # read first: lines trimmed from it are in git by then
+        # Read the buffer first: lines that are trimmed from it are in git by then.
+        buffered = self.live_buffer.has_entry(replica, head)
         _, committed_seq, entry_id = self._get_tip(replica)
         if head.seq > committed_seq:
             return buffered
@@ -145,10 +148,11 @@ class LogReader:
             rows = self.journal.read_entries(self.space, head.seq, READ_BATCH_ENTRIES)
             if rows and rows[0][0] == head.seq + 1:
                 links, refusal = chain.parse_lines_until_invalid(head, [row[2] for row in rows])
-                if refusal is not None or links[-1].id != rows[-1][1]:
-                    raise DamagedLineError(
-                        refusal or Refusal(rows[-1][0], "its hash does not match")
-                    )
+                if refusal is not None:
+                    raise DamagedLineError(refusal)
+                last_seq, last_id, _ = rows[-1]
+                if links[-1].id != last_id:
+                    raise DamagedLineError(Refusal(last_seq, "its hash does not match"))
                 yield links
                 head = get_head_after(links)
                 continue
@@ -198,7 +202,9 @@ class LogReader:
 
     def _find_readable_tip(self, replica: str, oid: str) -> str:
         copy = self._read_filtered_copy(replica, oid)
-        return copy[-1].oid if copy else oid
+        if not copy:
+            return oid
+        return copy[-1].oid
 
     def _create_segment_reader(self) -> SegmentReader:
         """Return a segment reader. It is imported lazily, as most reads need only the journal."""
@@ -221,10 +227,8 @@ class LogReader:
         rows = self.journal.read_entries(self.space, seq - 1, 1)
         if rows and rows[0][:2] == (seq, entry_id):
             return rows[0][2]
-        nearby = islice(
-            self.read_batches(own_replica, None, self.find_segment_boundary(own_replica, seq - 1)),
-            1,
-        )
+        boundary = self.find_segment_boundary(own_replica, seq - 1)
+        nearby = islice(self.read_batches(own_replica, None, boundary), 1)
         all_logs = (
             self.read_batches(name, ends[0][0], self.get_initial_head(name))
             for name, ends in self.get_log_ends().items()
@@ -249,10 +253,13 @@ class LogReader:
         The entries that follow are verified against the hash that the segment states.
         """
         ends = self.get_log_ends().get(replica, ())
-        oid = ends[0][0] if len(ends) == 1 else None
-        if oid is not None:
-            oid = self._find_readable_tip(replica, oid)
-        for _, statement in self._create_segment_reader().walk_backward(oid) if oid else ():
+        if len(ends) != 1:
+            return self.get_initial_head(replica)
+        oid, _ = ends[0]
+        if oid is None:
+            return self.get_initial_head(replica)
+        readable_tip = self._find_readable_tip(replica, oid)
+        for _, statement in self._create_segment_reader().walk_backward(readable_tip):
             if statement.last <= last_seq:
                 return Head(statement.last, statement.hash, 0)
         return self.get_initial_head(replica)

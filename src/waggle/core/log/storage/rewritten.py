@@ -29,6 +29,7 @@ from waggle.base.git.subprocess_git import MissingObjectError
 from waggle.base.utils.clock import SEGMENT_BYTES_MAX
 from waggle.core.log.format.chain import Head, Link, Refusal, make_initial_head
 from waggle.core.log.format.segment import (
+    COMMIT_TREE_FIELD,
     CONTENT_DIR,
     ENTRIES_FILE,
     SegmentStatement,
@@ -53,24 +54,24 @@ def classify_rewrite(
     Return `bare` if they differ only in signatures, `cut` if content was removed, and `other` if it
     is not a rewrite of this log.
     """
-    local_segments, remote_segments = (
-        _index_segments(logs, local_tip),
-        _index_segments(logs, remote_tip),
-    )
-    local_last_seq = max((last for _, last, _ in local_segments), default=0)
-    # A filter never invents segments, so someone has added one of their own.
-    if local_segments.keys().isdisjoint(remote_segments) or any(
-        key[1] <= local_last_seq for key in remote_segments.keys() - local_segments.keys()
-    ):
+    local_segments = _index_segments(logs, local_tip)
+    remote_segments = _index_segments(logs, remote_tip)
+    if local_segments.keys().isdisjoint(remote_segments):
         return "other"
+    local_last_seq = max(last for _, last, _ in local_segments)
+    remote_only = remote_segments.keys() - local_segments.keys()
+    if any(last <= local_last_seq for _, last, _ in remote_only):
+        return "other"  # a filter never invents segments, so someone has added one of their own
     remote_last_seq = max(last for _, last, _ in remote_segments)
     for key, oid in local_segments.items():
-        if key[1] <= remote_last_seq and not _has_same_content(
-            logs, oid, remote_segments.get(key), is_first=key[0] == 1
-        ):
+        first, last, _ = key
+        if last > remote_last_seq:
+            continue
+        if not _has_same_content(logs, oid, remote_segments.get(key), is_first=first == 1):
             return "cut"
-    # Segments that exist only on the remote were never verified; only their owner knows them.
-    return "bare" if remote_segments.keys() <= local_segments.keys() else "other"
+    if remote_only:
+        return "other"  # those segments were never verified; only their owner knows them
+    return "bare"
 
 
 def collect_surviving_entries(
@@ -129,7 +130,9 @@ def read_local_copy(logs: SegmentReader, log: tuple[str, str], tip: Tip) -> list
     space, replica = log
     copy = logs.objects.refs.get(format_log_ref(space, replica))
     copy = copy or ArchiveReader(logs.objects).read_local_logs(space).get(replica)
-    return read_matching_copy(logs, log, tip, copy) if copy else []
+    if not copy:
+        return []
+    return read_matching_copy(logs, log, tip, copy)
 
 
 def sign_segments(
@@ -185,7 +188,7 @@ def has_attached_files(logs: SegmentReader, oid: str) -> bool:
 
 
 def _get_tree(logs: SegmentReader, oid: str) -> str:
-    return logs.objects.read_bytes(oid)[5:45].decode()
+    return logs.objects.read_bytes(oid)[COMMIT_TREE_FIELD].decode()
 
 
 def _index_segments(logs: SegmentReader, oid: str) -> _SegmentIndex:
@@ -202,13 +205,17 @@ def _has_same_content(
     logs: SegmentReader, oid: str, rewritten_oid: str | None, *, is_first: bool
 ) -> bool:
     """Return whether two segments have the same tree and the same attached commits."""
-    if rewritten_oid is None or oid == rewritten_oid:
-        return rewritten_oid is not None
-    attached = slice(0 if is_first else 1, None)
-    return (
-        _get_tree(logs, oid) == _get_tree(logs, rewritten_oid)
-        and logs.get_parents(oid)[attached] == logs.get_parents(rewritten_oid)[attached]
-    )
+    if rewritten_oid is None:
+        return False
+    if oid == rewritten_oid:
+        return True
+    if _get_tree(logs, oid) != _get_tree(logs, rewritten_oid):
+        return False
+    parents = logs.get_parents(oid)
+    rewritten_parents = logs.get_parents(rewritten_oid)
+    if is_first:
+        return parents == rewritten_parents
+    return parents[1:] == rewritten_parents[1:]  # the first parent is the previous segment
 
 
 def _collect_intact_entries(
@@ -218,7 +225,8 @@ def _collect_intact_entries(
         lines = set(split_entry_lines(logs.objects.read_file(rewritten_oid, ENTRIES_FILE)))
     except (MissingObjectError, ValueError):
         return []  # the entries file was removed
-    parents, surviving = set(logs.get_parents(rewritten_oid)), []
+    parents = set(logs.get_parents(rewritten_oid))
+    surviving = []
     for link in links:
         pending_line = build_pending_line(logs.objects, logs, oid, link)
         has_all_files = all(

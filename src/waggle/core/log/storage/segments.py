@@ -94,9 +94,8 @@ class SegmentReader:
     def get_last_timestamp(self, oid: str) -> int:
         """Return the timestamp of a verified segment's last entry, or 0 if it is unreadable."""
         try:
-            return decode_envelope(
-                split_entry_lines(self.objects.read_file(oid, ENTRIES_FILE))[-1]
-            ).at
+            lines = split_entry_lines(self.objects.read_file(oid, ENTRIES_FILE))
+            return decode_envelope(lines[-1]).at
         except (MissingObjectError, ValueError):
             # Its objects are missing, which reading the chain reports in detail.
             return 0
@@ -118,9 +117,9 @@ class SegmentReader:
 
         Raise InvalidSegmentError or MissingObjectError if the chain is broken.
         """
-        commit_id: str | None = oid
-        next_first_seq = 2**62
-        while commit_id is not None:
+        commit_id = oid
+        next_first_seq = 2**62  # above every seq
+        while True:
             try:
                 commit = self.objects.read_bytes(commit_id, SEGMENT_OBJECT_BYTES_MAX)
                 statement = parse_segment_message(commit.partition(b"\n\n")[2].decode())
@@ -130,8 +129,12 @@ class SegmentReader:
                 raise InvalidSegmentError(f"log segment {commit_id[:12]}: out of order")
             next_first_seq = statement.first
             yield commit_id, statement
-            parents = parse_commit_parents(commit) if statement.first > 1 else []
-            commit_id = parents[0] if parents else None
+            if statement.first == 1:
+                return  # all parents of the first segment are attached commits
+            parents = parse_commit_parents(commit)
+            if not parents:
+                return
+            commit_id = parents[0]
 
     def walk_forward(
         self, oid: str, space: str, replica: str, after: Head | None = None
@@ -172,8 +175,11 @@ class SegmentReader:
     ) -> Iterator[tuple[str, Link]]:
         """Yield each entry with its segment's commit id, until a segment fails verification."""
         for part in self.walk_forward(oid, space, replica, after):
-            if not isinstance(part, Refusal):
-                yield from ((part[0], link) for link in part[1])
+            if isinstance(part, Refusal):
+                return
+            commit_id, links = part
+            for link in links:
+                yield commit_id, link
 
 
 def verify_segment_commit(commit: bytes, space: str, replica: str) -> SegmentStatement:
@@ -292,20 +298,23 @@ def collect_future_entries(
         replica: [oid for oid, _, _ in journal.get_tips(space, replica)]
         for replica in journal.list_former_replicas()
     }
-    tips_by_replica[journal.replica] = [oid for oid in _split_own_tips(journal, space)[:1] if oid]
+    own_tip, _ = _split_own_tips(journal, space)
+    tips_by_replica[journal.replica] = []
+    if own_tip:
+        tips_by_replica[journal.replica].append(own_tip)
 
     def is_past(oid: str) -> bool:
         return not is_in_future(logs.get_last_timestamp(oid), wall_ms)
 
-    return [
-        build_pending_line(objects, logs, oid, link)
-        for replica, tips in tips_by_replica.items()
-        if len(tips) == 1  # for a fork, the operator chooses the history
-        for oid, link in logs.iter_valid_links(
-            tips[0], space, replica, _find_last_head(logs, tips[0], is_past)
-        )
-        if is_in_future(link.envelope.at, wall_ms)
-    ]
+    pending = []
+    for replica, tips in tips_by_replica.items():
+        if len(tips) != 1:
+            continue  # for a fork, the operator chooses the history
+        after = _find_last_head(logs, tips[0], is_past)
+        for oid, link in logs.iter_valid_links(tips[0], space, replica, after):
+            if is_in_future(link.envelope.at, wall_ms):
+                pending.append(build_pending_line(objects, logs, oid, link))
+    return pending
 
 
 def _find_last_head(logs: SegmentReader, tip: str, matches: Callable[[str], bool]) -> Head | None:
@@ -320,7 +329,10 @@ def _split_own_tips(journal: Journal, space: str) -> tuple[str | None, list[str]
     """Return the newest segment that this journal committed, and the tips of other histories."""
     tips = sorted(journal.get_tips(space, journal.replica), key=lambda tip: (-tip[1], tip[0]))
     own_tips = [oid for oid, seq, entry_id in tips if journal.get_id_at(space, seq) == entry_id]
-    return (own_tips[0] if own_tips else None), [oid for oid, _, _ in tips if oid not in own_tips]
+    other_tips = [oid for oid, _, _ in tips if oid not in own_tips]
+    if not own_tips:
+        return None, other_tips
+    return own_tips[0], other_tips
 
 
 def build_pending_line(objects: Repo, logs: SegmentReader, oid: str, link: Link) -> PendingLine:

@@ -73,9 +73,12 @@ class RefusalCache:
     def get_cached_refusal(self, replica: str, oid: str) -> Finding | None:
         """Return why the chain that ends at `oid` was refused, or None if it must be verified."""
         row = self._rows.get((replica, oid))
-        if row is None or row[0] != self._encode_refusal_dependencies(replica):
+        if row is None:
             return None
-        return Finding(replica=replica, seq=row[1], what=row[2], kind="refused")
+        dependencies, seq, reason = row
+        if dependencies != self._encode_refusal_dependencies(replica):
+            return None
+        return Finding(replica=replica, seq=seq, what=reason, kind="refused")
 
     def add_refusal(self, oid: str, finding: Finding, *, final: bool) -> None:
         """Record a refused chain. It is `final` if no later object could make it valid."""
@@ -121,13 +124,13 @@ class RefusalCache:
         """Return the refs that still need to be created, within the limits."""
         existing = list_private_refs(self._objects.refs, "refused", self._space)
         count_by_replica = Counter(name.split(",")[2] for name in existing)
-        new_refs = [
-            (name, oid)
-            for replica, oid in self._refused_tips.items()
-            for name in (format_private_ref("refused", self._space, replica, oid),)
-            if count_by_replica[replica] < REFUSED_TIPS_PER_LOG_MAX and name not in existing
-        ]
-        return dict(new_refs[: max(0, REFUSED_TIPS_MAX - len(existing))])
+        new_refs = []
+        for replica, oid in self._refused_tips.items():
+            name = format_private_ref("refused", self._space, replica, oid)
+            if count_by_replica[replica] < REFUSED_TIPS_PER_LOG_MAX and name not in existing:
+                new_refs.append((name, oid))
+        room = max(0, REFUSED_TIPS_MAX - len(existing))
+        return dict(new_refs[:room])
 
 
 FORK_ENDS_MAX = 8
@@ -230,10 +233,8 @@ def advance_tips_from_local_refs(
         moves.add(update)
         findings += update.findings
         if update.status == "behind":
-            message, seq = (
-                "its ref moved backward; the local log is kept",
-                get_claimed_last_seq(logs, oid),
-            )
+            message = "its ref moved backward; the local log is kept"
+            seq = get_claimed_last_seq(logs, oid)
             findings.append(Finding(replica=replica, seq=seq, what=message, kind="rewound"))
     moves.flush()
     return findings
@@ -262,31 +263,45 @@ def plan_tip_update(journal: Journal, logs: SegmentReader, log: LogKey, oid: str
     survey = _survey_chain_after_tip(logs, log, tips, oid)
     if survey.end is None:
         survey = _survey_chain(logs, log, tips, oid, make_initial_head(*log), [])
-    findings = []
-    final = survey.refusal is not None and not isinstance(survey.refusal, MissingObjectRefusal)
-    if survey.refusal is not None:
-        seq, reason = survey.refusal.seq, survey.refusal.reason
-        findings.append(Finding(replica=log[1], seq=seq, what=reason, kind="refused"))
+    stopped = _make_stopped_update(log, survey.refusal)
     if survey.end is None or survey.end[0] in {tip for tip, _, _ in tips}:
-        return TipUpdate(status="stopped", findings=tuple(findings), final=final)
-    detached = _find_detached_commits(logs, tips, survey) if log[1] != journal.replica else set()
+        return stopped
+    detached: set[str] = set()
+    if log[1] != journal.replica:
+        detached = _find_detached_commits(logs, tips, survey)
     if detached:
         record_removed_commits(os.path.dirname(journal.path), detached)
     elif _is_end_in_known_chain(logs, log, tips, survey.end):
-        status: Literal["stopped", "behind"] = "stopped" if survey.refusal else "behind"
-        return TipUpdate(status=status, findings=tuple(findings), final=final)
+        return stopped if survey.refusal else TipUpdate(status="behind")
     move = TipMove(log=log, superseded=tuple(survey.superseded), end=survey.end)
     other_tips = [tip for tip, _, _ in tips if tip not in survey.superseded]
     if not other_tips:
-        return TipUpdate(status="moved", move=move, findings=tuple(findings), final=final)
+        return msgspec.structs.replace(stopped, status="moved", move=move)
+    return _record_fork(logs, move, other_tips, stopped)
+
+
+def _make_stopped_update(log: LogKey, refusal: Refusal | None) -> TipUpdate:
+    """Return an update that moves no tip and reports `refusal`, if there is one."""
+    if refusal is None:
+        return TipUpdate(status="stopped")
+    finding = Finding(replica=log[1], seq=refusal.seq, what=refusal.reason, kind="refused")
+    is_final = not isinstance(refusal, MissingObjectRefusal)
+    return TipUpdate(status="stopped", findings=(finding,), final=is_final)
+
+
+def _record_fork(
+    logs: SegmentReader, move: TipMove, other_tips: Sequence[str], stopped: TipUpdate
+) -> TipUpdate:
+    """Give refs to the ends of a fork, and return its update with the findings of `stopped`."""
+    new_tip, new_seq, _ = move.end
     message = "it wrote two histories; both are kept, and its entries are accepted up to the fork"
-    findings.append(Finding(replica=log[1], seq=survey.end[1], what=message, kind="forked"))
-    has_room = len(other_tips) < FORK_ENDS_MAX
-    for fork_end in (*other_tips, survey.end[0]) if has_room else ():
-        logs.objects.refs.set_ref(format_private_ref("fork", *log, fork_end), fork_end)
-    return TipUpdate(
-        status="forked", move=move if has_room else None, findings=tuple(findings), final=final
-    )
+    finding = Finding(replica=move.log[1], seq=new_seq, what=message, kind="forked")
+    findings = (*stopped.findings, finding)
+    if len(other_tips) >= FORK_ENDS_MAX:
+        return TipUpdate(status="forked", findings=findings, final=stopped.final)
+    for fork_end in (*other_tips, new_tip):
+        logs.objects.refs.set_ref(format_private_ref("fork", *move.log, fork_end), fork_end)
+    return TipUpdate(status="forked", move=move, findings=findings, final=stopped.final)
 
 
 def _find_detached_commits(
@@ -317,7 +332,9 @@ def get_verified_seq(journal: Journal, objects: Repo, log: LogKey, oid: str) -> 
         if tip == oid:
             return seq  # the common case, which needs no git access
     logs = SegmentReader(objects)
-    return get_claimed_last_seq(logs, oid) if _is_ancestor_of_tip(logs, tips, oid) else 0
+    if not _is_ancestor_of_tip(logs, tips, oid):
+        return 0
+    return get_claimed_last_seq(logs, oid)
 
 
 def get_claimed_last_seq(logs: SegmentReader, oid: str) -> int:
@@ -333,7 +350,9 @@ def _is_ancestor_of_tip(logs: SegmentReader, tips: Sequence[Tip], oid: str) -> b
 
     This reads only the segments in between, so a lagging remote is not verified again.
     """
-    last_seq = get_claimed_last_seq(logs, oid) if tips else 0
+    if not tips:
+        return False
+    last_seq = get_claimed_last_seq(logs, oid)
     try:
         for tip, seq, _ in tips:
             if not 0 < last_seq <= seq:
@@ -355,9 +374,8 @@ def _survey_chain_after_tip(
     if len(tips) != 1:
         return _ChainSurvey(end=None, superseded=[], refusal=None)
     tip, seq, entry_id = tips[0]
-    return _survey_chain(
-        logs, log, tips, oid, Head(seq, entry_id, logs.get_last_timestamp(tip)), [tip]
-    )
+    after = Head(seq, entry_id, logs.get_last_timestamp(tip))
+    return _survey_chain(logs, log, tips, oid, after, [tip])
 
 
 def _survey_chain(
@@ -385,9 +403,10 @@ def _is_end_in_known_chain(logs: SegmentReader, log: LogKey, tips: Sequence[Tip]
     _, seq, entry_id = end
     if any(last > seq and not logs.objects.is_object_readable(tip) for tip, last, _ in tips):
         return True  # git has lost the longer chain, so no fork can be proven
-    return any(
-        link.id == entry_id
-        for tip, tip_seq, _ in tips
-        if tip_seq >= seq
-        for _, link in islice(logs.iter_valid_links(tip, *log), seq - 1, seq)
-    )
+    for tip, tip_seq, _ in tips:
+        if tip_seq < seq:
+            continue
+        for _, link in islice(logs.iter_valid_links(tip, *log), seq - 1, seq):
+            if link.id == entry_id:
+                return True
+    return False

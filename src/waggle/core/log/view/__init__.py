@@ -1,6 +1,7 @@
 """The view: the disposable state of a space, computed by folding its accepted entries.
 
-view             the tables, and the interface of the folds that fill them
+folds            the contract of a fold, and the loading of folds when their entries arrive
+view             the tables that the folds fill, and SQL helpers for them
 accepted_vector  how far each log is folded
 mentions         which ids the latest entries refer to
 digest_cache     the digests of chosen answers, as readers have last computed them

@@ -25,7 +25,9 @@ def get_accepted_seqs(db: sqlite3.Connection) -> dict[str, int]:
     # One row is several times faster than one for each replica.
     query = "SELECT group_concat(replica, ' '), group_concat(seq, ' ') FROM admitted"
     replicas, seqs = db.execute(query).fetchone()
-    return dict(zip(replicas.split(), map(int, seqs.split()), strict=True)) if replicas else {}
+    if not replicas:
+        return {}
+    return dict(zip(replicas.split(), map(int, seqs.split()), strict=True))
 
 
 def join_accepted_head_ids(db: sqlite3.Connection) -> str:

@@ -44,13 +44,19 @@ class CacheState(Struct, frozen=True):
 
 def read_state(db: sqlite3.Connection) -> CacheState | None:
     row = db.execute("SELECT * FROM chosen_digest_state").fetchone()
-    return CacheState(row[0], (row[1], row[2])) if row else None
+    if row is None:
+        return None
+    premises, batch, token = row
+    return CacheState(premises, (batch, token))
 
 
 def find_digest(db: sqlite3.Connection, task: str) -> CachedDigest | None:
     query = "SELECT digest, is_volatile, depends FROM chosen_digest WHERE task = ?"
     row = db.execute(query, (task,)).fetchone()
-    return CachedDigest(row[0], bool(row[1]), row[2]) if row else None
+    if row is None:
+        return None
+    digest, is_volatile, depends = row
+    return CachedDigest(digest, bool(is_volatile), depends)
 
 
 def read_suspects(db: sqlite3.Connection, tasks_json: str) -> dict[str, CachedDigest]:

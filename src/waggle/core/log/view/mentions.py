@@ -1,4 +1,4 @@
-"""Which ids the latest entries refer to, so that a cache of the view can tell what is outdated.
+"""Which ids the latest entries refer to, so that a cache of the view can find its outdated rows.
 
 The table depends on the order of folding, and so is not part of the view's digest.
 """
@@ -26,7 +26,8 @@ MentionCursor = tuple[int, int]
 
 def record_mentions(db: sqlite3.Connection, entries: Iterable[Entry]) -> None:
     """Remember the ids that a batch of `entries` refers to, and forget the oldest batch."""
-    ids, dependencies = set[str](), set[str]()
+    ids: set[str] = set()
+    dependencies: set[str] = set()
     for entry in entries:
         for name in entry.body.REFS:
             value = getattr(entry.body, name)

@@ -61,10 +61,10 @@ def record_pool_entries(
             key = find_certifying_key(body, space, replica)
             row = (replica, key, timestamp_to_millis(link.envelope.at))
             db.execute("INSERT OR IGNORE INTO enrollment VALUES(?,?,?)", row)
-        elif isinstance(body, (Invite, Revoke)) and not find_rejection_reason(
-            body, body.get_bytes_to_sign(space), operators
-        ):
-            _record_statement(db, replica, body)
+        elif isinstance(body, (Invite, Revoke)):
+            payload = body.get_bytes_to_sign(space)
+            if not find_rejection_reason(body, payload, operators):
+                _record_statement(db, replica, body)
     return db.total_changes != changes_before
 
 
@@ -117,7 +117,7 @@ def load_invited_devices(
     )
     devices: dict[str, InvitedDevice] = {}
     for pool, key, made_ms, is_revoked, joined_text in rows.fetchall():
-        joined = joined_text.split() if joined_text else []
+        joined = (joined_text or "").split()
         if is_revoked:
             kept = _load_kept_seqs(db, pool, made_ms, joined)
             devices.update((item, InvitedDevice(pool, key, kept.get(item, 0))) for item in joined)
@@ -190,7 +190,7 @@ def get_last_decision_time(db: sqlite3.Connection, pool: str) -> int:
 
 
 def is_enrolled(db: sqlite3.Connection, replica: str) -> bool:
-    """Return whether a log starts with a certificate, valid or not, which restricts it for good."""
+    """Return whether a log starts with a certificate. Even an invalid one always restricts it."""
     query = "SELECT 1 FROM enrollment WHERE replica = ?"
     return db.execute(query, (replica,)).fetchone() is not None
 
@@ -198,9 +198,8 @@ def is_enrolled(db: sqlite3.Connection, replica: str) -> bool:
 def filter_enrolled(db: sqlite3.Connection, replicas: Iterable[str]) -> set[str]:
     """Return those of `replicas` for which `is_enrolled` holds."""
     query = "SELECT replica FROM json_each(?) CROSS JOIN enrollment ON replica = value"
-    return {
-        replica for (replica,) in db.execute(query, (msgspec.json.encode([*replicas]).decode(),))
-    }
+    rows = db.execute(query, (msgspec.json.encode([*replicas]).decode(),))
+    return {replica for (replica,) in rows}
 
 
 def find_forbidden_action(body: Body) -> str | None:

@@ -49,7 +49,9 @@ class TrustPolicy(Struct, frozen=True, kw_only=True):
     @property
     def version(self) -> list[str] | None:
         """The part of the view's version that depends on this policy."""
-        return sorted(self.trusted) if self.listed else None
+        if not self.listed:
+            return None
+        return sorted(self.trusted)
 
 
 TRUST_ON_FIRST_USE = TrustPolicy()
@@ -70,9 +72,10 @@ def compute_trust_limits(
 ) -> TrustLimits:
     """Return the limits for `replica`. The log of `own_replica` is implicitly listed."""
     decision = decisions.effective.get(replica)
+    invited = decisions.invited.get(replica)
     if decision is not None:
         limit = decision.limit
-    elif (invited := decisions.invited.get(replica)) is not None:
+    elif invited is not None:
         limit = UNLIMITED_SEQ if invited.last_seq is None else invited.last_seq
     elif policy.listed and replica != own_replica and replica not in policy.trusted:
         limit = 0
@@ -102,10 +105,13 @@ def count_accepted_entries(links: Sequence[Link], limits: TrustLimits, wall_ms: 
 
     If any entry is explicitly admitted, `links` must extend to the end of the log.
     """
+    if not links:
+        return 0
     due_count = chain.count_links_before_future(links, wall_ms)
     if due_count < len(links) and limits.admits:
         due_count = max(due_count, _count_through_last(links, limits.admits))
-    return min(due_count, max(0, limits.limit + 1 - links[0].seq)) if links else 0
+    trusted_count = max(0, limits.limit + 1 - links[0].seq)
+    return min(due_count, trusted_count)
 
 
 def _count_through_last(links: Sequence[Link], entry_ids: Collection[str]) -> int:
@@ -252,11 +258,9 @@ def record_decisions(
     inserted = 0
     for link in links:
         decision = decode_decision(link)
-        if (
-            decision is not None
-            and find_rejection_reason(decision, decision.get_bytes_to_sign(space), operators)
-            is None
-        ):
+        if decision is None:
+            continue
+        if find_rejection_reason(decision, decision.get_bytes_to_sign(space), operators) is None:
             row = (
                 decision.KIND,
                 decision.replica,
@@ -291,17 +295,17 @@ def resolve_decisions(rows: Iterable[tuple[str, str, str, int, str, str]]) -> Tr
         if kind == Admit.KIND:
             admits.setdefault(replica, []).append((made_ms, detail))
             continue
-        limit = int(detail) if kind == Distrust.KIND else UNLIMITED_SEQ
-        decision, current = (
-            EffectiveDecision(limit, made_ms, operator, reason),
-            effective.get(replica),
-        )
+        limit = UNLIMITED_SEQ
+        if kind == Distrust.KIND:
+            limit = int(detail)
+        decision = EffectiveDecision(limit, made_ms, operator, reason)
+        current = effective.get(replica)
         if current is None or _get_precedence(decision) > _get_precedence(current):
             effective[replica] = decision
-    latest_first = {
-        replica: tuple(dict.fromkeys(entry_id for _, entry_id in sorted(admissions, reverse=True)))
-        for replica, admissions in admits.items()
-    }
+    latest_first = {}
+    for replica, admissions in admits.items():
+        entry_ids = [entry_id for _, entry_id in sorted(admissions, reverse=True)]
+        latest_first[replica] = tuple(dict.fromkeys(entry_ids))
     return TrustDecisions(effective, latest_first)
 
 
@@ -328,7 +332,10 @@ def _record_device_operator_key(
 ) -> None:
     """Store the key that signed the log's first operator decision, as its device's operator."""
     for link in links:
-        if _SIGNATURE_FIELD in link.line and (key := _parse_operator_key(link.line)):
+        if _SIGNATURE_FIELD not in link.line:
+            continue
+        key = _parse_operator_key(link.line)
+        if key:
             db.execute(_UPSERT_SIGNER, (replica, link.seq, key))
             return
 
@@ -359,10 +366,12 @@ def get_delegated_operators(
         (AdoptOperator.KIND, Distrust.KIND),
     )
     for replica, made_ms, kind, detail, operator in rows:
-        if operator in configured_operators:
-            is_revoked = kind == Distrust.KIND
-            decision = (made_ms, is_revoked, "" if is_revoked else detail)
-            latest_by_replica[replica] = max(decision, latest_by_replica.get(replica, decision))
+        if operator not in configured_operators:
+            continue
+        decision = (made_ms, False, detail)
+        if kind == Distrust.KIND:
+            decision = (made_ms, True, "")  # in a tie, the revocation sorts last and wins
+        latest_by_replica[replica] = max(decision, latest_by_replica.get(replica, decision))
     return {
         replica: key or get_device_operator_key(db, replica)
         for replica, (_, is_revoked, key) in latest_by_replica.items()
@@ -374,9 +383,8 @@ def get_effective_operators(
     db: sqlite3.Connection, configured_operators: frozenset[str]
 ) -> frozenset[str]:
     """Return the configured operators together with those to whom they have delegated."""
-    return configured_operators | (
-        {*get_delegated_operators(db, configured_operators).values()} - {""}
-    )
+    delegated = get_delegated_operators(db, configured_operators)
+    return configured_operators | {key for key in delegated.values() if key}
 
 
 def get_trusted_replicas(db: sqlite3.Connection, own_replica: str) -> frozenset[str]:
@@ -482,7 +490,8 @@ def load_agent_names(db: sqlite3.Connection) -> dict[str, list[str]]:
 
 def save_scan(db: sqlite3.Connection, replica: str, scan: LogScan) -> None:
     """Store a log's scan, in the same transaction that folds its entries."""
-    head, limits = scan.head, scan.limits
+    head = scan.head
+    limits = scan.limits
     row = (replica, head.seq, head.id, head.at, scan.ends, limits.limit, " ".join(limits.admits),
            scan.wake_timestamp, scan.forked)  # fmt: skip
     db.execute("INSERT OR REPLACE INTO scanned VALUES(?,?,?,?,?,?,?,?,?)", row)

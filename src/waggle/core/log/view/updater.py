@@ -22,6 +22,7 @@ from waggle.core.log.format.entry import Entry, map_references_to_original_ids
 from waggle.core.log.storage.reader import HistoryChangedError, LogEnds, LogReader, get_head_after
 from waggle.core.log.view import trust
 from waggle.core.log.view.accepted_vector import set_accepted_head
+from waggle.core.log.view.folds import Decoders
 from waggle.core.log.view.trust import (
     LogScan,
     TrustDecisions,
@@ -30,7 +31,7 @@ from waggle.core.log.view.trust import (
     count_accepted_entries,
     resolve_fork,
 )
-from waggle.core.log.view.view import Decoders, FaultyEntryError, View
+from waggle.core.log.view.view import FaultyEntryError, View
 
 # --- accepted entries ----------------------------------------------------------------------------
 # The view contains only what the folds derived. This class returns the entries themselves, which it
@@ -64,17 +65,21 @@ class AcceptedEntries:
         """Return batches of the chosen history that follow position `after`."""
         if len(ends) > 1:
             histories = self._reader.read_histories(replica)
-            rest = resolve_fork(histories, limits.admits)[0][after.seq :]
+            chosen, _ = resolve_fork(histories, limits.admits)
+            rest = chosen[after.seq :]
         elif limits.admits:
             stored_batches = self._reader.read_batches(replica, ends[0][0], after)
             rest = [link for links in stored_batches for link in links]
         else:
             return self._reader.read_batches(replica, ends[0][0], after)
-        return [rest] if rest else []
+        if not rest:
+            return []
+        return [rest]
 
     def iter_batches_after(self, replica: str, head: Head) -> Iterator[list[Link]]:
         """Yield batches of the accepted entries that follow `head`."""
-        ends, wall_ms = self._reader.get_log_ends()[replica], self._now_ms()
+        ends = self._reader.get_log_ends()[replica]
+        wall_ms = self._now_ms()
         limits = self.get_trust_limits(trust.load_decisions(self._view.db, replica), replica)
         for links in self.read_history_batches(replica, ends, limits, head):
             accepted_count = count_accepted_entries(links, limits, wall_ms)
@@ -124,15 +129,16 @@ class AcceptedEntries:
         return entries
 
     def _decode_entries(self, replica: str, links: Sequence[Link]) -> list[Entry]:
-        entries, skipped = [], self._view.get_skip_reasons_by_seq(replica)
+        entries = []
+        skipped = self._view.get_skip_reasons_by_seq(replica)
         for link in links:
             if link.seq in skipped:
                 continue
             envelope = link.envelope
-            body, entry_id = self._decoders[envelope.kind](link.line), envelope.was or link.id
+            body = self._decoders[envelope.kind](link.line)
             entries.append(
                 Entry(
-                    id=entry_id,
+                    id=envelope.was or link.id,
                     replica=replica,
                     seq=link.seq,
                     at=envelope.at,
@@ -220,15 +226,18 @@ class ViewUpdater:
 
     def update_view(self) -> None:
         """Fold the entries that are available and acceptable but not folded yet."""
-        source_version, view_version = self._get_source_version(), self.view.get_data_version()
+        source_version = self._get_source_version()
+        view_version = self.view.get_data_version()
         if (*source_version, *view_version) == self._settled_version:
             return
         # If the view is unchanged since the last update, the logs must have changed.
         if self._settled_version[len(source_version) :] == view_version or self._is_stale():
             # Remember the version after this update, so that only others' changes trigger the next.
             view_version = self._fold_in_transaction()
-        # The passage of time alone can make future entries acceptable.
-        self._settled_version = () if self._has_future_entries else (*source_version, *view_version)
+        if self._has_future_entries:
+            self._settled_version = ()  # the passage of time alone can make them acceptable
+        else:
+            self._settled_version = (*source_version, *view_version)
 
     @contextmanager
     def write_cache_tables(self) -> Iterator[None]:
@@ -250,16 +259,18 @@ class ViewUpdater:
         """Return whether the view may be missing entries that are available locally."""
         if not self.view.is_schema_current():
             return True
-        scans, decisions = trust.load_scans(self.view.db), trust.load_decisions(self.view.db)
+        scans = trust.load_scans(self.view.db)
+        decisions = trust.load_decisions(self.view.db)
         self._update_fork_and_future_flags(scans)
-        wall_ms, logs = self._now_ms(), self.get_log_ends()
-        return not scans.keys() <= logs.keys() or any(
-            replica not in scans
-            or not scans[replica].is_current(
-                ends, self.accepted.get_trust_limits(decisions, replica), wall_ms
-            )
-            for replica, ends in logs.items()
-        )
+        wall_ms = self._now_ms()
+        logs = self.get_log_ends()
+        if scans.keys() != logs.keys():
+            return True
+        for replica, ends in logs.items():
+            limits = self.accepted.get_trust_limits(decisions, replica)
+            if not scans[replica].is_current(ends, limits, wall_ms):
+                return True
+        return False
 
     def _update_fork_and_future_flags(self, scans: Mapping[str, LogScan]) -> None:
         self.forked = any(scan.forked for scan in scans.values())
@@ -277,7 +288,10 @@ class ViewUpdater:
 
         If a fold fails on an entry, start again in the slower mode that skips faulty entries.
         """
-        self._fold_batch = self.view.fold_skipping_faulty if skip_faulty else self.view.fold_entries
+        if skip_faulty:
+            self._fold_batch = self.view.fold_skipping_faulty
+        else:
+            self._fold_batch = self.view.fold_entries
         try:
             with self.view.transaction():
                 if from_scratch:
@@ -299,13 +313,13 @@ class ViewUpdater:
             try:
                 has_new_decision = self._fold_all_logs(moved)
                 if self.view.tables.refresh_operators():
-                    raise HistoryChangedError(
-                        self.journal.replica
-                    )  # ignored decisions may now be valid
+                    # Decisions that were ignored may now be valid.
+                    raise HistoryChangedError(self.journal.replica)
                 if not has_new_decision:
                     return
                 # A new trust decision was found. The next pass folds the entries that it allows.
-                moved, self._bookkeeping = {}, None
+                moved = {}
+                self._bookkeeping = None
             except HistoryChangedError:
                 # This normally happens once, and again only if rereading reveals further changes.
                 self.view.clear()
@@ -364,20 +378,22 @@ class ViewUpdater:
 
     def _fold_all_logs(self, moved: Mapping[str, str]) -> bool:
         """Fold the accepted entries of all logs once. Return whether any decision is new."""
-        wall_ms, logs = self._now_ms(), self.get_log_ends()
+        wall_ms = self._now_ms()
+        logs = self.get_log_ends()
         bookkeeping = self._get_bookkeeping()
-        moves, scans = bookkeeping.moved, bookkeeping.scans
+        scans = bookkeeping.scans
         copies = _ReappendedEntries(
-            moves, frozenset(moves.values()), self._map_original_to_chosen_ids(moved)
+            original_by_copy=bookkeeping.moved,
+            original_ids=frozenset(bookkeeping.moved.values()),
+            representatives=self._map_original_to_chosen_ids(moved),
         )
-        has_new_decision, self._unfolded = False, []
+        has_new_decision = False
+        self._unfolded = []
         for replica in scans.keys() - logs.keys():
             raise HistoryChangedError(replica)  # its buffered lines have been dropped
         for replica, ends in logs.items():
-            limits, last_scan = (
-                self.accepted.get_trust_limits(bookkeeping.decisions, replica),
-                scans.get(replica),
-            )
+            limits = self.accepted.get_trust_limits(bookkeeping.decisions, replica)
+            last_scan = scans.get(replica)
             head = bookkeeping.admitted.get(replica) or self.reader.get_initial_head(replica)
             if head.seq > limits.limit:
                 raise HistoryChangedError(replica)
@@ -392,8 +408,10 @@ class ViewUpdater:
             ):
                 last_scan = None
             cursor = _LogCursor(replica, ends, limits, head, last_scan, wall_ms)
-            fold = self._fold_linear_log if len(ends) == 1 else self._fold_forked_log
-            has_new_decision = fold(cursor, copies) or has_new_decision
+            if len(ends) == 1:
+                has_new_decision |= self._fold_linear_log(cursor, copies)
+            else:
+                has_new_decision |= self._fold_forked_log(cursor, copies)
         self._fold_pending_entries()
         return has_new_decision
 
@@ -408,21 +426,17 @@ class ViewUpdater:
             representatives[original_id] = min(copy_id, representatives.get(original_id, copy_id))
         if representatives:
             for replica in self.get_log_ends():
-                present_ids = (
-                    link.id
-                    for link in self.accepted.iter_links(replica)
-                    if link.id in representatives
-                )
-                representatives.update((entry_id, entry_id) for entry_id in present_ids)
+                for link in self.accepted.iter_links(replica):
+                    if link.id in representatives:
+                        representatives[link.id] = link.id
         return representatives
 
     def _decode_entries(
         self, replica: str, links: Sequence[Link], copies: _ReappendedEntries
     ) -> list[Entry]:
         entries: list[Entry] = []
-        decoders = {
-            kind: self.decoders.get(kind) for kind in {other.envelope.kind for other in links}
-        }
+        kinds = {link.envelope.kind for link in links}
+        decoders = {kind: self.decoders.get(kind) for kind in kinds}
         for link in links:
             envelope = link.envelope
             decode = decoders[envelope.kind]
@@ -441,6 +455,8 @@ class ViewUpdater:
                     continue
             elif link.id in copies.original_ids and link.id not in copies.representatives:
                 raise HistoryChangedError(link.id)
+            if copies.original_by_copy:
+                body = map_references_to_original_ids(body, copies.original_by_copy)
             entries.append(
                 Entry(
                     id=envelope.was or link.id,
@@ -449,9 +465,7 @@ class ViewUpdater:
                     at=envelope.at,
                     by=envelope.by,
                     key=envelope.key,
-                    body=map_references_to_original_ids(body, copies.original_by_copy)
-                    if copies.original_by_copy
-                    else body,
+                    body=body,
                 )
             )
         return entries
@@ -461,24 +475,23 @@ class ViewUpdater:
 
         Entries that were already scanned and cannot be accepted yet are not read again.
         """
-        replica, limit = cursor.replica, cursor.limits.limit
-        scanned_head = (
-            cursor.last_scan.head if cursor.last_scan else self.reader.get_initial_head(replica)
-        )
-        is_blocked = cursor.is_next_entry_in_future or cursor.admitted.seq >= limit
-        wake_timestamp = (
-            cursor.last_scan.wake_timestamp
-            if cursor.last_scan and cursor.is_next_entry_in_future
-            else 0
-        )
+        replica = cursor.replica
+        limit = cursor.limits.limit
+        is_blocked = cursor.admitted.seq >= limit
+        wake_timestamp = 0
+        if cursor.last_scan is None:
+            scanned_head = self.reader.get_initial_head(replica)
+        else:
+            scanned_head = cursor.last_scan.head
+            if cursor.is_next_entry_in_future:
+                is_blocked = True
+                wake_timestamp = cursor.last_scan.wake_timestamp
         has_new_decision = False
         after = scanned_head if is_blocked else cursor.admitted
         for links in self.accepted.read_history_batches(replica, cursor.ends, cursor.limits, after):
             unscanned = links[max(0, scanned_head.seq + 1 - links[0].seq) :]
             if unscanned:
-                has_new_decision = (
-                    self._record_authors_and_decisions(replica, unscanned) or has_new_decision
-                )
+                has_new_decision |= self._record_authors_and_decisions(replica, unscanned)
                 scanned_head = get_head_after(unscanned)
             if is_blocked:
                 continue
@@ -494,25 +507,23 @@ class ViewUpdater:
 
     def _fold_forked_log(self, cursor: _LogCursor, copies: _ReappendedEntries) -> bool:
         """Fold the accepted entries of a forked log. Return whether any decision is new."""
-        head, limit = cursor.admitted, cursor.limits.limit
+        head = cursor.admitted
         histories = self.reader.read_histories(cursor.replica)
-        new_decision_flags = [
-            self._record_authors_and_decisions(cursor.replica, links) for links in histories
-        ]
+        has_new_decision = False
+        for history in histories:
+            has_new_decision |= self._record_authors_and_decisions(cursor.replica, history)
         links, forked = resolve_fork(histories, cursor.limits.admits)
-        if head.seq and [link.id for link in links[head.seq - 1 : head.seq]] != [head.id]:
+        if head.seq and (head.seq > len(links) or links[head.seq - 1].id != head.id):
             raise HistoryChangedError(cursor.replica)
         rest = links[head.seq :]
         accepted_count = count_accepted_entries(rest, cursor.limits, cursor.wall_ms)
         self._fold_links_and_advance_head(cursor.replica, rest[:accepted_count], copies)
-        is_waiting = accepted_count < len(rest) and rest[accepted_count].seq <= limit
-        self._save_scan(
-            cursor,
-            get_head_after(max(histories, key=len)),
-            rest[accepted_count].envelope.at if is_waiting else 0,
-            forked=forked,
-        )
-        return any(new_decision_flags)
+        wake_timestamp = 0
+        if accepted_count < len(rest) and rest[accepted_count].seq <= cursor.limits.limit:
+            wake_timestamp = rest[accepted_count].envelope.at
+        scanned_head = get_head_after(max(histories, key=len))
+        self._save_scan(cursor, scanned_head, wake_timestamp, forked=forked)
+        return has_new_decision
 
     def _fold_links_and_advance_head(
         self, replica: str, links: Sequence[Link], copies: _ReappendedEntries
@@ -521,7 +532,8 @@ class ViewUpdater:
             self._unfolded += self._decode_entries(replica, links, copies)
             if len(self._unfolded) >= FOLD_BATCH_ENTRIES:
                 self._fold_pending_entries()
-            head = self._get_bookkeeping().admitted[replica] = get_head_after(links)
+            head = get_head_after(links)
+            self._get_bookkeeping().admitted[replica] = head
             set_accepted_head(self.view.db, replica, head.seq, head.id, head.at)
 
     def _fold_pending_entries(self) -> None:
@@ -532,9 +544,12 @@ class ViewUpdater:
     def _save_scan(
         self, cursor: _LogCursor, head: Head, wake_timestamp: int, *, forked: bool = False
     ) -> None:
-        ends, limits = trust.encode_log_ends(cursor.ends), cursor.limits
         scan = LogScan(
-            head=head, ends=ends, limits=limits, wake_timestamp=wake_timestamp, forked=forked
+            head=head,
+            ends=trust.encode_log_ends(cursor.ends),
+            limits=cursor.limits,
+            wake_timestamp=wake_timestamp,
+            forked=forked,
         )
         trust.save_scan(self.view.db, cursor.replica, scan)
         self._get_bookkeeping().scans[cursor.replica] = scan

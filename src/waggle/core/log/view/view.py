@@ -1,22 +1,21 @@
 """The view: disposable tables that are folded from the logs and journal and can always be rebuilt.
 
-Each higher layer contributes folds. A fold declares its entry kinds and tables, and has a function
-that applies a batch of entries. The accepted vector advances in the same transaction, so a crash
-keeps both or neither. Tables contain integers and text but no floats. Long repeated strings (ids,
-writers, families) are interned in the `name` table, and digests never include the interned numbers.
+Each higher layer contributes folds, whose contract is in folds.py. The accepted vector advances in
+the transaction that applies them, so a crash keeps both or neither. Tables contain integers and
+text but no floats. Long repeated strings (ids, writers, families) are interned in the `name` table,
+and digests never include the interned numbers.
 """
+
+# ruff: noqa: PLC0414 - the names that moved to folds.py stay importable from here
 
 from __future__ import annotations
 
 import json
 import os
 import sqlite3
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import cached_property
 from hashlib import blake2b
-from importlib import import_module
-from typing import Any, Protocol
 
 import msgspec
 
@@ -27,10 +26,17 @@ from waggle.base.utils.sqlite import (
     open_transaction,
 )
 from waggle.core.log.format.chain import Head
-from waggle.core.log.format.entry import Body, Entry, build_decoders
-from waggle.core.log.format.invitations import POOL_KINDS
-from waggle.core.log.format.statements import SignedStatement, find_rejection_reason
-from waggle.core.log.view import accepted_vector, digest_cache, mentions, pools, trust
+from waggle.core.log.format.entry import Body, Entry
+from waggle.core.log.view import accepted_vector, mentions, pools, trust
+from waggle.core.log.view.folds import NAMES_SCHEMA, may_handle_kind
+from waggle.core.log.view.folds import Fold as Fold
+from waggle.core.log.view.folds import LazyFold as LazyFold
+from waggle.core.log.view.folds import Tables as Tables
+from waggle.core.log.view.folds import build_name_id_sql as build_name_id_sql
+from waggle.core.log.view.folds import build_name_join_sql as build_name_join_sql
+from waggle.core.log.view.folds import hash_fold_schema as hash_fold_schema
+from waggle.core.log.view.folds import import_attribute as import_attribute
+from waggle.core.log.view.folds import lookup_interned_names as lookup_interned_names
 from waggle.core.log.view.trust import TRUST_ON_FIRST_USE, TrustPolicy
 
 VIEW_DIR = "view"
@@ -43,7 +49,6 @@ CHECKPOINT_PAGES = 16_384
 _VERSION = 10
 _SCHEMA = """
 CREATE TABLE meta(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
-CREATE TABLE name(n INTEGER PRIMARY KEY, text TEXT NOT NULL UNIQUE);
 CREATE TABLE used_fold(name TEXT PRIMARY KEY) WITHOUT ROWID;
 CREATE TABLE moved(id TEXT PRIMARY KEY, was TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE skipped(replica TEXT, seq INTEGER, kind TEXT, reason TEXT, PRIMARY KEY(replica, seq))
@@ -69,156 +74,6 @@ def get_view_path(store_dir: str, space: str) -> str:
 
 class FaultyEntryError(Exception):
     """A fold failed because of the content of an entry."""
-
-
-class Tables:
-    """The context of a fold: the open transaction, interned names and the operators' keys."""
-
-    def __init__(self, db: sqlite3.Connection, space: str, operators: frozenset[str]) -> None:
-        self.db = db
-        self.space = space
-        self.operators = operators
-        """All operators, including delegated ones that are not in the store's settings."""
-        self._configured_operators = operators
-        self._intern_cache: dict[str, int] = {}
-
-    def intern_name(self, text: str) -> int:
-        """Return the number for `text`, assigning one if it is new."""
-        if text not in self._intern_cache:
-            row = self.db.execute("SELECT n FROM name WHERE text=?", (text,)).fetchone()
-            self._intern_cache[text] = (
-                row[0]
-                if row
-                else self.db.execute("INSERT INTO name(text) VALUES(?)", (text,)).lastrowid or 0
-            )
-        return self._intern_cache[text]
-
-    def is_signed_by_operator(self, statement: SignedStatement, payload: bytes) -> bool:
-        """Return whether an operator signed `statement`. `waggle log` shows it either way."""
-        return find_rejection_reason(statement, payload, self.operators) is None
-
-    def refresh_operators(self) -> bool:
-        """Recompute the set of operators and return whether it changed."""
-        before, self.operators = (
-            self.operators,
-            trust.get_effective_operators(self.db, self._configured_operators),
-        )
-        return before != self.operators
-
-    def clear_intern_cache(self) -> None:
-        """Forget the interned names, which a rollback or another process may have changed."""
-        self._intern_cache.clear()
-
-
-class Fold(Protocol):
-    """A layer's fold. Its tables must not depend on batching, order or repeats of entries."""
-
-    @property
-    def name(self) -> str:
-        """The fold's name, which is part of the view's version."""
-
-    @property
-    def version(self) -> int:
-        """Increased whenever the tables or their meaning change, which rebuilds the view."""
-
-    @property
-    def kinds(self) -> tuple[type[Body], ...]:
-        """The entry kinds that it folds. It also gets those of other folds that extend them."""
-
-    @property
-    def schema(self) -> str:
-        """The SQL that creates its tables. Each statement ends with a semicolon at a line's end."""
-
-    @property
-    def digest_queries_by_table(self) -> Mapping[str, str]:
-        """For each table, a SELECT of its rows in a fixed order, without interned numbers."""
-
-    def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        """Fold a batch of entries of this fold's kinds, in any order."""
-
-
-def import_attribute(import_path: str) -> Any:  # noqa: ANN401 - the registry knows the type
-    """Return what `import_path` names. It is `module:attribute`, relative to the waggle package."""
-    module, _, attribute = import_path.partition(":")
-    return getattr(import_module(f"waggle.{module}"), attribute)
-
-
-class LazyFold:
-    """A fold that is imported only when one of its entries arrives."""
-
-    def __init__(
-        self,
-        name: str,
-        version: int,
-        schema_hash: str,
-        kind_names: str,
-        import_path: str,
-        read_schema: Callable[[str], str],
-    ) -> None:
-        """Describe a fold without importing it.
-
-        `kind_names` lists the kinds that it folds, separated by spaces. `read_schema` returns a
-        copy of the schema of the fold with a given name.
-        """
-        self.name = name
-        self.version = version
-        self.schema_hash = schema_hash
-        self.kind_names = frozenset(kind_names.split())
-        self.import_path = import_path
-        self._read_schema = read_schema
-
-    @cached_property
-    def loaded_fold(self) -> Fold:
-        fold: Fold = import_attribute(self.import_path)
-        return fold
-
-    @property
-    def kinds(self) -> tuple[type[Body], ...]:
-        return self.loaded_fold.kinds
-
-    @property
-    def schema(self) -> str:
-        return self._read_schema(self.name)
-
-    @property
-    def digest_queries_by_table(self) -> Mapping[str, str]:
-        return self.loaded_fold.digest_queries_by_table
-
-    def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        self.loaded_fold.apply(tables, entries)
-
-
-def hash_fold_schema(fold: Fold) -> str:
-    """Return a hash of the fold's tables, so that a view with other tables is always rebuilt."""
-    if isinstance(fold, LazyFold):
-        return fold.schema_hash
-    return blake2b(fold.schema.encode(), digest_size=4).hexdigest()
-
-
-def _may_handle_kind(fold: Fold, kind: str) -> bool:
-    """Return whether `fold` might handle `kind`, without importing it."""
-    return not isinstance(fold, LazyFold) or kind in fold.kind_names
-
-
-class Decoders:
-    """The decoders for all entry kinds, by name."""
-
-    def __init__(self, folds: Iterable[Fold]) -> None:
-        self._unloaded_folds = list(folds)
-        self._decoders = build_decoders((*trust.DECISION_KINDS, *POOL_KINDS))
-
-    def get(self, kind: str) -> Callable[[bytes], Body] | None:
-        """Return the decoder for `kind`, or None if the kind is unknown."""
-        if kind not in self._decoders:
-            for fold in [
-                unloaded for unloaded in self._unloaded_folds if _may_handle_kind(unloaded, kind)
-            ]:
-                self._unloaded_folds.remove(fold)
-                self._decoders.update(build_decoders(fold.kinds))
-        return self._decoders.get(kind)
-
-    def __getitem__(self, kind: str) -> Callable[[bytes], Body]:
-        return self.get(kind) or self._decoders[kind]  # raises KeyError for an unknown kind
 
 
 class View:
@@ -270,9 +125,12 @@ class View:
         return row == (self.version,)
 
     def _recreate_tables(self, db: sqlite3.Connection) -> None:
+        from waggle.core.log.view import digest_cache  # imported lazily: most commands never use it
+
         _drop_all_tables(db)
         for schema in (
             _SCHEMA,
+            NAMES_SCHEMA,
             accepted_vector.SCHEMA,
             mentions.SCHEMA,
             digest_cache.SCHEMA,
@@ -381,7 +239,9 @@ class View:
 
     def record_skipped(self, replica: str, seq: int, kind: str, error: Exception | None) -> None:
         """Record that an entry was not folded and why. `error` is None if it is not faulty."""
-        reason = f"{type(error).__name__}: {error}" if error else ""
+        reason = ""
+        if error:
+            reason = f"{type(error).__name__}: {error}"
         row = (replica, seq, kind, reason)
         self.db.execute("INSERT OR IGNORE INTO skipped VALUES(?,?,?,?)", row)
 
@@ -403,7 +263,7 @@ class View:
             else:
                 by_kind.setdefault(type(entry.body), []).append(entry)
         for fold in self.folds:
-            if not any(_may_handle_kind(fold, kind.KIND) for kind in by_kind):
+            if not any(may_handle_kind(fold, kind.KIND) for kind in by_kind):
                 continue
             batch = []
             for kind, entries_of_kind in by_kind.items():
@@ -419,9 +279,8 @@ class View:
         hasher = blake2b(digest_size=16)
         queries = dict(_DIGEST_QUERIES)
         for fold in self.folds:
-            queries.update(
-                {f"{fold.name}.{name}": sql for name, sql in fold.digest_queries_by_table.items()}
-            )
+            for name, sql in fold.digest_queries_by_table.items():
+                queries[f"{fold.name}.{name}"] = sql
         for name, sql in sorted(queries.items()):
             hasher.update(f"\n{name}\n".encode())
             for row in self.db.execute(sql):
@@ -430,23 +289,6 @@ class View:
 
 
 # --- SQL helpers for folds and their readers -----------------------------------------------------
-
-
-def build_name_join_sql(alias: str, column: str) -> str:
-    """Return a JOIN clause that resolves the interned name in `column`."""
-    return f"JOIN name {alias} ON {alias}.n = {column}"
-
-
-def build_name_id_sql(placeholders: str) -> str:
-    """Return a subquery for the numbers of one or more interned names."""
-    return f"(SELECT n FROM name WHERE text IN ({placeholders}))"
-
-
-def lookup_interned_names(db: sqlite3.Connection, numbers: Iterable[int]) -> dict[int, str]:
-    rows = db.execute(
-        "SELECT n, text FROM json_each(?) JOIN name ON n = value", (encode_json_array(numbers),)
-    )
-    return dict(rows.fetchall())
 
 
 decode_json_strings = msgspec.json.Decoder(tuple[str, ...]).decode
@@ -536,9 +378,8 @@ def _list_tables(db: sqlite3.Connection) -> tuple[list[str], list[str]]:
 
 
 def _drop_all_tables(db: sqlite3.Connection) -> None:
-    for kind, name in db.execute(
-        "SELECT type, name FROM sqlite_master WHERE type IN ('view','trigger')"
-    ).fetchall():
+    query = "SELECT type, name FROM sqlite_master WHERE type IN ('view','trigger')"
+    for kind, name in db.execute(query).fetchall():
         db.execute(f'DROP {kind.upper()} IF EXISTS "{name}"')
     for tables in _list_tables(db):
         for table in tables:
