@@ -16,8 +16,8 @@ from waggle.core.votes import candidates
 from waggle.core.winners.chosen_answers import (
     find_outdated_candidates,
 )
+from waggle.core.winners.representatives import find_landed_candidate
 from waggle.workqueue.scheduling.queue_findings import format_revision_hint
-from waggle.workqueue.scheduling.representatives import find_landed_candidate
 
 
 def require_open_task(space: LocalSpace, task: Task) -> None:
@@ -53,7 +53,9 @@ def explain_text_change(space: LocalSpace, task: Task, holders: Sequence[claims.
     # Only the device that made a worker's candidate reopens its task, and that may be another.
     result = get_task_state_candidate(read_task_fields(db, task.id))
     will_reopen = (
-        result is not None and result in outdated and candidates.get_origin(db, result).worked
+        result is not None
+        and result in outdated
+        and candidates.get_origin(db, result).is_from_worker
     )
     if is_closed and not will_reopen:
         return f"task {name} is done, so the new text has no effect"

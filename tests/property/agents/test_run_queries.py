@@ -37,7 +37,7 @@ def test_races_are_found_by_their_runs(world: GeneratedWorld, seed: int) -> None
                 assert found == (max(during)[1] if during else None)
                 assert runs.find_task_writer_was_racing_on(view.db, f"{replica}/nobody", at) is None
         tried = runs.list_worker_runs(view.db)
-        assert [(item.replica, item.task, item.slot, item.stood_on) for item in tried] == [
+        assert [(item.replica, item.task, item.slot, item.based_on) for item in tried] == [
             (*run, entry.body.on)
             for run, entry in sorted(first.items(), key=lambda item: (item[1].at, item[0]))
             if isinstance(entry.body, RunPlan) and entry.body.on is not None

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from waggle.core.votes.ballot import BallotCandidate, CheckSummary, VoteTally
+from waggle.core.votes.candidates import RulingEffect
 from waggle.core.votes.rulings import RulingInForce
 from waggle.core.votes.track_records import VoterGroup
 
@@ -26,7 +27,7 @@ def make_candidate(candidate_id: str, **changes: object) -> BallotCandidate:
         summary=None,
         content="null",
         raced=0,
-        ruled=0,
+        ruling_effect=RulingEffect.NONE,
         group=VoterGroup(f"model:{candidate_id[:2]}"),
     )
     return msgspec.structs.replace(plain, **changes)

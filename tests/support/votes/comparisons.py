@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from tests.support.votes.ballots import PASSED, make_candidate, make_ruling
 
 from waggle.core.votes.ballot import Ballot
+from waggle.core.votes.candidates import RulingEffect
 from waggle.core.votes.comparisons import Comparison, FailedTest, split_into_sides
 from waggle.core.votes.outcome import (
     Outcome,
@@ -53,7 +54,9 @@ def rank(pairs: list[Comparison], changes: Changes, task: str = "t") -> Outcome:
         )
         for name in sorted({*sides, *changes})
     )
-    rulings = tuple(make_ruling(item.id) for item in candidates if item.ruled == 1)
+    rulings = tuple(
+        make_ruling(item.id) for item in candidates if item.ruling_effect == RulingEffect.CHOSEN
+    )
     return rank_with_advice(
         partial(rank_candidates, Ballot(task, candidates, rulings)),
         parse_rule_expression(DEFAULT_RULE),

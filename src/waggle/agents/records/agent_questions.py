@@ -45,7 +45,7 @@ class RunAnswer(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class AgentQuestionFold:
-    """The fold of questions and answers. See view/view.py for the contract of a fold."""
+    """The fold of questions and answers. See view/folds.py for the contract of a fold."""
 
     name = "agent_questions"
     version = 1

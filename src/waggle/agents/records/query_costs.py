@@ -76,7 +76,7 @@ class FailedReview(Struct, frozen=True, kw_only=True):
 
 
 class QueryCostFold:
-    """The fold of queries. See view/view.py for the contract of a fold."""
+    """The fold of queries. See view/folds.py for the contract of a fold."""
 
     name = "asks"
     version = 2

@@ -33,7 +33,7 @@ class Remark(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class RemarkFold:
-    """The fold of review comments. See view/view.py for the contract of a fold."""
+    """The fold of review comments. See view/folds.py for the contract of a fold."""
 
     name = "remarks"
     version = 1

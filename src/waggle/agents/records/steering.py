@@ -56,7 +56,7 @@ class MessageReceipt(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class SteeringFold:
-    """Keeps every message and stop, and the first receipt of each run. See view/view.py."""
+    """Keeps every message and stop, and the first receipt of each run. See view/folds.py."""
 
     name = "steering"
     version = 1

@@ -27,7 +27,7 @@ class AnswersUsed(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class AnswerUseFold:
-    """The fold of the uses of answers. See view/view.py for the contract of a fold."""
+    """The fold of the uses of answers. See view/folds.py for the contract of a fold."""
 
     name = "answer_uses"
     version = 1

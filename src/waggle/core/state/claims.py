@@ -70,7 +70,7 @@ class TaskRelease(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class ClaimFold:
-    """The fold of claims. See view/view.py for the contract of a fold."""
+    """The fold of claims. See view/folds.py for the contract of a fold."""
 
     name = "claims"
     version = 4

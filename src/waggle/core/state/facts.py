@@ -125,7 +125,7 @@ SANDBOX_VIEWS_SQL = FACTS.hide_other_agents_writes_sql
 
 
 class FactFold:
-    """The fold of facts. See view/view.py for the contract of a fold."""
+    """The fold of facts. See view/folds.py for the contract of a fold."""
 
     name = "facts"
     version = 2

@@ -47,7 +47,7 @@ class FileOffer(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class FileFold:
-    """The fold of file saves. See view/view.py for the contract of a fold."""
+    """The fold of file saves. See view/folds.py for the contract of a fold."""
 
     name = "files"
     version = 2

@@ -41,7 +41,7 @@ _UPSERT_PAUSE = build_upsert_sql(
 
 
 class PauseFold:
-    """The fold of pauses. See view/view.py for the contract of a fold."""
+    """The fold of pauses. See view/folds.py for the contract of a fold."""
 
     name = "pauses"
     version = 1

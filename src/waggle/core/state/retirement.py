@@ -45,7 +45,7 @@ _UPSERT_RETIREMENT = """INSERT INTO retirement VALUES(?,?,?) ON CONFLICT(replica
 
 
 class RetirementFold:
-    """The fold of retirements. See view/view.py for the contract of a fold."""
+    """The fold of retirements. See view/folds.py for the contract of a fold."""
 
     name = "retirements"
     version = 1

@@ -151,7 +151,7 @@ DIGESTS: Mapping[str, str] = {
 
 
 class TaskFold:
-    """The fold of the set of tasks. See view/view.py for the contract of a fold."""
+    """The fold of the set of tasks. See view/folds.py for the contract of a fold."""
 
     name = "tasks"
     version = 15

@@ -31,7 +31,7 @@ _UPSERT_CHOSEN = """INSERT INTO result_chosen VALUES(?,?,?)
 
 
 class ChoiceFold:
-    """Keeps when each device first chose a candidate. See view/view.py for the contract."""
+    """Keeps when each device first chose a candidate. See view/folds.py for the contract."""
 
     name = "choices"
     version = 1

@@ -47,7 +47,7 @@ _TABLE_MODULES = (
 
 
 class RankingFold:
-    """The fold for ranking entries. See view/view.py for the contract of a fold."""
+    """The fold for ranking entries. See view/folds.py for the contract of a fold."""
 
     name = "choice"
     version = 23

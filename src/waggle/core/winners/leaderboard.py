@@ -20,7 +20,7 @@ from waggle.core.votes.briefings import Briefing, read_briefings
 from waggle.core.votes.outcome import Outcome, Stage
 from waggle.core.votes.rules import DEFAULT_RULE
 from waggle.core.winners.chosen_answers import AnswerReader, find_outdated_candidates
-from waggle.core.winners.representatives import find_representative, has_landed
+from waggle.core.winners.representatives import find_landed, find_representative
 from waggle.core.winners.text_versions import OUTDATED_REASON
 
 
@@ -56,7 +56,7 @@ def _read_ballot(space: LocalSpace, task: Task, *, with_track_records: bool = Tr
         return msgspec.structs.replace(candidate, base=base)
 
     outdated = find_outdated_candidates(space, task)
-    if outdated and has_landed(view, stored_ballot):
+    if outdated and find_landed(view, stored_ballot):
         outdated = {}  # an edit has no effect on a task that has landed
     # A ruling belongs to the text too.
     return msgspec.structs.replace(

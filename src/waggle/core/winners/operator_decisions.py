@@ -10,6 +10,7 @@ from waggle.core.log.format import statements
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates, rulings
 from waggle.core.votes.rulings import Rejection, Ruling
+from waggle.core.winners.representatives import find_landed_candidate
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -53,3 +54,9 @@ def require_well_formed(space: LocalSpace, candidate: str, refusal: str) -> None
             f"answer {shorten_id(candidate)} is malformed: {sanitize_line(reason, 300)}",
             f"{refusal} Correct it with `waggle publish {task} --text TEXT`, and choose that one.",
         )
+
+
+def find_other_landed_candidate(space: LocalSpace, task: str, candidate: str | None) -> str | None:
+    """Return the candidate of `task` that has landed, unless that is `candidate`."""
+    landed = find_landed_candidate(space, task)
+    return landed if landed != candidate else None

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.registry import ExtensionPoint
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.votes.ballot import Ballot
+from waggle.core.votes.ballot import Ballot, read_ballot
 
 FIND_REPRESENTATIVE = ExtensionPoint[Callable[[LocalSpace, Ballot], str | None]]("representative")
 """Returns the representative among a task's candidates, from entries and trust alone."""
@@ -23,6 +23,16 @@ def find_representative(space: LocalSpace, ballot: Ballot) -> str | None:
     return None
 
 
-def has_landed(view: ViewSnapshot, ballot: Ballot) -> bool:
-    """Return whether a candidate of `ballot` has landed."""
-    return any(find(view, ballot) for find in view.load_extensions(FIND_LANDED))
+def find_landed(view: ViewSnapshot, ballot: Ballot) -> str | None:
+    """Return the candidate of `ballot` that has landed and is not rejected, if there is one."""
+    for find in view.load_extensions(FIND_LANDED):
+        if landed := find(view, ballot):
+            return landed
+    return None
+
+
+def find_landed_candidate(space: LocalSpace, task: str) -> str | None:
+    """Do as `find_landed` for the ballot of `task`."""
+    view = space.read_snapshot()
+    ballot = read_ballot(view, task, with_track_records=False, with_tests=False)
+    return find_landed(view, ballot)

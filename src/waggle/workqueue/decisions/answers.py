@@ -14,7 +14,7 @@ from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners import leaderboard
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.workqueue.scheduling.representatives import find_landed_candidate
+from waggle.core.winners.representatives import find_landed_candidate
 
 
 class AnswerConsequences(Model, frozen=True, kw_only=True):

@@ -11,7 +11,6 @@ from waggle.core.state.tasks import Task, read_task_fields
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.decisions.selection import find_leading_candidate
 from waggle.workqueue.scheduling import status_cache
-from waggle.workqueue.scheduling.representatives import find_landed_candidate
 
 
 def find_candidate_to_reject(space: LocalSpace, task: Task) -> str:
@@ -34,9 +33,3 @@ def build_reopen_edits(
             heads = tuple(head.id for head in fields["state"].heads)
             edits.append(TaskEdit(task=task, over=heads, state="open"))
     return edits
-
-
-def find_other_landed_candidate(space: LocalSpace, task: str, candidate: str | None) -> str | None:
-    """Return the candidate of `task` that has landed, unless that is `candidate`."""
-    landed = find_landed_candidate(space, task)
-    return landed if landed != candidate else None

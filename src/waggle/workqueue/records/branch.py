@@ -175,7 +175,7 @@ _UPSERT_RULES = build_upsert_sql("queue_rules", "replica", "rules, at")
 
 
 class BranchFold:
-    """Keeps each device's latest record of a tree or a candidate. See view/view.py."""
+    """Keeps each device's latest record of a tree or a candidate. See view/folds.py."""
 
     name = "branch"
     version = 6

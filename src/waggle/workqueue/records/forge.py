@@ -36,7 +36,7 @@ _FoldedBody = ForgeAccount | ForgeLink | ForgePull | ForgeFeedback | ForgeRevisi
 
 
 class ForgeFold:
-    """Stores each entry; readers decide whose they trust. See view/view.py for the contract."""
+    """Stores each entry; readers decide whose they trust. See view/folds.py for the contract."""
 
     name = "forge"
     version = 2

@@ -45,7 +45,7 @@ class TargetSeen(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class TargetFold:
-    """Keeps every entry about targets. See view/view.py."""
+    """Keeps every entry about targets. See view/folds.py."""
 
     name = "targets"
     version = 1

@@ -10,20 +10,13 @@ from __future__ import annotations
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.votes import candidates
-from waggle.core.votes.ballot import Ballot, read_ballot
+from waggle.core.votes.ballot import Ballot
 from waggle.workqueue.records.branch import read_landing_records
 from waggle.workqueue.records.forge import list_pulls
 
 
-def find_landed_candidate(space: LocalSpace, task: str) -> str | None:
-    """Return the candidate of `task` that has landed and is not rejected, if there is one."""
-    view = space.read_snapshot()
-    ballot = read_ballot(view, task, with_track_records=False, with_tests=False)
-    return find_landed_in_ballot(view, ballot)
-
-
 def find_landed_in_ballot(view: ViewSnapshot, ballot: Ballot) -> str | None:
-    """Do as `find_landed_candidate` for the task of `ballot`."""
+    """Return the candidate of `ballot` that has landed and is not rejected, if there is one."""
     # A rejected change is reverted, so its task is open again.
     standing = {item.id for item in ballot.candidates if item.rejected is None}
     records = read_landing_records(view, candidates=standing).values()

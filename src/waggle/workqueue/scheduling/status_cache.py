@@ -155,6 +155,6 @@ def describe_other_candidate_on_branch(store_dir: str, task: str, leader: str) -
         f"in this clone, the merge queue for {sanitize_line(status.onto)} has "
         f"{shorten_id(merged)} instead of {name}"
     )
-    if reason := status.unfit.get(leader):
+    if reason := status.excluded.get(leader):
         note += f", which was left out: {sanitize_line(reason)}"
     return note

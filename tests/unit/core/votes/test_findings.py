@@ -12,6 +12,7 @@ from tests.support.votes.ballots import FAILED, make_tally
 from tests.support.votes.comparisons import PERCENT, VERIFIED, Changes, compare, rank
 
 from waggle.core.votes.ballot import CheckSummary
+from waggle.core.votes.candidates import RulingEffect
 from waggle.core.votes.comparisons import Comparison
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.track_records import VoterGroup
@@ -59,7 +60,13 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
         True,
         "r preferred a",
     ),
-    ([compare("ab", fails="ab")], {"b": {"ruled": 1}}, "none", False, "The operator chose it"),
+    (
+        [compare("ab", fails="ab")],
+        {"b": {"ruling_effect": RulingEffect.CHOSEN}},
+        "none",
+        False,
+        "The operator chose it",
+    ),
     ([compare("ab", fails="ab")], {"b": {"rejected": ""}}, "none", False, "not rejected"),
     ([compare("ab", fails="ab")], {"b": {"checks": FAILED}}, "better", False, "a leads with"),
     ([compare("ab", fails="ab")], {"c": {}}, "disagree", True, "disagree"),

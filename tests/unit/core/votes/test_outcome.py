@@ -8,6 +8,8 @@ from tests.support.votes.ballots import PASSED, make_candidate, make_ruling, mak
 
 from waggle.base.errors import WaggleError
 from waggle.core.votes.ballot import Ballot, BallotCandidate, CheckSummary, VoteTally
+from waggle.core.votes.candidates import RulingEffect
+from waggle.core.votes.evidence import format_test_summary
 from waggle.core.votes.outcome import RULED_OUT, parse_rule_expression, rank_candidates
 from waggle.core.votes.rules import (
     DEFAULT_RULE,
@@ -15,7 +17,6 @@ from waggle.core.votes.rules import (
     count_effective_authors,
     count_effective_voters,
     format_fixed_point,
-    format_test_summary,
 )
 from waggle.core.votes.rulings import RulingInForce
 from waggle.core.votes.track_records import EMPTY_TRACK_RECORDS, TrackRecords, VoterGroup
@@ -420,7 +421,10 @@ def test_superseding_a_decided_candidate_does_not_undo_the_decision() -> None:
 
 
 def test_a_ruling_overrides_every_rule() -> None:
-    item, two = make_candidate(A, ruled=1), make_candidate(B, ruled=-1, checks=PASSED)
+    item, two = (
+        make_candidate(A, ruling_effect=RulingEffect.CHOSEN),
+        make_candidate(B, ruling_effect=RulingEffect.RULED_OUT, checks=PASSED),
+    )
     outcome = rank_candidates(
         Ballot("t", (item, two), (make_ruling(A),)), parse_rule_expression("checks")
     )
@@ -435,7 +439,9 @@ def test_a_ruling_overrides_every_rule() -> None:
 def test_ruling_for_a_superseded_candidate_still_applies() -> None:
     newer = make_candidate(B, author="r/aa", supersedes=A)
     outcome = rank_candidates(
-        Ballot("t", (make_candidate(A, ruled=1), newer), (make_ruling(A),)),
+        Ballot(
+            "t", (make_candidate(A, ruling_effect=RulingEffect.CHOSEN), newer), (make_ruling(A),)
+        ),
         parse_rule_expression("size"),
     )
     assert outcome.winner is not None
@@ -445,16 +451,16 @@ def test_ruling_for_a_superseded_candidate_still_applies() -> None:
 def test_identical_then_newer_candidates_rank_above_ruled_out_ones() -> None:
     other = "dd" * 32
     candidates = (
-        make_candidate(A, ruled=-1, checks=PASSED),
-        make_candidate(B, ruled=1, result="ab" * 16),
-        make_candidate(C, ruled=0),
-        make_candidate(other, ruled=1, result="ab" * 16, checks=PASSED),
+        make_candidate(A, ruling_effect=RulingEffect.RULED_OUT, checks=PASSED),
+        make_candidate(B, ruling_effect=RulingEffect.CHOSEN, result="ab" * 16),
+        make_candidate(C, ruling_effect=RulingEffect.NONE),
+        make_candidate(other, ruling_effect=RulingEffect.CHOSEN, result="ab" * 16, checks=PASSED),
     )
     assert rank_ids("checks", *candidates, rulings=(make_ruling(B),)) == [B, other, C, A]
 
 
 def test_ruling_for_none_applies_only_to_earlier_candidates() -> None:
-    old = make_candidate(A, ruled=-1, checks=PASSED)
+    old = make_candidate(A, ruling_effect=RulingEffect.RULED_OUT, checks=PASSED)
     outcome = rank_candidates(
         Ballot("t", (old,), (make_ruling(None),)), parse_rule_expression("checks")
     )
@@ -471,7 +477,7 @@ def test_ruling_for_none_applies_only_to_earlier_candidates() -> None:
 
 def test_ruling_for_an_unknown_candidate_leaves_no_winner() -> None:
     outcome = rank_candidates(
-        Ballot("t", (make_candidate(A, ruled=-1),), (make_ruling(B),)),
+        Ballot("t", (make_candidate(A, ruling_effect=RulingEffect.RULED_OUT),), (make_ruling(B),)),
         parse_rule_expression("checks"),
     )
     assert (outcome.status, outcome.winner) == ("decided", None)
@@ -479,7 +485,10 @@ def test_ruling_for_an_unknown_candidate_leaves_no_winner() -> None:
 
 
 def test_conflicting_operators_contest_the_task_and_the_latest_leads() -> None:
-    both = (make_candidate(A, ruled=-1), make_candidate(B, ruled=1))
+    both = (
+        make_candidate(A, ruling_effect=RulingEffect.RULED_OUT),
+        make_candidate(B, ruling_effect=RulingEffect.CHOSEN),
+    )
     rulings = (make_ruling(B, "op2", 9), make_ruling(A, "op1", 5))
     outcome = rank_candidates(Ballot("t", both, rulings), parse_rule_expression("size"))
     assert outcome.status == "contested"

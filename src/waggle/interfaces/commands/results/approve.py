@@ -21,7 +21,12 @@ from waggle.core.votes import candidates
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import last_shown, leaderboard
 from waggle.core.winners.answer_states import record_states_after_write
-from waggle.core.winners.operator_decisions import sign_rejection, sign_ruling
+from waggle.core.winners.operator_decisions import (
+    find_other_landed_candidate,
+    sign_rejection,
+    sign_ruling,
+)
+from waggle.core.winners.representatives import find_landed_candidate
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation
 from waggle.interfaces.commands.results import lookup
@@ -35,14 +40,9 @@ from waggle.workqueue.decisions.approvals import (
     list_held_tasks_now_done,
     select_candidates_to_approve,
 )
-from waggle.workqueue.decisions.rulings import (
-    build_reopen_edits,
-    find_candidate_to_reject,
-    find_other_landed_candidate,
-)
+from waggle.workqueue.decisions.rulings import build_reopen_edits, find_candidate_to_reject
 from waggle.workqueue.integration.model import describe_due_review
 from waggle.workqueue.integration.task_targets import format_onto_option
-from waggle.workqueue.scheduling.representatives import find_landed_candidate
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot

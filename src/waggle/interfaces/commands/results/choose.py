@@ -18,7 +18,11 @@ from waggle.core.votes.outcome import Outcome
 from waggle.core.winners import last_shown, leaderboard
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.chosen_answers import find_outdated_candidates
-from waggle.core.winners.operator_decisions import require_well_formed, sign_ruling
+from waggle.core.winners.operator_decisions import (
+    find_other_landed_candidate,
+    require_well_formed,
+    sign_ruling,
+)
 from waggle.interfaces.commands.answers import (
     build_task_answers,
     list_untrusted_devices,
@@ -139,10 +143,22 @@ def choose(
         notes.append(f"an untrusted device removed this task; run `{remove}` to remove it here too")
     if outcome.winner is not None and rule is None:
         last_shown.record_leader(context.space, context.agent, resolved_task.id, outcome.winner.id)
+    if outcome.winner is not None and rule is None and choice.queued:
+        notes += _describe_local_branch(context, resolved_task, outcome.winner)
     if outcome.winner is not None and outcome.winner.checks.lacks_cheat_check:
         check = context.render_command(f"waggle check {shorten_id(outcome.winner.id)}")
         notes.append(f"run `{check}` to check the top candidate for code that subverts assertions")
     return msgspec.structs.replace(choice, notes=notes)
+
+
+def _describe_local_branch(context: Context, task: Task, winner: BallotCandidate) -> list[str]:
+    """Return a note if this clone has merged another candidate than `winner`."""
+    if context.in_race or not is_package_present("workqueue"):
+        return []
+    from waggle.workqueue.scheduling.status_cache import describe_other_candidate_on_branch
+
+    note = describe_other_candidate_on_branch(context.space.store_dir, task.id, winner.id)
+    return [note] if note else []
 
 
 def _record_final_ruling(context: Context, task: Task, winner: BallotCandidate | None) -> None:
@@ -232,11 +248,7 @@ def record_ruling(
     written, body = context.append(sign_ruling(context.space, key, task, candidate, reason))
     record_states_after_write(context.space, [task])
     context.space.commit_journal()
-    landed = None
-    if is_package_present("workqueue"):
-        from waggle.workqueue.decisions.rulings import find_other_landed_candidate
-
-        landed = find_other_landed_candidate(context.space, task, body.candidate)
+    landed = find_other_landed_candidate(context.space, task, body.candidate)
     refresh_snapshot(context, task)
     return Ruled(
         ruling=written.id,
