@@ -4,7 +4,6 @@ import shutil
 
 from waggle.core.log.journal.identity import KEY_FILE
 from waggle.core.log.journal.journal import JOURNAL_FILE
-from waggle.workqueue.scheduling.status_cache import describe_other_candidate_on_branch
 
 LONG_PROMPT = "Read all of this. " * 4000
 """Only its start fits into an entry."""
@@ -200,13 +199,13 @@ def test_a_candidate_that_stands_in_is_a_local_fact(team):
     agents = [f"--agent={name}=sh -c 'echo new > {name}.txt'" for name in ("ann", "bob")]
     team.waggle("work", "--race=2", "--jobs=2", "--no-reviewer", "--no-sandbox", *agents)
     first, second = (place["candidate"] for place in team.json("choose", task)["places"])
-    store_dir = str(team.repo_root / ".git/waggle")
-    assert describe_other_candidate_on_branch(store_dir, task, first["id"]) == ""
+    assert not team.json("choose", task)["notes"]
 
     (team.colleague / f"{first['author']}.txt").write_text("conflict\n")
     team.push_as_colleague("add .", "commit -qm Conflict")
     team.json("next")
 
-    assert team.json("choose", task)["winner"]["id"] == first["id"]
-    note = describe_other_candidate_on_branch(store_dir, task, first["id"])
+    choice = team.json("choose", task)
+    assert choice["winner"]["id"] == first["id"]
+    (note,) = choice["notes"]
     assert f"has {second['id'][:8]} instead of {first['id'][:8]}, which was left out" in note

@@ -18,7 +18,7 @@ from typing import Literal
 from waggle.agents.races.event_log import record_race_state
 from waggle.agents.races.race_status import IN_PROGRESS_MARKER, lock_race
 from waggle.base.utils.files import write_private_file
-from waggle.base.utils.process import get_termination_signals, schedule_on_signal
+from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
 from waggle.core.log.space import LocalSpace
 
 POLL_INTERVAL_S = 0.2

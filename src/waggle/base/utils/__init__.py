@@ -16,11 +16,12 @@ model         the base class of result types
 parsing       reading and parsing outside input within limits
 polling       growing intervals for what cannot send a notification
 ports         free ports of the loopback interface
-process       subprocesses and signal handling
+process       subprocesses
 spelling      file names on disks that ignore case or Unicode normalization
 sqlite        SQLite connections, disposable databases, inter-process locks
 text          sanitizing untrusted text; formatting sizes, times and ids
 user_dirs     the user's home and cache directories
 user_files    reading a file that the user provides
 waiting       waiting in an event loop, for a limited time or despite a cancellation
+signals       signal handling
 """

@@ -30,13 +30,8 @@ from waggle.base.errors import BusyError, WaggleError, wrap_unexpected_error
 from waggle.base.utils.keep_awake import keep_awake
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.polling import iter_poll_intervals
-from waggle.base.utils.process import (
-    defer_forks,
-    reset_signals_for_children,
-    run_process,
-    terminate_process,
-    watch_exit,
-)
+from waggle.base.utils.process import defer_forks, run_process, terminate_process, watch_exit
+from waggle.base.utils.signals import reset_signals_for_children
 from waggle.core.ledger import effects
 from waggle.core.ledger.base import Ledger, to_not_run_error
 from waggle.core.ledger.command_input import (

@@ -29,7 +29,8 @@ from msgspec import Struct
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import write_private_file
 from waggle.base.utils.parsing import decode_json
-from waggle.base.utils.process import defer_interrupts, start_daemon_thread
+from waggle.base.utils.process import start_daemon_thread
+from waggle.base.utils.signals import defer_interrupts
 
 CHUNK_BYTES = 65536
 OWN_FDS_DIR = "/proc/self/fd"

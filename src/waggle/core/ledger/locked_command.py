@@ -7,7 +7,8 @@ from subprocess import Popen
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.keep_awake import keep_awake
-from waggle.base.utils.process import defer_interrupts, terminate_process, watch_exit
+from waggle.base.utils.process import terminate_process, watch_exit
+from waggle.base.utils.signals import defer_interrupts
 from waggle.core.ledger.locks import Lock
 
 

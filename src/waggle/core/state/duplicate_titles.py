@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 import sqlite3
-import unicodedata
 from binascii import crc32
 
 from waggle.base.utils.model import Model
@@ -34,6 +33,8 @@ class Similar(Model, frozen=True, kw_only=True):
 
 def tokenize_title(title: str) -> list[str]:
     """Split a title into Unicode-normalized, case-folded tokens."""
+    import unicodedata  # most commands load this module, and few compare titles
+
     return re.findall(r"\w+", unicodedata.normalize("NFKC", title).casefold())
 
 

@@ -132,7 +132,8 @@ def _run_under_lock(connection: socket, fence: bytes, *command: bytes) -> int:
     import threading
     from contextlib import suppress
 
-    from waggle.base.utils.process import defer_interrupts, terminate_process
+    from waggle.base.utils.process import terminate_process
+    from waggle.base.utils.signals import defer_interrupts
 
     lost = stopped = False
     process: subprocess.Popen[bytes] | None = None

@@ -13,7 +13,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError, wrap_unexpected_error
-from waggle.base.utils.process import get_termination_signals, reset_signals_for_children
+from waggle.base.utils.signals import get_termination_signals, reset_signals_for_children
 from waggle.base.utils.sqlite import is_unwritable_error
 from waggle.base.utils.text import (
     escape_json_controls,
@@ -159,6 +159,8 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
     def execute_command() -> tuple[Struct, str | None]:
         session.wait_for_tokens(context)
         result = context.execute(operation, operation.request_type(**values))
+        if not (as_json or session.wants_token):  # plain output shows no token of a write
+            return result, None
         return result, session.create_token(context, operation)
 
     try:

@@ -11,7 +11,7 @@ import signal
 import subprocess
 from collections.abc import Iterable, Iterator
 
-from waggle.base.utils.process import use_signal_handler
+from waggle.base.utils.signals import use_signal_handler
 from waggle.interfaces.system import print_line
 
 _DIFF_COLORS = {"meta": "bold", "frag": "cyan", "old": "red", "new": "green"}

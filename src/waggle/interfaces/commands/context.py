@@ -23,8 +23,6 @@ from waggle.base.utils.ids import normalize_id_prefix
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.text import shorten_id
-from waggle.base.utils.user_dirs import create_worktrees_dir
-from waggle.base.utils.user_files import read_user_file
 from waggle.core.log.format.entry import Agent, Body, decode_envelope
 from waggle.core.log.format.line import (
     format_caller_key,
@@ -253,6 +251,8 @@ class Context:
 
     def read_file(self, path: str, bytes_max: int = CONTENT_BYTES_HARD_MAX) -> bytes:
         """Return the content of a file that the caller named; raise `not_found`, `limit`."""
+        from waggle.base.utils.user_files import read_user_file
+
         return read_user_file(os.path.join(self.cwd, path), bytes_max)
 
     def expand_file_argument(self, text: str) -> str:
@@ -512,6 +512,8 @@ class Context:
     @property
     def worktrees_dir(self) -> str:
         """The directory for worktrees, which is created if necessary."""
+        from waggle.base.utils.user_dirs import create_worktrees_dir
+
         return create_worktrees_dir(self.environ)
 
     def is_task_from_this_device(self, task: Task) -> bool:

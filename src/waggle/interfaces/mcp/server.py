@@ -10,7 +10,7 @@ from typing import Annotated
 
 from msgspec import Struct
 
-from waggle.base.utils.process import get_termination_signals, use_signal_handler
+from waggle.base.utils.signals import get_termination_signals, use_signal_handler
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import operation, opt
 from waggle.interfaces.mcp import stdio

@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.transport import REMOTE_JOBS
-from waggle.base.utils.process import get_termination_signals, schedule_on_signal
+from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
 
 P = ParamSpec("P")
 T = TypeVar("T")

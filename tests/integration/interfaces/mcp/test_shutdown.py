@@ -12,7 +12,7 @@ import pytest
 from tests.support.mcp.pipe_client import PipeClient
 from tests.support.race.workspace import FIX, PYTHON, WAIT_TIMEOUT_S, Workspace, wait_until
 
-from waggle.base.utils.process import use_signal_handler
+from waggle.base.utils.signals import use_signal_handler
 from waggle.interfaces.mcp.stdio import WorkQueue
 
 SLEEP_FOREVER = "import time\ntime.sleep(3600)\n"

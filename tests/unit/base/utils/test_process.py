@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import is_alive, wait_until
 
-from waggle.base.utils.process import defer_interrupts, run_process
+from waggle.base.utils.process import run_process
+from waggle.base.utils.signals import defer_interrupts
 
 
 def test_process_may_read_or_ignore_stdin() -> None:

@@ -10,7 +10,7 @@ from typing import Annotated
 
 from msgspec import Struct
 
-from waggle.base.utils.process import get_termination_signals, schedule_on_signal
+from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.sync.node import create_daemon

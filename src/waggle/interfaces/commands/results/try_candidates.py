@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from waggle.base.errors import EXIT_FAILED, WaggleError, wrap_unexpected_error
 from waggle.base.utils.model import Model
-from waggle.base.utils.process import get_termination_signals, schedule_on_signal
+from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
 from waggle.base.utils.text import shorten_id
 from waggle.core.events import Event, EventName
 from waggle.core.votes.ballot import BallotCandidate

@@ -78,17 +78,22 @@ def vote(
 
     Only your most recent vote counts. Votes on your own candidate are ignored.
     """
+    resolved_score = _resolve_score(score, up=up, down=down)
+    # Reading before the write leaves the vote to the next reader, unless it can decide a question.
+    with context.space.hold_snapshot():
+        candidate_id = context.resolve_candidate(candidate, newest=True)
+        db = context.space.refresh_view()
+        task = get_task_id(db, candidate_id)
+        is_question = any(item.body.wants_answer for item in list_tasks_by_id(db, [task]))
     body = Vote(
-        score=_resolve_score(score, up=up, down=down),
-        candidate=context.resolve_candidate(candidate, newest=True),
+        score=resolved_score,
+        candidate=candidate_id,
         reason=reason,
         blind=blind,
         raced=context.is_authenticated,
     )
     written, body = context.append(body)
-    db = context.space.refresh_view()
-    task = get_task_id(db, body.candidate)
-    if any(item.body.wants_answer for item in list_tasks_by_id(db, [task])):
+    if is_question:
         from waggle.core.winners.answer_states import record_state_after_evidence  # slow to import
 
         record_state_after_evidence(context.space, task)
