@@ -38,7 +38,7 @@ NEW_NAMES = {
     "commands.results.answer_decisions": "workqueue.decisions.answers",
     "compat": "interfaces.compat",
     "decisions": "workqueue.decisions",
-    "decisions.last_shown": "core.winners.last_shown",
+    "decisions.last_shown": "interfaces.commands.results.last_shown",
     "demo": "interfaces.demo",
     "diagnostics": "interfaces.diagnostics",
     "errors": "base.errors",

@@ -1,35 +1,35 @@
 """One run of one agent, from its sandbox to its submission.
 
-attempt           runs one agent, and records the outcome
-endpoint_attempt  the same for a model that is called directly
-endpoint_calls    sends the requests to such a model
-agent_run         supervises an agent's process
-run_answers       finds and publishes the answer that it gave
-run_context       the settings and resources that attempts share
-checkpointer      takes checkpoints during a run and a final one at its end
+attempt             runs one agent, and records the outcome
+endpoint_attempt    the same for a model that is called directly
+endpoint_calls      sends the requests to such a model
+agent_run           supervises an agent's process
+run_answers         finds and publishes the answer that it gave
+run_context         the settings and resources that attempts share
+checkpointer        takes checkpoints during a run and a final one at its end
 manual_checkpoints  the checkpoints that an agent asks for
-conversation      resumes its conversation and follows its output
-steering          notices messages, stops and edits of its task while it runs
-session_files      what a client writes only to its home directory
-sessions          saves their conversations so that they can be resumed
-rebases           applies an earlier change, and finds the conflicts that an agent left
-launcher          builds an agent's command line and environment
-schema_options    passes a question's schema to a client that has an option for it
-streams           reads an agent's standard output and standard error
-client_sandbox    starts one in a sandbox with those settings
-denied_hosts      the hosts that the network allow-list denied to a run
-instructions      the instructions that clients get after the task
-task_text         the text that agents see, and the candidates made for another
-answer_budget     fits answers into a prompt, and passes the others as files
-answer_copies     gives an agent its copies of those files
-reports           the claims, commit message or question that an agent reports
-author_reports    stores its final message, and passes that on to later work
-side_commits      work that an agent left on branches or in stashes
-uncaptured_files  work in a run directory that is missing from the candidate
-submission        what an agent submits at the end of its run
-publish           publishes work as a candidate
-change_warnings   the warnings that a candidate gets for what its change contains
-query             asks an agent a question and discards its changes
-agent_edits       what an agent changes in shared files
-prompt_parts      the parts of a prompt that quote other people's text
+conversation        resumes its conversation and follows its output
+steering            notices messages, stops and edits of its task while it runs
+session_files       what a client writes only to its home directory
+sessions            saves their conversations so that they can be resumed
+rebases             applies an earlier change, and finds the conflicts that an agent left
+launcher            builds an agent's command line and environment
+schema_options      passes a question's schema to a client that has an option for it
+streams             reads an agent's standard output and standard error
+client_sandbox      starts one in a sandbox with those settings
+denied_hosts        the hosts that the network allow-list denied to a run
+instructions        the instructions that clients get after the task
+task_text           the text that agents see, and the candidates made for another
+answer_budget       fits answers into a prompt, and passes the others as files
+answer_copies       gives an agent its copies of those files
+reports             the claims, commit message or question that an agent reports
+author_reports      stores its final message, and passes that on to later work
+side_commits        work that an agent left on branches or in stashes
+uncaptured_files    work in a run directory that is missing from the candidate
+submission          what an agent submits at the end of its run
+publish             publishes work as a candidate
+change_warnings     the warnings that a candidate gets for what its change contains
+query               asks an agent a question and discards its changes
+agent_edits         what an agent changes in shared files
+prompt_parts        the parts of a prompt that quote other people's text
 """

@@ -1,27 +1,27 @@
 """General-purpose utilities that the other packages build on.
 
-clock         the hybrid logical clock, and the size limits of the log
-debug         the debug log, which costs nothing while it is off
-files         atomic and durable writes, cache files
-globs         glob matching for repository paths
-grouping      grouping values by a key
-http_times    dates and waits in the headers of an HTTP response
-ids           entry ids, replica ids and the hash chain
-keep_awake    preventing sleep during unattended work
-local_time    local times of day, across daylight-saving changes
-markdown      escaping untrusted text for Markdown
+clock           the hybrid logical clock, and the size limits of the log
+debug           the debug log, which costs nothing while it is off
+files           atomic and durable writes, cache files
+globs           glob matching for repository paths
+grouping        grouping values by a key
+http_times      dates and waits in the headers of an HTTP response
+ids             entry ids, replica ids and the hash chain
+keep_awake      preventing sleep during unattended work
+local_time      local times of day, across daylight-saving changes
+markdown        escaping untrusted text for Markdown
 inert_markdown  an agent's Markdown, with its layout but without side effects
-memory        giving freed memory back to the operating system
-model         the base class of result types
-parsing       reading and parsing outside input within limits
-polling       growing intervals for what cannot send a notification
-ports         free ports of the loopback interface
-process       subprocesses
-spelling      file names on disks that ignore case or Unicode normalization
-sqlite        SQLite connections, disposable databases, inter-process locks
-text          sanitizing untrusted text; formatting sizes, times and ids
-user_dirs     the user's home and cache directories
-user_files    reading a file that the user provides
-waiting       waiting in an event loop, for a limited time or despite a cancellation
-signals       signal handling
+memory          giving freed memory back to the operating system
+model           the base class of result types
+parsing         reading and parsing outside input within limits
+polling         growing intervals for what cannot send a notification
+ports           free ports of the loopback interface
+process         subprocesses
+spelling        file names on disks that ignore case or Unicode normalization
+sqlite          SQLite connections, disposable databases, inter-process locks
+text            sanitizing untrusted text; formatting sizes, times and ids
+user_dirs       the user's home and cache directories
+user_files      reading a file that the user provides
+waiting         waiting in an event loop, for a limited time or despite a cancellation
+signals         signal handling
 """

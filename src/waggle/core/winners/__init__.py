@@ -1,15 +1,14 @@
 """The ranking and the chosen answer of a task. Both are functions of entries and trust alone.
 
-leaderboard     reads a task's ballot and ranks its candidates
-chosen_answers  reads the answers to a question, and which one is chosen
-chosen_digests  one reader's use of the digests that the view keeps for earlier questions
-text_versions   which version of its task's text a candidate was made for
-answer_states   records a choice, and the state that follows from it for older versions
-representatives  the candidate that other work is based on
-steps            the tasks of one step of `decide` on all devices
-samples          builds the entry of an answer, with the conclusion that counts
-last_shown       which top candidate each reader saw last
-publishing       publishes an answer, a text or files as a candidate
+leaderboard         reads a task's ballot and ranks its candidates
+chosen_answers      reads the answers to a question, and which one is chosen
+chosen_digests      one reader's use of the digests that the view keeps for earlier questions
+text_versions       which version of its task's text a candidate was made for
+answer_states       records a choice, and the state that follows from it for older versions
+representatives     the candidate that other work is based on
+steps               the tasks of one step of `decide` on all devices
+samples             builds the entry of an answer, with the conclusion that counts
+publishing          publishes an answer, a text or files as a candidate
 operator_decisions  checks and signs the operator's rulings and rejections
 kept_results        keeps candidates valid after an edit that only corrects the text
 """

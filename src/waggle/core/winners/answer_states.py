@@ -56,7 +56,10 @@ def record_choice(
     space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
 ) -> BallotCandidate:
     """Write only the choice, and return its answer."""
-    answer = proposal.conclusions[0].first if task.body.lead else _rank_first(space, task, proposal)
+    if task.body.lead:
+        answer = proposal.conclusions[0].first
+    else:
+        answer = _rank_first(space, task, proposal)
     if is_counted(task.body):
         vote = Vote(candidate=answer.id, score=100, reason=proposal.reason or None, raced=True)
         space.append(Draft(body=vote), _COUNTER)
@@ -172,7 +175,9 @@ def _build_state_edit(space: LocalSpace, task: Task, chosen: str | None) -> Task
     history = fields.list_field_history(db, task.id, "state")
     own = [write for write in history if write.by == f"{space.replica}/{_BOOKKEEPER.name}"]
     value = encode_field_value(edit, "state")
-    return None if [write.value for write in own[:2]] == [value, value] else edit
+    if [write.value for write in own[:2]] == [value, value]:
+        return None
+    return edit
 
 
 def _can_judge_result(space: LocalSpace, task: Task, result: str, writer: str) -> bool:

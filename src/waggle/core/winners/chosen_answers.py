@@ -162,7 +162,8 @@ class AnswerReader:
             or prompts.is_cut_short(prompts.load_full_prompt(self._space, question))
         )
         arrived = " ".join(item for item in depends if item not in absent)
-        return CachedDigest(decision.chosen.result if decision.chosen else "", is_volatile, arrived)
+        digest = decision.chosen.result if decision.chosen else ""
+        return CachedDigest(digest, is_volatile, arrived)
 
     def _build_text_version(self, digests: ChosenDigests, task: Task) -> TextVersion:
         # If answers were passed around a cycle, the result would depend on where reading starts.
@@ -222,7 +223,9 @@ class AnswerReader:
         texts = [item for item in current if is_answer(item) and item.id not in malformed]
         texts = answer_choice.drop_rejected_answers(ballot, texts)
         chosen_at, reasons = self._read_choices(task, [item.id for item in texts])
-        elected = self._find_elected_answers(task, ballot) if evidence.electorate else frozenset()
+        elected = frozenset[str]()
+        if evidence.electorate:
+            elected = self._find_elected_answers(task, ballot)
         samples = [
             item
             for item in ballot.current
@@ -312,7 +315,9 @@ class AnswerReader:
         named = self._find_named_result(task)
         if named and (ruling is None or named[1] >= ruling.made):
             return named
-        return (ruling.candidate, ruling.made) if ruling else (None, 0)
+        if ruling is None:
+            return None, 0
+        return ruling.candidate, ruling.made
 
     def _find_named_result(self, task: Task) -> tuple[str, int] | None:
         """Return what `task done --result` has named on a person's trusted device, and when."""

@@ -27,9 +27,9 @@ def keep_results(space: LocalSpace, task: Task, edit: TaskEdit, prompt: str = ""
         kept.update([*find_outdated_candidates(space, task).values()][-1:])
     if edit.prompt is UNSET:
         prompt = task.body.prompt and prompts.load_full_prompt(space, task)
-    text_hash = hash_text(
-        prompt or edit.title or task.body.title,
-        prompts.load_trusted_note(space, task) if edit.note is UNSET else edit.note,
-        *AnswerReader(space).read_text_version(task).answers,
-    )
+    note = edit.note
+    if note is UNSET:
+        note = prompts.load_trusted_note(space, task)
+    answers = AnswerReader(space).read_text_version(task).answers
+    text_hash = hash_text(prompt or edit.title or task.body.title, note, *answers)
     return replace(edit, text_hash=text_hash, keeps=tuple(sorted(kept))[:SUPERSEDED_MAX])

@@ -58,21 +58,25 @@ def _read_ballot(space: LocalSpace, task: Task, *, with_track_records: bool = Tr
     outdated = find_outdated_candidates(space, task)
     if outdated and find_landed(view, stored_ballot):
         outdated = {}  # an edit has no effect on a task that has landed
+    corrected = []
+    for candidate in map(correct_base, stored_ballot.candidates):
+        if candidate.id in outdated:
+            corrected.append(_mark_outdated(candidate))
+        else:
+            corrected.append(candidate)
     # A ruling belongs to the text too.
+    rulings = [item for item in stored_ballot.rulings if item.candidate not in outdated]
     return msgspec.structs.replace(
-        stored_ballot,
-        candidates=tuple(
-            msgspec.structs.replace(
-                item,
-                is_outdated=True,
-                ruling_effect=candidates.RulingEffect.NONE,
-                flags=(OUTDATED_REASON, *item.flags),
-            )
-            if item.id in outdated
-            else item
-            for item in map(correct_base, stored_ballot.candidates)
-        ),
-        rulings=tuple(item for item in stored_ballot.rulings if item.candidate not in outdated),
+        stored_ballot, candidates=tuple(corrected), rulings=tuple(rulings)
+    )
+
+
+def _mark_outdated(candidate: BallotCandidate) -> BallotCandidate:
+    return msgspec.structs.replace(
+        candidate,
+        is_outdated=True,
+        ruling_effect=candidates.RulingEffect.NONE,
+        flags=(OUTDATED_REASON, *candidate.flags),
     )
 
 

@@ -41,20 +41,15 @@ def build_sample(
     text = data.decode()
     part, is_marked = locate_answer(text, is_marked=is_marked)
     span = conclusions.locate_conclusion(text, part, is_marked=is_marked)
-    is_attached = len(data) > INLINE_ANSWER_BYTES_MAX
     try:
         key = _build_key(task, text[slice(*span)], read_value)
         body = Candidate(task=task.id, result=_hash_key(key), conclusion=span)
     except ValueError as error:
         body = build_failed_sample(task, str(error) or "it has the wrong form", text_hash)
-    return replace(
-        body,
-        text=None if is_attached else text,
-        files=(ANSWER_FILE,) if is_attached else (),
-        size=len(data),
-        text_hash=text_hash,
-        is_step=bool(task.body.step),
-    )
+    body = replace(body, size=len(data), text_hash=text_hash, is_step=bool(task.body.step))
+    if len(data) > INLINE_ANSWER_BYTES_MAX:
+        return replace(body, files=(ANSWER_FILE,))
+    return replace(body, text=text)
 
 
 def build_failed_sample(task: Task, reason: str, text_hash: str | None) -> Candidate:
@@ -111,4 +106,6 @@ def format_conclusion(task: Task, answer: BallotCandidate, text: str) -> str:
     if not task.body.schema:
         return conclusions.remove_decoration(conclusion)
     value = answer_schemas.read_value(conclusion, task.body.schema)
-    return value if isinstance(value, str) else conclusions.encode_json(value)
+    if isinstance(value, str):
+        return value
+    return conclusions.encode_json(value)

@@ -86,5 +86,7 @@ class TextVersion(Struct, frozen=True, dict=True):
             if task.body.wants_answer:
                 own = [row[0] for row in candidates.list_by_author(view.db, task.id, author)]
             hashes |= dict.fromkeys(own, hash_text(message, ""))
-        valid = self.list_valid_hashes() if hashes else frozenset()
+        if not hashes:
+            return {}
+        valid = self.list_valid_hashes()
         return {candidate: digest for candidate, digest in hashes.items() if digest not in valid}

@@ -19,7 +19,7 @@ from waggle.base.utils.text import (
 )
 from waggle.core.votes import candidates
 from waggle.core.votes.verdicts import Verdict
-from waggle.core.winners import last_shown, leaderboard
+from waggle.core.winners import leaderboard
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.operator_decisions import (
     find_other_landed_candidate,
@@ -29,7 +29,7 @@ from waggle.core.winners.operator_decisions import (
 from waggle.core.winners.representatives import find_landed_candidate
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation
-from waggle.interfaces.commands.results import lookup
+from waggle.interfaces.commands.results import last_shown, lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
 from waggle.interfaces.commands.status_refresh import rebuild_queue_snapshot, refresh_snapshot
 from waggle.interfaces.commands.verdict_text import format_heading_with_reason

@@ -15,7 +15,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates, votes
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.outcome import Outcome
-from waggle.core.winners import last_shown, leaderboard
+from waggle.core.winners import leaderboard
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.chosen_answers import find_outdated_candidates
 from waggle.core.winners.operator_decisions import (
@@ -39,7 +39,7 @@ from waggle.interfaces.commands.operation import (
     operation,
     opt,
 )
-from waggle.interfaces.commands.results import output
+from waggle.interfaces.commands.results import last_shown, output
 from waggle.interfaces.commands.shared_attempts import fetch_attempts
 from waggle.interfaces.commands.status_refresh import refresh_snapshot
 from waggle.interfaces.registry import is_package_present
