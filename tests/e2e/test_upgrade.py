@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import shutil
 import signal
@@ -183,3 +184,28 @@ def test_scripts_at_old_paths_are_complete_copies(new_package: Path) -> None:
         new_name = find_new_name("waggle." + script.removesuffix(".py").replace("/", "."))
         source = SOURCE.parent.joinpath(*new_name.split(".")).with_suffix(".py")
         assert (new_package / script).read_bytes() == source.read_bytes()
+
+
+NAMES_THAT_OLD_PROCESSES_HAVE = {
+    "Answer", "AttachedCommits", "Body", "CONTENT_DIR", "Candidate", "Check", "Comparison",
+    "Connector", "Entry", "FINDINGS_MAX", "Id", "LEASE_S", "LeaseSeconds", "Name", "PendingLine",
+    "RegisterWrite", "Registers", "Rejection", "Row", "Ruling", "SearchIndex", "SecretFinding",
+    "ShortText", "Tables", "Value", "VerdictRecord", "Vote", "WaggleError",
+    # These come from modules that 0.7.1 lacks, which it therefore loads from the wheel too.
+    "BallotRequest", "JudgeAnnouncement", "ViewSnapshot",
+}  # fmt: skip
+
+
+def test_modules_that_old_workers_load_import_only_what_those_have() -> None:
+    """A new class or constant from a module that they have already loaded would stop them."""
+    folds = {"waggle.ranking.question_records", "waggle.state.facts", "waggle.state.members"}
+    for old_name in LOADABLE_MODULES | folds:
+        path = SOURCE.parent.joinpath(*find_new_name(old_name).split(".")).with_suffix(".py")
+        imported = {
+            alias.name
+            for node in ast.parse(path.read_bytes()).body
+            if isinstance(node, ast.ImportFrom) and node.module.startswith("waggle.")
+            for alias in node.names
+            if alias.name[0].isupper()
+        }
+        assert imported <= NAMES_THAT_OLD_PROCESSES_HAVE, old_name

@@ -11,7 +11,8 @@ from msgspec import Meta, Struct
 from waggle.core.log.format.entry import Body, Entry, Id, Name, ShortText
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import decode_json_strings, encode_json_array
-from waggle.core.votes.votes import NEUTRAL_SCORE, Vote
+from waggle.core.votes import votes
+from waggle.core.votes.votes import Vote
 
 COUNTER_NAME = "waggle-count"
 """The only named voter of a question with a lead, a check or a schema. It votes for the choice.
@@ -69,7 +70,8 @@ DIGESTS: Mapping[str, str] = {
 
 def is_counted_choice(entry: Entry, vote: Vote) -> bool:
     """Return whether `vote` records that the rule has chosen an answer."""
-    return entry.by.name == COUNTER_NAME and vote.raced and vote.score > NEUTRAL_SCORE
+    # A worker of 0.7.1 can load this next to its own `votes`, so the constant is not imported.
+    return entry.by.name == COUNTER_NAME and vote.raced and vote.score > votes.NEUTRAL_SCORE
 
 
 def fold_counted_choices(db: sqlite3.Connection, entries: Iterable[tuple[Entry, Vote]]) -> None:
