@@ -167,7 +167,7 @@ def remark(
 
 def _find_task_by_id(context: Context, name: str) -> Task | None:
     """Return the task whose id is `name`, at least as long as waggle prints it."""
-    with suppress(WaggleError):
+    with suppress(WaggleError):  # then it may be a candidate or an agent
         task = context.resolve_task(name)
         if name.startswith(shorten_id(task.id)):
             return task
