@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.parsing import prepare_type
 from waggle.workqueue.project.settings_file import SettingsTable, edit_settings
 from waggle.workqueue.settings.forge_settings import (
     NEEDS_HUMAN_LABEL,
@@ -50,7 +51,7 @@ def detect_missing_settings(
     )
     complete = {**msgspec.structs.asdict(location), **values}
     require_valid_settings(complete)
-    return msgspec.convert(complete, ForgeSettings)
+    return msgspec.convert(complete, prepare_type(ForgeSettings))
 
 
 def write_forge_table(data: bytes, settings: ForgeSettings) -> bytes:

@@ -16,6 +16,7 @@ import msgspec
 from waggle.agents.records.runs import RunPhase, list_open_runs
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import write_private_file
+from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import sanitize_line
 from waggle.core.events import PHASE_BY_EVENT, Event
 from waggle.core.log.format.entry import Agent
@@ -131,4 +132,4 @@ def read_events(space: LocalSpace, task: str) -> Iterator[LoggedEvent]:
             continue  # truncated by a crash, or written by a newer version
 
 
-_decode_event = msgspec.json.Decoder(LoggedEvent).decode
+_decode_event = msgspec.json.Decoder(prepare_type(LoggedEvent)).decode

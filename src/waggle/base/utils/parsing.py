@@ -7,6 +7,7 @@ import re
 import stat
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
 
 if TYPE_CHECKING:
@@ -18,6 +19,7 @@ NESTING_MAX = 100
 """The maximum depth of lists, tables and elements in a document."""
 YAML_CHARS_MAX = 200_000
 _DECODERS: dict[object, Any] = {}
+_PREPARED_CLASSES: set[object] = set()
 _DECODER_LOCK = threading.Lock()
 _PYTHON_PARSER_LOCK = threading.Lock()
 if hasattr(os, "register_at_fork"):  # a child must not inherit a lock that another thread holds
@@ -104,17 +106,31 @@ def decode_json(data: str | bytes, value_type: type[T]) -> T:
 
 
 def prepare_decoder(value_type: Any) -> Any:  # noqa: ANN401 - any type that msgspec supports
-    """Return msgspec's JSON decoder for `value_type`, after which threads may also convert to it.
-
-    msgspec publishes its description of a type before that is complete, so the process crashes if
-    a second thread uses the type for the first time concurrently.
-    """
+    """Return msgspec's JSON decoder for `value_type`."""
     if value_type not in _DECODERS:
         import msgspec
 
-        with _DECODER_LOCK:
-            _DECODERS[value_type] = msgspec.json.Decoder(value_type)
+        _DECODERS[value_type] = msgspec.json.Decoder(prepare_type(value_type))
     return _DECODERS[value_type]
+
+
+def prepare_type(value_type: T) -> T:
+    """Return `value_type`, after which any thread may pass it to msgspec.
+
+    msgspec publishes its description of a class before that is complete, so the process crashes if
+    a second thread uses the class for the first time concurrently.
+    """
+    is_class = isinstance(value_type, type)  # others, such as `Annotated`, may not be hashable
+    if is_class and value_type in _PREPARED_CLASSES:
+        return value_type
+    import msgspec
+
+    # The conversion describes every class within the type, and then fails without running any.
+    with _DECODER_LOCK, suppress(msgspec.ValidationError):
+        msgspec.convert(object(), value_type)
+    if is_class:
+        _PREPARED_CLASSES.add(value_type)
+    return value_type
 
 
 def parse_python_source(source: str | bytes) -> ast.Module:

@@ -28,7 +28,7 @@ from msgspec import Struct
 
 from waggle.base.errors import BusyError, WaggleError, wrap_unexpected_error
 from waggle.base.utils.keep_awake import keep_awake
-from waggle.base.utils.parsing import decode_json
+from waggle.base.utils.parsing import decode_json, prepare_type
 from waggle.base.utils.polling import iter_poll_intervals
 from waggle.base.utils.process import defer_forks, run_process, terminate_process, watch_exit
 from waggle.base.utils.signals import reset_signals_for_children
@@ -240,7 +240,7 @@ def serve_job(open_space: Callable[[CommandJob], tuple[LocalSpace, Ledger]]) -> 
     try:
         os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # only reports may reach the caller
         reset_signals_for_children()
-        job = msgspec.convert(json.load(sys.stdin.buffer), CommandJob)
+        job = msgspec.convert(json.load(sys.stdin.buffer), prepare_type(CommandJob))
         os.chdir(job.cwd)
         result = _run_or_follow_attempt(*open_space(job), job, send_report)
         send_report(_RunnerReport(ran=result))

@@ -16,6 +16,7 @@ import shlex
 
 import msgspec
 
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.state.effects import EffectOutcome, State
 
 EXIT_NOTHING_HAPPENED = 75
@@ -111,7 +112,7 @@ def merge_effects(first: Effect, second: Effect) -> Effect:
     return msgspec.structs.replace(latest, state="in doubt", said="two copies of the ledger differ")
 
 
-_decoder = msgspec.json.Decoder(Effect)
+_decoder = msgspec.json.Decoder(prepare_type(Effect))
 _UNREADABLE = Effect(
     state="in doubt",
     what="",

@@ -27,6 +27,7 @@ from waggle.base.errors import NotRunError, WaggleError
 from waggle.base.utils.files import decode_text
 from waggle.base.utils.parsing import (
     parse_toml,
+    prepare_type,
     read_limited,
 )
 from waggle.base.utils.process import start_once_file_exists, terminate_process
@@ -94,7 +95,9 @@ def load_offered_effects(store_dir: str) -> dict[str, OfferedEffect]:
         offers = {}
         for name, table in tables.items():
             settings = {key: table.pop(key) for key in _OFFER_KEYS if key in table}
-            offers[name] = msgspec.convert({**settings, "values": table}, OfferedEffect)
+            offers[name] = msgspec.convert(
+                {**settings, "values": table}, prepare_type(OfferedEffect)
+            )
             for pattern in offers[name].values.values():
                 re.compile(pattern)
     except FileNotFoundError:

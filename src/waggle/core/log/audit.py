@@ -24,6 +24,7 @@ from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX, is_in_future
 from waggle.base.utils.grouping import group_pairs
 from waggle.base.utils.ids import is_replica_id
 from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import format_count
 from waggle.core.log.format.chain import (
     Head,
@@ -180,7 +181,7 @@ class _CandidateParts(Struct, frozen=True):
     files: tuple[str, ...] = ()
 
 
-_candidate_decoder = msgspec.json.Decoder(_CandidateParts)
+_candidate_decoder = msgspec.json.Decoder(prepare_type(_CandidateParts))
 
 
 def verify_logs(space: LocalSpace) -> Audit:

@@ -25,7 +25,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import ENTRY_BYTES_MAX
 from waggle.base.utils.files import decode_text
 from waggle.base.utils.model import Model
-from waggle.base.utils.parsing import InputLimitError, read_limited
+from waggle.base.utils.parsing import InputLimitError, prepare_type, read_limited
 from waggle.base.utils.text import describe_validation_error
 from waggle.core.log.format.entry import Id
 from waggle.core.state.facts import FactSource, FactValue, Term
@@ -71,7 +71,7 @@ class _ExportDocument(Struct, frozen=True):
 _JSON_DOCUMENT_START = re.compile(rb'\s*(?:\[|\{\s*(?:"ok"\s*:|\Z))')
 """Matches the start of a file that holds JSON documents rather than one fact per line."""
 _NON_SPACE = re.compile(r"\S")
-_decode = msgspec.json.Decoder(FactLine).decode
+_decode = msgspec.json.Decoder(prepare_type(FactLine)).decode
 
 
 def format_fact_line(line: FactLine) -> str:
@@ -116,7 +116,7 @@ def _parse_fact_line(line: bytes) -> FactLine:
         for key, value in parsed.items():
             if isinstance(value, bool):
                 parsed[key] = str(value).lower()
-        return msgspec.convert(parsed, FactLine)
+        return msgspec.convert(parsed, prepare_type(FactLine))
 
 
 def _read_as_utf8(file: BinaryIO) -> bytes:
@@ -150,7 +150,7 @@ def _split_json_document(text: bytes) -> Sequence[bytes | msgspec.Raw]:
         if not _JSON_DOCUMENT_START.match(text):
             return list(islice(_split_concatenated_json(text.decode()), IMPORT_FACTS_MAX + 1))
         document: list[msgspec.Raw] | _ExportDocument = msgspec.json.decode(
-            text, type=list[msgspec.Raw] | _ExportDocument
+            text, type=prepare_type(list[msgspec.Raw] | _ExportDocument)
         )
     except (ValueError, RecursionError) as error:
         raise WaggleError(

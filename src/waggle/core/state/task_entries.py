@@ -18,7 +18,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 
 from waggle.base.utils.clock import NAME_CHARS_MAX
 from waggle.base.utils.ids import get_writer_replica
-from waggle.base.utils.parsing import decode_json
+from waggle.base.utils.parsing import decode_json, prepare_type
 from waggle.core.log.format.entry import (
     Body,
     BranchName,
@@ -159,7 +159,7 @@ def has_places(body: TaskAdd) -> bool:
     return body.wants_answer and (body.attempts > 1 or body.lead > 0)
 
 
-task_add_decoder = msgspec.json.Decoder(TaskAdd)
+task_add_decoder = msgspec.json.Decoder(prepare_type(TaskAdd))
 """Decodes the `task.add` bodies that are stored in the view."""
 
 

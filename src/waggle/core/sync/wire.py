@@ -18,6 +18,7 @@ from msgspec import Meta, Struct
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
 from waggle.base.utils.ids import is_hex, is_replica_id, validate_space_name
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.heartbeat import SignedHeartbeats, SpaceName
 from waggle.core.log.format.signed_lines import (
     SEQ_MAX,
@@ -168,7 +169,7 @@ _TYPES: dict[int, type[Message]] = {
 }
 """The type bytes. They are part of the wire format, so never renumber or reuse them."""
 _headers = {kind: bytes((VERSION, code)) for code, kind in _TYPES.items()}
-_decoders = {code: msgspec.msgpack.Decoder(kind) for code, kind in _TYPES.items()}
+_decoders = {code: msgspec.msgpack.Decoder(prepare_type(kind)) for code, kind in _TYPES.items()}
 _encoder = msgspec.msgpack.Encoder()
 
 

@@ -13,6 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.entry import Entry
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_upsert_sql, encode_json_array
@@ -137,7 +138,7 @@ def read_briefings(view: ViewSnapshot, candidates: Collection[str]) -> dict[str,
         "SELECT candidate, body FROM json_each(?) JOIN author_report ON candidate = value", ids
     )
     for candidate, body in reports:
-        briefings[candidate] = msgspec.json.decode(body, type=Briefing)
+        briefings[candidate] = msgspec.json.decode(body, type=prepare_type(Briefing))
     reviews = view.db.execute(
         "SELECT candidate, replica, body FROM json_each(?) JOIN agent_review ON candidate = value"
         " ORDER BY json_extract(body, '$.decision') = 'rejected', at, replica",
@@ -145,7 +146,7 @@ def read_briefings(view: ViewSnapshot, candidates: Collection[str]) -> dict[str,
     )
     for candidate, replica, body in reviews:
         if view.trusts(replica):
-            review = msgspec.json.decode(body, type=ChangeReview)
+            review = msgspec.json.decode(body, type=prepare_type(ChangeReview))
             briefings[candidate] = replace(briefings[candidate], review=review)
     return briefings
 

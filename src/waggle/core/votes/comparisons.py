@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.entry import Body, Count, Entry, Id, Percent, ShortText
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_upsert_sql, encode_json_array
@@ -109,7 +110,7 @@ CREATE TABLE comparison(low TEXT, high TEXT, replica TEXT, body TEXT NOT NULL,
 """
 DIGESTS = {"comparison": "SELECT * FROM comparison ORDER BY low, high, replica"}
 _UPSERT = build_upsert_sql("comparison", "low, high, replica", "body, at")
-_decode_comparison = msgspec.json.Decoder(Comparison).decode
+_decode_comparison = msgspec.json.Decoder(prepare_type(Comparison)).decode
 
 
 def fold_comparisons(tables: Tables, entries: Iterable[tuple[Entry, Comparison]]) -> None:

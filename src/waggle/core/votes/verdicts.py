@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Meta
 
 from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import format_test_names
 from waggle.core.log.format.entry import Body, Count, Entry, Id
 from waggle.core.log.view.snapshot import ViewSnapshot
@@ -195,7 +196,7 @@ DIGESTS: Mapping[str, str] = {
     "candidate_verdict": "SELECT * FROM candidate_verdict ORDER BY candidate, replica"
 }
 _UPSERT = build_upsert_sql("candidate_verdict", "candidate, replica", "verdict, at")
-_decode_verdict = msgspec.json.Decoder(Verdict).decode
+_decode_verdict = msgspec.json.Decoder(prepare_type(Verdict)).decode
 
 
 def store_verdict(tables: Tables, entry: Entry, candidate: str, verdict: Verdict) -> None:

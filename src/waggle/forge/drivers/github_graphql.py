@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import prepare_type
 from waggle.forge.errors import ForgeError, ForgeFailure
 from waggle.forge.http import HttpClient
 
@@ -107,7 +108,7 @@ def _run_document(
         failure, next_step = _FAILURE_BY_TYPE.get(result.errors[0].type, (failure, next_step))
     else:
         try:
-            return msgspec.convert(result.data, result_type)
+            return msgspec.convert(result.data, prepare_type(result_type))
         except msgspec.ValidationError as error:
             failure, reason = "bad_response", str(error)
     detail = client.clean_text(reason)

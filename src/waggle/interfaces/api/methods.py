@@ -18,6 +18,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.entry import Agent
 from waggle.interfaces import compat
 from waggle.interfaces.api import references
@@ -174,7 +175,7 @@ def _convert_argument(operation: AnyOperation, parameter: Parameter, value: obje
     else:
         raw = _convert_path_or_result_to_str(value, parameter)
     try:
-        return msgspec.convert(raw, build_validation_type(parameter.annotation))
+        return msgspec.convert(raw, prepare_type(build_validation_type(parameter.annotation)))
     except msgspec.ValidationError as error:
         raise WaggleError(
             "invalid",

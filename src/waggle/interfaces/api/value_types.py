@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.votes import answer_schemas, conclusions
 
 
@@ -81,5 +82,5 @@ def _describe_type(python_type: Any) -> ValueType:  # noqa: ANN401
             )
         except pydantic.PydanticUserError as error:
             raise TypeError(error.message) from error
-    decode = partial(msgspec.json.decode, type=python_type)
+    decode = partial(msgspec.json.decode, type=prepare_type(python_type))
     return ValueType(answer_schemas.encode_schema(schema), decode)

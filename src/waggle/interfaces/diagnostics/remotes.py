@@ -14,6 +14,7 @@ from waggle.base.git.remote_errors import (
     make_remote_failure,
 )
 from waggle.base.git.transport import PrefixSupport, Transport, probe_ref_prefixes
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.journal.unpushed import (
     format_withheld_candidates,
     list_withheld_commits,
@@ -79,7 +80,7 @@ def _diagnose_last_sync(remote: Remote, status: RemoteStatus, skipped_refs: int)
         hint = "`waggle sync` lists them. To repair one, sync on the device that writes it."
         yield make_warning("remote", message, hint)
     elif kind is not None:
-        failure = make_remote_failure(msgspec.convert(kind, FailureKind), "")
+        failure = make_remote_failure(msgspec.convert(kind, prepare_type(FailureKind)), "")
         make_finding = make_warning if failure.again else make_error
         yield make_finding(
             "remote",

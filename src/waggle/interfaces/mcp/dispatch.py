@@ -16,6 +16,7 @@ from msgspec import NODEFAULT, Meta, Struct, ValidationError
 
 from waggle.base.errors import WaggleError, wrap_unexpected_error
 from waggle.base.utils.clock import NAME_CHARS_MAX
+from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import escape_invisible, replace_control_chars, truncate_text
 from waggle.core.events import Event
 from waggle.interfaces.cancellable import CancellableThread, bind_stop_future
@@ -97,7 +98,9 @@ def parse_tool_arguments(tool: Tool, arguments: Mapping[str, Any]) -> ToolReques
     ):  # many clients always send `as`; ignore it
         arguments = {name: value for name, value in arguments.items() if name != AS_ARG.field}
     try:
-        converted = msgspec.structs.asdict(msgspec.convert(arguments, build_arguments_type(tool)))
+        converted = msgspec.structs.asdict(
+            msgspec.convert(arguments, prepare_type(build_arguments_type(tool)))
+        )
     except ValidationError as error:
         accepted = ", ".join(
             field.name for field in msgspec.structs.fields(build_arguments_type(tool))
@@ -343,7 +346,9 @@ class Dispatcher:
         try:
             resource, values = _match_resource(uri)
             operation = load_command(resource.operation)
-            request = msgspec.convert({**values, **dict(resource.fixed)}, operation.request_type)
+            request = msgspec.convert(
+                {**values, **dict(resource.fixed)}, prepare_type(operation.request_type)
+            )
             result = self.create_context(client).execute(operation, request)
             fields = _check_result_size(
                 _to_result_fields(_clear_hidden_fields(result, resource.hidden))

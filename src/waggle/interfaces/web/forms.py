@@ -17,6 +17,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError, wrap_unexpected_error
+from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import describe_validation_error
 from waggle.core.log.journal import operator_key
 from waggle.core.votes.answer_schemas import compact_schema
@@ -258,7 +259,7 @@ def parse_form(operation: AnyOperation, fields: Mapping[str, Sequence[str]]) -> 
         try:
             value = texts if parameter.multiple else texts[0]
             request_fields[name] = msgspec.convert(
-                value, build_validation_type(parameter.annotation), strict=False
+                value, prepare_type(build_validation_type(parameter.annotation)), strict=False
             )
         except msgspec.ValidationError as error:
             message = f"{name.replace('_', ' ')}: {describe_validation_error(error)}"

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from waggle.agents.runs.run_context import AGENT_TIMEOUT_S
 from waggle.base.errors import WaggleError
 from waggle.base.shared_types import SandboxChoice
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import has_forge_tasks, is_forge_task
 from waggle.isolation.worktree.commits import open_common_git
@@ -107,7 +108,7 @@ def warn_about_unused_settings(checkout: Checkout) -> None:
 
 def collect_test_options(cwd: str, request: object, kind: type[Options]) -> Options:
     """Return the fields of `request` that `kind` also has, with absolute paths."""
-    options = msgspec.convert(request, kind, from_attributes=True)
+    options = msgspec.convert(request, prepare_type(kind), from_attributes=True)
     return replace(
         options,
         writable=tuple(os.path.join(cwd, path) for path in options.writable),

@@ -8,6 +8,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta, Struct
 
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.state.task_entries import Line
 
 GLOBS_MAX = 256
@@ -26,7 +27,7 @@ class _TestEntries(Struct, frozen=True):
 
 def read_test_entries(document: object) -> tuple[list[str], dict[str, tuple[str, ...]]]:
     """Return the test commands in `document`, and their paths. Raise `ValidationError`."""
-    entries = msgspec.convert(document, _TestEntries).tests
+    entries = msgspec.convert(document, prepare_type(_TestEntries)).tests
     tables = [_TestTable(entry) if isinstance(entry, str) else entry for entry in entries]
     commands = [table.run for table in tables]
     for table in tables:

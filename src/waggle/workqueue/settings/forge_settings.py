@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 import msgspec
 from msgspec import Meta, Struct
 
+from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import describe_validation_error
 from waggle.isolation.catalog.forges import FORGES, ForgeKind
 
@@ -60,7 +61,7 @@ def find_invalid_setting(table: object) -> str | None:
             return f"forge.{name}: {table[name]!r} is not one of {', '.join(choices)}"
     placeholders = {"kind": min(FORGES), "url": "https://example.com", "repository": "owner/name"}
     try:
-        settings = msgspec.convert(placeholders | dict(table), ForgeSettings)
+        settings = msgspec.convert(placeholders | dict(table), prepare_type(ForgeSettings))
     except msgspec.ValidationError as error:
         return f"forge.{describe_validation_error(error)}"
     return _find_invalid_text(

@@ -25,7 +25,7 @@ from waggle.base.utils.globs import filter_matching_paths, filter_protected_path
 from waggle.base.utils.parsing import (
     get_table,
     parse_toml,
-    prepare_decoder,
+    prepare_type,
 )
 from waggle.base.utils.text import (
     describe_validation_error,
@@ -195,7 +195,7 @@ def _convert_policy(document: Mapping[str, Any]) -> WorkPolicy:
     settings = {**document, "tests": commands, "tests.paths": paths}
     if env := get_table(document, "env"):
         settings["env"] = env_table.format_values(env)
-    return msgspec.convert(settings, WorkPolicy)
+    return msgspec.convert(settings, prepare_type(WorkPolicy))
 
 
 def read_service_policy(repository: Repository, commit: str) -> WorkPolicy | None:
@@ -250,7 +250,6 @@ def _read_regular_file(repository: Repository, commit: str, path: str) -> bytes 
 
 
 def _parse_policy_file(data: bytes, commit: str) -> tuple[str, dict[str, Any]]:
-    prepare_decoder(WorkPolicy)  # a worker reads policies in several threads
     if len(data) > POLICY_BYTES_MAX:
         raise _make_policy_error(commit, 0, f"it is larger than {POLICY_BYTES_MAX} bytes")
     try:
@@ -271,7 +270,10 @@ def _require_valid_network(text: str, document: Mapping[str, Any], commit: str) 
             raise _make_policy_error(commit, find_line(), "network must come before any [table]")
         return
     try:
-        entries = msgspec.convert({"network": document["network"]}, WorkPolicy).network or ()
+        entries = (
+            msgspec.convert({"network": document["network"]}, prepare_type(WorkPolicy)).network
+            or ()
+        )
     except msgspec.ValidationError as error:
         raise _make_policy_error(commit, find_line(), describe_validation_error(error)) from error
     for index, entry in enumerate(entries):
@@ -300,7 +302,7 @@ def _require_valid_services(text: str, document: Mapping[str, Any], commit: str)
         if problem := _find_table_error(path, kind, document):
             line = _find_first_matching_line(text, partial(_has_table_error, path, kind, problem))
             raise _make_policy_error(commit, line, f"{sanitize_line('.'.join(path))}: {problem}")
-    declared = msgspec.convert(names, dict[str, Service])
+    declared = msgspec.convert(names, prepare_type(dict[str, Service]))
     if invalid := service_spec.find_invalid_service(declared):
         name, problem = invalid
         line = _find_first_matching_line(text, lambda prefix: name in prefix.get("services", ()))
@@ -309,7 +311,7 @@ def _require_valid_services(text: str, document: Mapping[str, Any], commit: str)
 
 def _require_valid_variables(text: str, document: Mapping[str, Any], commit: str) -> None:
     """Raise `invalid` for a variable that `[env]` or `[try]` cannot set."""
-    services = msgspec.convert(get_table(document, "services"), dict[str, Service])
+    services = msgspec.convert(get_table(document, "services"), prepare_type(dict[str, Service]))
 
     def find_problem(prefix: Mapping[str, Any]) -> str:
         for table in (prefix, get_table(prefix, "try")):
@@ -338,7 +340,7 @@ def _find_table_error(path: Sequence[str], kind: type[Struct], document: Mapping
     if isinstance(table, dict) and (misplaced := table.keys() & top_level):
         return f"{min(misplaced)} must come before any [table]"
     try:
-        msgspec.convert(table, kind)
+        msgspec.convert(table, prepare_type(kind))
     except msgspec.ValidationError as error:
         return describe_validation_error(error)
     return ""

@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.base.utils.ids import REPLICA_CHARS
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.entry import Body, Count, Millis
 from waggle.core.log.format.statements import SignatureText, SignedStatement, find_rejection_reason
 
@@ -134,7 +135,7 @@ def decode_secret(secret: str) -> Invitation:
         raise ValueError(f"it does not start with {SECRET_PREFIX}")
     try:
         packed = base64.urlsafe_b64decode(secret.removeprefix(SECRET_PREFIX) + "==")
-        invitation = msgspec.msgpack.decode(packed, type=Invitation)
+        invitation = msgspec.msgpack.decode(packed, type=prepare_type(Invitation))
     except (ValueError, msgspec.DecodeError):
         raise ValueError("it is incomplete or was changed") from None
     statement = invitation.statement

@@ -19,6 +19,7 @@ from waggle.base.utils.ids import is_replica_id, validate_space_name
 from waggle.base.utils.parsing import (
     InputLimitError,
     parse_toml,
+    prepare_type,
     read_limited,
 )
 
@@ -120,14 +121,14 @@ def format_unknown_settings(names: Sequence[str]) -> str:
 def convert_settings_to_struct(settings: Mapping[str, object], struct_type: type[S]) -> S:
     """Convert a table to `struct_type`, or raise ValueError that describes the allowed values."""
     try:
-        return msgspec.convert(settings, struct_type)
+        return msgspec.convert(settings, prepare_type(struct_type))
     except msgspec.ValidationError as error:
         from typing import get_type_hints  # imported lazily: settings are rarely wrong
 
         hints = get_type_hints(struct_type)
         for name in settings.keys() & hints.keys():
             try:
-                msgspec.convert(settings[name], hints[name])
+                msgspec.convert(settings[name], prepare_type(hints[name]))
             except msgspec.ValidationError:
                 value_text = json.dumps(settings[name], default=str, ensure_ascii=False)
                 allowed = _describe_allowed_values(hints[name])

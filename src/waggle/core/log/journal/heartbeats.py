@@ -22,6 +22,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.sqlite import BUSY_TIMEOUT_MS, DisposableDatabase, make_schema_initializer
 from waggle.core.log.format.heartbeat import (
     HEARTBEATS_MAX,
@@ -307,7 +308,7 @@ class HeartbeatStore:
             rows = db.execute("SELECT * FROM watch ORDER BY replica, name").fetchall()
             decoded_rows = ((*row[:-1], msgspec.json.decode(row[-1])) for row in rows)
             return [
-                msgspec.convert(dict(zip(names, row, strict=True)), DetectorState)
+                msgspec.convert(dict(zip(names, row, strict=True)), prepare_type(DetectorState))
                 for row in decoded_rows
             ]
 
@@ -361,7 +362,7 @@ def _decode_heartbeat_row(row: tuple[Any, ...]) -> ReceivedHeartbeat:
         "received_ms": row[8],
         "live": bool(row[9]),
     }
-    return msgspec.convert(fields, ReceivedHeartbeat)
+    return msgspec.convert(fields, prepare_type(ReceivedHeartbeat))
 
 
 def _save_heartbeat(db: sqlite3.Connection, received: ReceivedHeartbeat) -> None:

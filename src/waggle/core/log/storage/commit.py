@@ -38,6 +38,7 @@ from waggle.base.git.subprocess_git import (
 from waggle.base.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX, timestamp_to_millis
 from waggle.base.utils.files import read_file, write_private_file
 from waggle.base.utils.ids import compute_next_hash
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.segment import (
     CONTENT_DIR,
     ENTRIES_FILE,
@@ -114,7 +115,7 @@ class _EntrySummary(Struct, frozen=True):
     kind: str
 
 
-_decode_summary = msgspec.json.Decoder(_EntrySummary).decode
+_decode_summary = msgspec.json.Decoder(prepare_type(_EntrySummary)).decode
 """Decodes the fields that a segment's commit needs from this replica's validated lines."""
 
 

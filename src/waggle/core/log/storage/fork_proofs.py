@@ -19,6 +19,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import compute_next_hash
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.entry import Id, Oid
 from waggle.core.log.format.signed_lines import Seq, SignedHead, verify_signed_head
 
@@ -129,7 +130,7 @@ def load_proof(journal: Journal, log: LogKey) -> ForkProof | None:
     if not rows:
         return None
     try:
-        return msgspec.msgpack.decode(rows[0][0], type=ForkProof)
+        return msgspec.msgpack.decode(rows[0][0], type=prepare_type(ForkProof))
     except msgspec.DecodeError as error:
         raise WaggleError(
             "damaged",

@@ -23,6 +23,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
+from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.sqlite import (
     DamagedFileError,
     DisposableDatabase,
@@ -181,7 +182,7 @@ class LiveBuffer:
             if db is None:
                 return []
             rows: list[Any] = db.execute(query, values).fetchall()
-            return msgspec.convert(rows, list[row_type])  # type: ignore[valid-type]
+            return msgspec.convert(rows, prepare_type(list[row_type]))  # type: ignore[valid-type]
         except sqlite3.ProgrammingError:
             raise  # a bug in the caller, such as use from another thread
         except (sqlite3.DatabaseError, msgspec.ValidationError, UnicodeDecodeError):
@@ -338,7 +339,7 @@ class LiveBufferWriter(LiveBuffer):
         row = db.execute(query, (replica,)).fetchone()
         if row is None:
             return None
-        return msgspec.convert(row, LineRange)
+        return msgspec.convert(row, prepare_type(LineRange))
 
     def save_range(
         self, db: sqlite3.Connection, state: LogStateLike, line_range: LineRange

@@ -17,6 +17,7 @@ from waggle.base.git.repo import Repo
 from waggle.base.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError
 from waggle.base.utils.clock import SEGMENT_BYTES_MAX, is_in_future
 from waggle.base.utils.ids import derive_replica_id
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.chain import Head, Link, Refusal, make_initial_head
 from waggle.core.log.format.entry import decode_envelope
 from waggle.core.log.format.segment import (
@@ -258,7 +259,7 @@ class _AttachmentFields(Struct):
     files: tuple[str, ...] = ()
 
 
-_attachment_decoder = msgspec.json.Decoder(_AttachmentFields)
+_attachment_decoder = msgspec.json.Decoder(prepare_type(_AttachmentFields))
 
 
 def collect_diverged_entries(objects: Repo, journal: Journal, space: str) -> list[PendingLine]:

@@ -17,6 +17,7 @@ from msgspec import Meta, Struct
 
 from waggle.base.utils.clock import MILLIS_MAX, is_in_future
 from waggle.base.utils.grouping import group_pairs
+from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.sqlite import query_int
 from waggle.core.log.format import chain
 from waggle.core.log.format.chain import Head, Link
@@ -324,7 +325,7 @@ class _SignedFields(Struct):
     operator: str = ""
 
 
-_signed_fields_decoder = msgspec.json.Decoder(_SignedFields)
+_signed_fields_decoder = msgspec.json.Decoder(prepare_type(_SignedFields))
 
 
 def _record_device_operator_key(

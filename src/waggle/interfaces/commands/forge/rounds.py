@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import sanitize_line
 from waggle.forge.connection import open_forge_driver
 from waggle.forge.round_hooks import RoundOptions, prepare_rewrite
@@ -79,7 +80,7 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
             on_done=lambda step: context.emit("forge", format_step(step)),
         )
     context.space.commit_journal()
-    result = msgspec.convert(report, ForgeSynced, from_attributes=True)
+    result = msgspec.convert(report, prepare_type(ForgeSynced), from_attributes=True)
     failed = result.failed
     if report.busy:
         busy = ForgeProblem(

@@ -13,7 +13,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.utils.clock import NAME_CHARS_MAX
-from waggle.base.utils.parsing import get_nested
+from waggle.base.utils.parsing import get_nested, prepare_type
 from waggle.core.log.format.entry import Count
 from waggle.isolation.clients.endpoints.requests import ServerAddress
 from waggle.isolation.clients.endpoints.spec import OLLAMA, ModelEndpoint
@@ -103,7 +103,7 @@ class ChatCompletion(Struct, frozen=True):
 def parse_completion(body: bytes) -> ChatCompletion | None:
     """Return the chat completion in `body`, or None if it is something else."""
     try:
-        return msgspec.json.decode(body, type=ChatCompletion)
+        return msgspec.json.decode(body, type=prepare_type(ChatCompletion))
     except (msgspec.MsgspecError, UnicodeError, RecursionError):  # the caller reports the body
         return None
 
@@ -325,7 +325,7 @@ def explain_missing_server(
 
 
 def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
-    reply = msgspec.convert(event, EndpointReply)
+    reply = msgspec.convert(event, prepare_type(EndpointReply))
     if reply.model:
         reader.update_summary(model=reply.model)
     if reply.tokens:
