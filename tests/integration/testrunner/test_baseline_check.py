@@ -129,15 +129,13 @@ def test_an_unknown_tool_that_only_reads_tests_does_not_test_their_package(
     files = {
         "test_cart.py": write_tests(),
         "web/pyproject.toml": "",
-        "interfaces/web/app.py": "ONE = 1\n",
+        "web/app.py": "ONE = 1\n",
         "web/test_app.py": "import app\ndef test_one(): assert app.ONE\ntest_one()\n",
     }
     suite_runner = project.open_runner(files, Settings(commands=commands))
     assert not project.check_change(suite_runner, "cart.py").review_reason
     assert project.count_runs() == 1
-    assert (
-        bool(project.check_change(suite_runner, "interfaces/web/app.py").review_reason) == is_held
-    )
+    assert bool(project.check_change(suite_runner, "web/app.py").review_reason) == is_held
 
 
 @pytest.mark.parametrize(
