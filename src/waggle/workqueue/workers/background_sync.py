@@ -178,7 +178,12 @@ def explain_incomplete_fetch(space: LocalSpace, exchanges: Sequence[Exchanged]) 
     for exchange in exchanges:
         # Each remote counts, because another device may have reached only the one that failed here.
         if exchange.trouble and not exchange.fetched:
-            return f"the log could not be fetched from {exchange.remote} ({exchange.trouble.kind})"
+            reason = (
+                f"the log could not be fetched from {exchange.remote} ({exchange.trouble.kind})"
+            )
+            if exchange.trouble.kind == "denied":  # waiting does not help, so say what does
+                reason += f". {exchange.trouble.next_step.removesuffix('.')}"
+            return reason
         for replica in exchange.untaken:
             if has_authority(space, replica):
                 return f"the log of device {shorten_id(replica)} on {exchange.remote} was rejected"
