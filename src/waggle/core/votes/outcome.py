@@ -460,7 +460,7 @@ def _explain_why_no_winner(places: Sequence[Place]) -> str:
 _UNCONTESTED_LABELS = {
     "only": "The only candidate",
     NEXT_REJECTED: "The only candidate that is not rejected",
-    ON_BRANCH: "Accepted by the merge queue",
+    ON_BRANCH: "Already accepted",
 }
 
 
