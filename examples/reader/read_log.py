@@ -254,11 +254,12 @@ def read_space(repository: str, space: str) -> list[Entry]:
 # --- trust ---------------------------------------------------------------------------------------
 
 
-def is_valid_trust(entry: Entry, space: str) -> bool:
-    """Return whether the operator that the `member.trust` in `entry` names has signed it."""
+def is_validly_signed(entry: Entry, space: str) -> bool:
+    """Return whether the operator that a `member.trust` or `member.hear` names has signed it."""
     replica = entry.get("replica", "")
     made = str(entry.get("made", 0))
-    parts = ["waggle decree", entry.kind, space, replica, "", made, entry.get("reason", "")]
+    detail = entry.get("signer", "") if entry.kind == "member.hear" else ""
+    parts = ["waggle decree", entry.kind, space, replica, detail, made, entry.get("reason", "")]
     message = "\n".join(parts).encode()
     try:
         key = verify_signature(entry.get("signature", ""), b"waggle-decree", message)
@@ -268,8 +269,33 @@ def is_valid_trust(entry: Entry, space: str) -> bool:
     return bool(entry.fields["operator"] == f"ssh-ed25519 {public}")
 
 
+def find_first_operator(entries: list[Entry], replica: str) -> str:
+    """Return the key that has signed the first statement in the log of `replica`, or ""."""
+    for entry in entries:
+        if entry.replica == replica and "signature" in entry.fields and entry.get("operator", ""):
+            return str(entry.fields["operator"])
+    return ""
+
+
+def add_delegated_operators(entries: list[Entry], space: str, operators: list[str]) -> list[str]:
+    """Return `operators` and the keys to which they delegate, provided that they distrust none."""
+    latest: dict[str, tuple[int, str]] = {}
+    for entry in entries:
+        is_delegation = entry.kind == "member.hear" and entry.fields.get("operator") in operators
+        if is_delegation and is_validly_signed(entry, space):
+            replica = entry.get("replica", "")
+            delegation = (entry.get("made", 0), entry.get("signer", ""))
+            latest[replica] = max(delegation, latest.get(replica, delegation))
+    delegated = []
+    for replica, (_, signer) in latest.items():
+        if key := signer or find_first_operator(entries, replica):
+            delegated.append(key)
+    return operators + delegated
+
+
 def find_trusted_replicas(entries: list[Entry], space: str, operators: list[str]) -> set[str]:
     """Return the replicas that `operators` trust, provided that every entry is accepted as is."""
+    operators = add_delegated_operators(entries, space, operators)
     trusted = set()
     for entry in entries:
         if entry.at >> 16 > time.time() * 1000 + DRIFT_MS_MAX:
@@ -278,8 +304,10 @@ def find_trusted_replicas(entries: list[Entry], space: str, operators: list[str]
             raise UnsupportedError(f"the re-appended entry {entry.id}")
         is_by_operator = entry.fields.get("operator") in operators
         if entry.kind == "member.trust":
-            if is_by_operator and is_valid_trust(entry, space):
+            if is_by_operator and is_validly_signed(entry, space):
                 trusted.add(entry.get("replica", ""))
+        elif entry.kind == "member.hear":
+            continue
         elif entry.kind == "member.enroll" or (entry.kind.startswith("member.") and is_by_operator):
             raise UnsupportedError(f"the {entry.kind} in entry {entry.id}")
     return trusted

@@ -6,32 +6,36 @@ The reader shares no code with waggle, so a change to the format or to the count
 from __future__ import annotations
 
 import ast
-import asyncio
+import os
 import random
 import re
-import runpy
 import subprocess
 import sys
 import tarfile
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from tests.conftest import START_MS, Forger, World, git
-from tests.support.race.workspace import CommandOutcome
+from tests.support.independent_reader import (
+    INVALID,
+    READER,
+    ROOT,
+    UNSUPPORTED,
+    Read,
+    Team,
+    read,
+    reader_main,
+    team,
+)
 from tests.support.sync.hostile import ATTACKS
 
 import waggle
 from waggle.base.git.libgit2 import Objects
-from waggle.base.git.locate import find_repository
 from waggle.base.utils.ids import compute_genesis_hash
-from waggle.core.log.format.entry import Agent, Body
-from waggle.core.log.format.line import encode_body
+from waggle.core.log.format.entry import Agent
 from waggle.core.log.format.segment import add_commit_signature
 from waggle.core.log.format.sshsig import sign_message
-from waggle.core.log.journal.journal import PendingLine
 from waggle.core.log.space import Draft, LocalSpace, Runtime
 from waggle.core.log.store_creation import initialize_store
 from waggle.core.log.view.trust import Trust
@@ -41,107 +45,13 @@ from waggle.core.votes.votes import Vote
 from waggle.core.winners.samples import build_sample
 from waggle.core.winners.text_versions import hash_text
 from waggle.interfaces.registry import REGISTRY
-from waggle.interfaces.system import create_runtime
 
-ROOT = Path(__file__).parents[4]
-READER = ROOT / "examples" / "reader" / "read_log.py"
+__all__ = ["read", "reader_main", "team"]
+
 PAGE = ROOT / "docs" / "reference" / "log-format.md"
 STORES = sorted((ROOT / "tests" / "stores").rglob("*.tar.xz"))
-INVALID, UNSUPPORTED = 1, 3
 SEED = bytes(range(32))
-PROMPT = "What is  6 × 7?\n- [x] Be brief."  # noqa: RUF001 - the text hash must handle any text
 TEXTS = ("42", "**42**.", "ANSWER: 42\n\nSix sevens.", "41", "ANSWER: 41\n\nA guess.", "40")
-
-Read = Callable[..., CommandOutcome]
-
-
-@pytest.fixture(scope="module")
-def reader_main() -> Callable[[list[str]], int]:
-    return runpy.run_path(str(READER))["main"]
-
-
-@pytest.fixture
-def read(reader_main: Callable[[list[str]], int], capfd: pytest.CaptureFixture[str]) -> Read:
-    """Return a function that runs the reader in this process."""
-
-    def run(*arguments: object) -> CommandOutcome:
-        capfd.readouterr()
-        status = reader_main([str(argument) for argument in arguments])
-        return CommandOutcome(status, *capfd.readouterr())
-
-    return run
-
-
-class Team:
-    """Four devices with one operator and one remote. The operator trusts all but `stranger`."""
-
-    def __init__(self, directory: Path, stack: ExitStack) -> None:
-        self.directory = directory
-        self.hub = directory / "hub.git"
-        git(directory, "init", "-q", "--bare", str(self.hub))
-        self.devices: dict[str, waggle.Space] = {}
-        self.replicas: dict[str, str] = {}
-        for name in ("laptop", "desktop", "server", "stranger"):
-            git(directory, "init", "-q", name)
-            git(directory / name, "remote", "add", "origin", str(self.hub))
-            self.devices[name] = stack.enter_context(waggle.open(directory / name, init=True))
-            with self.open_store(name) as store:
-                self.replicas[name] = store.replica
-                (self.operator,) = store.config.operators
-        self.laptop = self.devices["laptop"]
-        for name in ("laptop", "desktop", "server"):
-            self.laptop.members.trust(self.replicas[name], reason="ours")
-
-    def open_store(self, name: str) -> LocalSpace:
-        repository = find_repository(str(self.directory / name), {})
-        return LocalSpace(repository, "main", REGISTRY, create_runtime())
-
-    def append(self, name: str, body: Body, agent: str = "eve") -> None:
-        """Write an entry that no command would write."""
-        with self.open_store(name) as store:
-            store.append(Draft(body=body), Agent(name=agent))
-
-    def append_unknown_kind(self, name: str, subject: str) -> None:
-        """Write an entry as a later version might."""
-        encoded = encode_body("future.idea", {"name": "eve"}, {"subject": subject})
-        with self.open_store(name) as store:
-            store.journal.append("main", [PendingLine(encoded)], store.runtime.now_ms())
-
-    def sync(self, *names: str) -> None:
-        for name in names:
-            self.devices[name].sync()
-
-    def ask(self, **options: object) -> str:
-        """Add a question on the laptop, and return its id."""
-        options = {"prompt": PROMPT, "lead": 2, **options}
-        return self.laptop.task.add("Multiply", answer=True, **options).task.id
-
-    def answer(self, name: str, agent: str, question: str, text: str) -> str:
-        return self.devices[name].publish(question, text=text, by=agent).candidate.id
-
-    def count(self, read: Read, question: str) -> CommandOutcome:
-        """Have the reader count `question` from the remote."""
-        return read(self.hub, "--question", question, "--operator", self.operator)
-
-    def compare_winners(self, read: Read, question: str) -> str:
-        """Assert that the reader and the laptop name one winner, and return the reader's output."""
-        choice = self.laptop.choose(question)
-        if choice.answers.chosen:
-            expected = f"chosen: {choice.winner.id}"
-        elif choice.winner:
-            expected = f"leading, but not chosen: {choice.winner.id}"
-        else:
-            expected = "no answer is eligible"
-        outcome = self.count(read, question)
-        assert outcome.status == 0, outcome
-        assert outcome.out.splitlines()[-1] == expected
-        return outcome.out
-
-
-@pytest.fixture
-def team(tmpfs_path: Path) -> Iterator[Team]:
-    with ExitStack() as stack:
-        yield Team(tmpfs_path, stack)
 
 
 # --- counting ------------------------------------------------------------------------------------
@@ -214,62 +124,6 @@ def test_earliest_choice_stands_against_a_later_majority(team: Team, read: Read)
     ]
 
 
-def test_step_of_decide_is_counted_without_malformed_or_outdated_samples(
-    team: Team, read: Read
-) -> None:
-    replies = ["many", 41, 42, 42, 42]
-
-    async def reply(_prompt: str, sample: int) -> object:
-        return replies[sample]
-
-    step = asyncio.run(team.laptop.decide(PROMPT, agents=[reply], lead=2, type=int))
-    assert step.value == 42
-    with team.open_store("laptop") as store:
-        task = find_task(store.refresh_view(), step.task)
-    team.append("desktop", build_sample(task, "41", hash_text("another text", "")))
-    team.sync("desktop", "laptop")
-    assert "count: 3 to 1; a lead of 2 decides\nchosen: " in team.compare_winners(read, step.task)
-
-
-def test_reader_stops_at_what_it_does_not_implement(team: Team, read: Read) -> None:
-    laptop = team.laptop
-    actions: dict[str, Callable[[str, str], object]] = {
-        "ruling.make": laptop.ruling,
-        "task.edit": lambda question, _: laptop.task.edit(question, prompt="What is 6 + 7?"),
-        "vote.cast": lambda _, answer: laptop.vote(answer, down=True, reason="No.", by="bob"),
-        "future.idea": lambda _, answer: team.append_unknown_kind("laptop", answer),
-    }
-    questions = {
-        "`check`": team.ask(check="true"),
-        "`review`": team.ask(review=True),
-        "no question with a lead": team.ask(lead=None),
-    }
-    questions["`depends`"] = team.ask(depends=questions["`review`"])
-    for name, act in actions.items():
-        questions[name] = team.ask()
-        act(questions[name], team.answer("laptop", "ann", questions[name], "42"))
-    plain = team.ask()
-    team.sync("laptop")
-
-    def assert_stops(question: str, name: str) -> None:
-        outcome = team.count(read, question)
-        assert outcome.status == UNSUPPORTED, outcome
-        assert name in outcome.err
-        assert len(outcome.out.splitlines()) <= 1, "it names no winner"
-
-    for name, question in questions.items():
-        assert_stops(question, name)
-    assert team.count(read, plain).status == 0
-    laptop.members.distrust(team.replicas["server"], reason="lost")
-    team.sync("laptop")
-    assert_stops(plain, "member.distrust")
-    tip = git(team.hub, "rev-parse", f"refs/waggle/main/{team.replicas['laptop']}")
-    for name, ref in (("fork", "waggle-fork,main,a,b"), ("archive", "waggle/_archive/main/logs")):
-        git(team.hub, "update-ref", f"refs/{ref}", tip)
-        assert_stops(plain, name)
-        git(team.hub, "update-ref", "-d", f"refs/{ref}")
-
-
 @pytest.fixture
 def forger(tmp_path: Path) -> Forger:
     git(tmp_path, "init", "-q", "--bare")
@@ -293,6 +147,31 @@ def test_reader_stops_at_a_log_with_other_rules(
     outcome = read(tmp_path, "--question", "abcd", "--device", forger.replica)
     assert outcome.status == UNSUPPORTED
     assert name in outcome.err
+
+
+def test_reader_follows_a_delegation_to_another_operator(
+    team: Team, read: Read, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(team.directory / "colleague-config"))
+    git(team.directory, "init", "-q", "colleague")
+    git(team.directory / "colleague", "remote", "add", "origin", str(team.hub))
+    with waggle.open(team.directory / "colleague", init=True) as colleague:
+        colleague.members.trust(team.replicas["stranger"], reason="mine")
+        colleague.sync()
+    with team.open_store("colleague") as store:
+        assert store.config.operators != (team.operator,)
+        replica = store.replica
+    monkeypatch.setenv("XDG_CONFIG_HOME", os.path.expanduser("~/.config"))
+    question = team.ask()
+    team.sync("laptop", "stranger")
+    for agent in ("ann", "bob"):
+        team.answer("stranger", agent, question, "42")
+    team.sync("stranger", "laptop")
+    assert team.count(read, question).out.endswith("no answer is eligible\n")
+
+    team.laptop.members.trust(replica, operator=True, reason="a colleague")
+    team.sync("laptop")
+    assert "count: 2;" in team.compare_winners(read, question)
 
 
 # --- verifying -----------------------------------------------------------------------------------
