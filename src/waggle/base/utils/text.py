@@ -148,7 +148,8 @@ def quote_untrusted(text: str, max_bytes: int) -> str:
     encoded = sanitized.encode()
     if len(encoded) > max_bytes:
         fitting = encoded[: max_bytes - len(ELLIPSIS.encode())].decode(errors="ignore")
-        sanitized = truncate_at_word(sanitized, len(fitting) + len(ELLIPSIS))
+        # The padding forces a cut even if only the last character is too long.
+        sanitized = truncate_at_word(f"{sanitized} ", len(fitting) + len(ELLIPSIS))
     return f'"{sanitized}"'
 
 

@@ -122,6 +122,7 @@ def test_a_greater_budget_shows_no_less(sections: list[Section], budget: int, mo
 
 @given(st.text(max_size=100), st.integers(3, 50))
 @example("read \ufe01\U000e0101 this", 50)
+@example("abc\U0001d400", 6)
 def test_untrusted_text_stays_within_one_pair_of_quotes(text: str, size: int) -> None:
     data = quote_untrusted(text, size)
     assert data == escape_invisible(data), "invisible characters must not reach an agent"
