@@ -124,8 +124,9 @@ def list_questions(view: ViewSnapshot, task: str | None = None) -> list[AgentQue
 
 
 def find_question(view: ViewSnapshot, task: str, replica: str, slot: int) -> AgentQuestion | None:
-    """Return the question that a run asked, with its answer from a trusted device."""
-    questions = list_questions(view, task)
+    """Return the question that a run asked, with an answer from its own or a trusted device."""
+    # A question says that the run's work is unfinished, so it counts from any device.
+    questions = list_questions(view.trust_only([*view.trusted, replica]), task)
     matching = [
         question for question in questions if (question.replica, question.slot) == (replica, slot)
     ]
