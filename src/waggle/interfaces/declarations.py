@@ -106,5 +106,6 @@ EXTENSIONS = (
     ("landed", "workqueue.scheduling.representatives:find_landed_in_ballot", "runs branch"),
     ("after_sync", "workqueue.workers.sync_upkeep:clean_up_after_sync", ""),
     ("after_archiving", "workqueue.scheduling.checkpoint_sync:delete_spent_checkpoint_refs", ""),
+    ("poll_for_watchers", "workqueue.integration.remote_branches:poll_worker_targets", ""),
 )
 """The extension point, location and folds of each extension."""

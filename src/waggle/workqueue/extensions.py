@@ -3,8 +3,9 @@
 from waggle.agents.records.runs import RUN_FOLD
 from waggle.core.log.view.registry import Extension
 from waggle.core.state.deliveries import FILTER_DELIVERED
-from waggle.core.sync.upkeep import AFTER_ARCHIVING, AFTER_SYNC
+from waggle.core.sync.upkeep import AFTER_ARCHIVING, AFTER_SYNC, POLL_FOR_WATCHERS
 from waggle.core.winners.representatives import FIND_LANDED, FIND_REPRESENTATIVE
+from waggle.workqueue.integration.remote_branches import poll_worker_targets
 from waggle.workqueue.records.branch import BRANCH_FOLD, filter_landed_or_landing
 from waggle.workqueue.scheduling.checkpoint_sync import delete_spent_checkpoint_refs
 from waggle.workqueue.scheduling.representatives import (
@@ -19,4 +20,5 @@ EXTENSIONS = (
     Extension(FIND_LANDED, find_landed_in_ballot, folds=[RUN_FOLD, BRANCH_FOLD]),
     Extension(AFTER_SYNC, clean_up_after_sync),
     Extension(AFTER_ARCHIVING, delete_spent_checkpoint_refs),
+    Extension(POLL_FOR_WATCHERS, poll_worker_targets),
 )

@@ -183,12 +183,27 @@ def test_error_in_the_body_stops_the_daemon_and_propagates(clones: list[Path]) -
     assert run_json_in_process(clones[0], "status")["node"] is False
 
 
-def test_second_api_daemon_raises_busy(clones: list[Path]) -> None:
-    async def work() -> None:
-        async with waggle.open(str(clones[0])), waggle.open(str(clones[0])):
-            raise AssertionError("two nodes of one replica")
+def test_api_uses_a_running_daemon_and_takes_over_when_that_stops(clones: list[Path]) -> None:
+    async def work() -> list[str]:
+        async with waggle.open(clones[1]) as remote, AsyncExitStack() as first:
+            await first.enter_async_context(waggle.open(clones[0]))
+            async with waggle.open(clones[0]) as second:
+                entries = remote.follow()
+                second.task.add("through the first daemon")
+                titles = await asyncio.wait_for(collect_titles(entries, 1), TIMEOUT_S)
+                await first.aclose()
+                second.task.add("through its own")
+                return titles + await asyncio.wait_for(collect_titles(entries, 1), TIMEOUT_S)
 
-    with pytest.raises(WaggleError) as caught:
+    assert asyncio.run(work()) == ["through the first daemon", "through its own"]
+
+
+def test_api_raises_busy_if_the_running_daemon_lacks_its_space(clones: list[Path]) -> None:
+    async def work() -> None:
+        async with waggle.open(clones[0]), waggle.open(clones[0], "reviews"):
+            raise AssertionError("nothing would sync this space")
+
+    with pytest.raises(WaggleError, match="not for the space reviews") as caught:
         asyncio.run(work())
     assert caught.value.code == "busy"
 

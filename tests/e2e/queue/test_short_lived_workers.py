@@ -46,14 +46,14 @@ def stop_worker_before_final_checkpoint(patch: pytest.MonkeyPatch) -> None:
 
 def fail_worker_once_half_is_done(clones: Clones, patch: pytest.MonkeyPatch) -> None:
     """Let the worker's next refresh fail, as it does if the signal reaches its git first."""
-    refresh = Worker.sync_and_refresh
+    refresh = Worker.refresh
 
     async def refresh_or_fail(worker: Worker):
         if clones.count_marks("half"):
             raise WaggleError("environment", "git was killed", "Try again.")
         return await refresh(worker)
 
-    patch.setattr(Worker, "sync_and_refresh", refresh_or_fail)
+    patch.setattr(Worker, "refresh", refresh_or_fail)
 
 
 @pytest.mark.parametrize("first_to_end", ["git", "agent"])

@@ -409,6 +409,11 @@ class Transport:
                 == 0
             )
 
+    def run_command(self, args: Sequence[str], timeout_s: float | None = None) -> ProcessResult:
+        """Run any git command that contacts a remote, optionally with another time limit."""
+        with self._open_job(timeout_s) as job:
+            return job.run(self._git.build_command(args))
+
     def cancel(self) -> None:
         """Terminate all running git processes and prevent new ones from starting."""
         self._cancelled = True
@@ -416,9 +421,9 @@ class Transport:
             job.stop()
 
     @contextmanager
-    def _open_job(self) -> Iterator[Job]:
+    def _open_job(self, timeout_s: float | None = None) -> Iterator[Job]:
         """Yield a job with its own timeout. Raise `interrupted` if `cancel` was called."""
-        with create_remote_job(self._git, self._timeout_s) as job:
+        with create_remote_job(self._git, timeout_s or self._timeout_s) as job:
             self._jobs.add(job)  # before the check, so that `cancel` cannot miss it
             try:
                 if self._cancelled:

@@ -20,7 +20,10 @@ Nothing that arrives is trusted until it is verified, whichever path it took.
     replication_status.py  how far this replica's log has been replicated
     session_wait.py        waits until the entries in a session token have arrived
     node.py                the sync daemon, which publishes, receives, answers and syncs
+    git_scheduler.py       when the daemon syncs with each remote
     space_session.py       the daemon's work in one space
+    daemon_link.py         what other processes on this device learn from the daemon, and ask of it
+    live_exchange.py       makes sure that the connected daemons have each other's entries
     gossip.py              the protocol between daemons
     wire.py                the encoding of its messages
     peer.py, zenoh.py      the live transport, which is faster but never required

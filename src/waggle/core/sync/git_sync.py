@@ -20,6 +20,7 @@ from waggle.base.git.remote import (
 from waggle.base.git.remote_errors import RemoteProblem
 from waggle.base.git.transport import Transport
 from waggle.base.utils.model import Model
+from waggle.core.log.journal.wakeup import wake_watchers
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.storage.commit import CommittedSegment, LostSegmentError
 from waggle.core.log.storage.tips import Finding
@@ -164,6 +165,8 @@ class GitSync:
         replica = self.space.replica
         reports = tuple(map(self._build_remote_report, remote_syncs))
         self._save_remote_status(remote_syncs, reports)
+        if any(item.received for item in reports):
+            wake_watchers(self.space.store_dir)
         return Report(
             space=self.space.name,
             replica=replica,

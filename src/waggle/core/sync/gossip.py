@@ -156,7 +156,7 @@ class Gossip:
         self.counters[f"said: {outcome.status}"] += 1
         if outcome.request_after is None:
             return []
-        return [self._build_request(node, message.head.replica, outcome.request_after)]
+        return [self.build_request(node, message.head.replica, outcome.request_after)]
 
     def _receive_segment(self, node: str, message: SegmentMessage) -> list[AddressedRequest]:
         if message.space != self.space.name:
@@ -167,7 +167,7 @@ class Gossip:
         if outcome != "gap":
             return []
         _, verified_seq = self._get_verified_tip_and_seq(message.replica)
-        return [self._build_request(node, message.replica, verified_seq)]
+        return [self.build_request(node, message.replica, verified_seq)]
 
     def trim_live_buffer(self) -> None:
         """Drop the lines that git has delivered, after comparing them with its segments."""
@@ -188,10 +188,10 @@ class Gossip:
             if position.replica == self.space.journal.replica:
                 continue
             if position.seq > seq:
-                requests.append(self._build_request(node, position.replica, seq))
+                requests.append(self.build_request(node, position.replica, seq))
             elif position.seq == seq and not entry.startswith(position.id):
                 # The log has forked. Request the other daemon's signed line as proof.
-                requests.append(self._build_request(node, position.replica, seq - 1))
+                requests.append(self.build_request(node, position.replica, seq - 1))
         return requests
 
     def _record_acknowledgement(self, node: str, message: Hello) -> None:
@@ -205,7 +205,8 @@ class Gossip:
         if len(self.acknowledged) > DAEMONS_MAX:
             del self.acknowledged[next(iter(self.acknowledged))]
 
-    def _build_request(self, node: str, replica: str, after: int) -> AddressedRequest:
+    def build_request(self, node: str, replica: str, after: int) -> AddressedRequest:
+        """Return a request to `node` for the entries of `replica` that follow `after`."""
         request = LogRequest(
             space=self.space.name, replica=replica, after=after, limit=SEGMENT_ENTRIES_MAX
         )

@@ -9,31 +9,32 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 
 import msgspec
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import BusyError, WaggleError
 from waggle.base.git.remote import Remote, compute_project_id, get_remote_url
-from waggle.base.git.transport import Transport
 from waggle.base.utils.user_dirs import get_cache_dir
-from waggle.base.utils.waiting import wait_at_most
 from waggle.core.log.journal.config import (
     Config,
     convert_settings_to_struct,
     find_unknown_settings,
     format_unknown_settings,
 )
-from waggle.core.log.journal.wakeup import WakeupListener, hold_daemon_lock
+from waggle.core.log.journal.wakeup import (
+    WakeupListener,
+    hold_daemon_lock,
+    is_daemon_running,
+)
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.presence import FailureDetector
-from waggle.core.sync.first_push import announce_first_push
-from waggle.core.sync.git_sync import Exchanged, GitSync, Report
-from waggle.core.sync.gossip import encode_segments
-from waggle.core.sync.heartbeats import DAEMON_INTERVAL_MS, AgentKey, LiveHeartbeats
+from waggle.core.sync import daemon_link
+from waggle.core.sync.git_scheduler import GitSyncScheduler
+from waggle.core.sync.heartbeats import AgentKey, LiveHeartbeats
+from waggle.core.sync.live_exchange import ExchangeServer
 from waggle.core.sync.peer import Peer, make_loop_waker
-from waggle.core.sync.rate_limit import Backoff, choose_relay_daemon, compute_sync_interval_s
 from waggle.core.sync.space_session import (
     DaemonConfig,
     DaemonEvent,
@@ -41,194 +42,13 @@ from waggle.core.sync.space_session import (
     Executors,
     SpaceSession,
 )
-from waggle.core.sync.upkeep import upload_content
-from waggle.core.sync.wire import TOPIC_HEARTBEAT, TOPIC_SEGMENT
-from waggle.core.sync.withheld_commits import publish_withheld_commits
+from waggle.core.sync.wire import TOPIC_HEARTBEAT
 from waggle.core.sync.zenoh import LiveSettings, find_unavailability
-
-COMMIT_INTERVAL_S = 1.0
-"""How often the journal is committed if there are no remotes."""
-IDLE_INTERVALS_MAX = 9
-"""The most intervals that are added to the delay while a remote has nothing new."""
-
-
-class GitSyncScheduler:
-    """Commits, fetches and pushes all spaces of a daemon while `run` is running.
-
-    Each remote has its own interval, which is shorter when there are new entries.
-    """
-
-    def __init__(
-        self,
-        config: DaemonConfig,
-        sessions: Mapping[str, SpaceSession],
-        peer: Peer,
-        executors: Executors,
-        wake: Callable[[], None],
-        report: Callable[[DaemonEvent], None],
-    ) -> None:
-        self._config = config
-        self._sessions = sessions
-        self._peer = peer
-        self._executors = executors
-        self._wake = wake
-        self._report = report
-        self._uncommitted: set[str] = set()
-        self._schedules = [
-            _RemoteSchedule(remote, address)
-            for remote, address in zip(config.remotes, config.addresses, strict=True)
-        ]
-        self._runtime = next(iter(sessions.values())).space.runtime
-
-    def notify_new_entries(self, space: str) -> None:
-        """Record that a space has entries to commit and push."""
-        self._uncommitted.add(space)
-        for schedule in self._schedules:
-            schedule.expedite()
-
-    async def run(self) -> None:
-        """Sync until canceled. Each remote has its own task, so none waits for another."""
-        if not self._schedules:
-            await self._commit_periodically()
-        async with asyncio.TaskGroup() as group:
-            for schedule in self._schedules:
-                group.create_task(self._sync_remote_forever(schedule))
-
-    async def _commit_periodically(self) -> None:
-        """Commit the journal periodically, since there is no remote whose sync would do it."""
-        while True:
-            names, self._uncommitted = self._uncommitted, set()
-            for name in sorted(names):
-                await self._sync_space(name, None)
-            await asyncio.sleep(COMMIT_INTERVAL_S)
-
-    async def _sync_remote_forever(self, schedule: _RemoteSchedule) -> None:
-        loop = asyncio.get_running_loop()
-        while True:
-            results: list[Exchanged] = []
-            send_only = not schedule.begin_sync(loop.time())
-            for name in self._sessions:
-                results += await self._sync_space(name, schedule.remote, send_only=send_only)
-            devices = 1 + max(
-                len(self._peer.list_connected_replicas(name)) for name in self._sessions
-            )
-            schedule.reschedule_after_sync(
-                results, devices * len(self._sessions), loop.time(), self._draw_jitter()
-            )
-            while (delay_s := schedule.next_sync_s - loop.time()) > 0:
-                schedule.has_news.clear()
-                await wait_at_most(schedule.has_news.wait(), delay_s)
-
-    def _draw_jitter(self) -> float:
-        return int.from_bytes(self._runtime.entropy(4), "big") / 2**32
-
-    async def _sync_space(
-        self, name: str, remote: Remote | None, *, send_only: bool = False
-    ) -> Sequence[Exchanged]:
-        """Sync one space with one remote, or only commit its journal if `remote` is None."""
-        local_space = self._sessions[name].space
-        daemons = self._peer.list_connected_replicas(name) | {local_space.replica}
-        transport = Transport(
-            local_space.repository.common_dir,
-            local_space.objects.git.environ,
-            self._config.timeout_s,
-        )
-
-        def should_relay(remote: Remote, replica: str) -> bool:
-            return choose_relay_daemon(remote, replica, daemons) == local_space.replica
-
-        def warn(text: str) -> None:
-            self._report(DaemonEvent(kind="warning", text=text, space=name))
-
-        def run_sync(space: LocalSpace) -> tuple[Report, list[bytes]]:
-            remotes = [] if remote is None else [remote]
-            publish_withheld_commits(space, remotes)
-            # A failed upload is left for `waggle sync` to report.
-            upload_content(space, remotes, self._config.timeout_s)
-            git_sync = GitSync(
-                space,
-                transport,
-                hidden=space.get_distrusted_replicas(),
-                should_relay=should_relay,
-                heartbeat_interval_ms=DAEMON_INTERVAL_MS,
-                on_first_push=partial(announce_first_push, warn),
-            )
-            sync_report = git_sync.send(remotes) if send_only else git_sync.sync(remotes)
-            oids = [segment.oid for segment in git_sync.committed]
-            return sync_report, encode_segments(space, space.replica, oids)
-
-        try:
-            track = "" if remote is None else remote.cache_key
-            report, segments = await self._executors.run_on_space_thread(
-                f"git-{track}", name, run_sync
-            )
-        except WaggleError as error:
-            text = f"{error.message}. {error.next_step}"
-            self._report(DaemonEvent(kind="trouble", text=text, space=name))
-            self._uncommitted.add(name)
-            return ()
-        finally:
-            transport.cancel()  # a daemon that is stopping does not wait for a host
-        self._sessions[name].publish(TOPIC_SEGMENT, segments)
-        self._wake()
-        if any(result.received or result.pushed or result.trouble for result in report.remotes):
-            self._report(DaemonEvent(kind="synced", text="", space=name, report=report))
-        return report.remotes
-
-
-class _RemoteSchedule:
-    """When to sync with a remote: at its rate limit after changes, and less often when idle."""
-
-    def __init__(self, remote: Remote, address: str) -> None:
-        self.remote = remote
-        self._address = address
-        self._backoff = Backoff(base_interval_s=compute_sync_interval_s(address, 1))
-        self._idle_count = 0
-        self.has_news = asyncio.Event()
-        self._earliest_s = self.next_sync_s = self._receive_s = 0.0
-        self._only_sent = False
-
-    def begin_sync(self, now: float) -> bool:
-        """Return whether the sync that starts now also receives.
-
-        New local entries bring a sync forward only to send. The sync after that one receives, so
-        that a steady writer still gets the others' entries.
-        """
-        self._only_sent = now < self._receive_s and not self._only_sent
-        return not self._only_sent
-
-    def expedite(self) -> None:
-        """Schedule the next sync as early as the rate limit allows, for new local entries."""
-        self._idle_count = 0
-        self.next_sync_s = min(self.next_sync_s, self._earliest_s)
-        self.has_news.set()
-
-    def reschedule_after_sync(
-        self, results: Sequence[Exchanged], client_count: int, now: float, jitter: float
-    ) -> None:
-        """Schedule the next sync. `client_count` (devices times spaces) shares the limit."""
-        has_changes = self._only_sent or any(result.received or result.pushed for result in results)
-        failure = next((result.trouble for result in results if result.trouble is not None), None)
-        if has_changes:
-            self._idle_count = 0
-        else:
-            self._idle_count = min(self._idle_count + 1, IDLE_INTERVALS_MAX)
-        doublings = self._backoff.adjust_after_sync(failure).doublings
-        self._backoff = Backoff(
-            base_interval_s=compute_sync_interval_s(self._address, client_count),
-            doublings=doublings,
-        )
-        delay_s = self._backoff.compute_delay_s(jitter)
-        self._earliest_s = now + delay_s
-        intervals = 1
-        if failure is None:
-            intervals += self._idle_count
-        self.next_sync_s = now + delay_s * intervals
-        self._receive_s = self.next_sync_s
-
 
 POLL_INTERVAL_S = 0.25
 """How often the daemon polls for changes that no wake-up announced."""
+STANDBY_INTERVAL_S = 1.0
+"""How often a process that stands by checks that the daemon is still running."""
 HELLO_INTERVAL_S = 5.0
 """How often the daemon announces its log heads."""
 
@@ -316,18 +136,22 @@ class SyncDaemon:
                 self.sessions[space.name] = session
                 self._live_heartbeats[space.name] = LiveHeartbeats(space, self._make_detector())
             self._open_peer()
+            stack.enter_context(daemon_link.publish_scope(first_space.store_dir, self._get_scope()))
+            exchanges = ExchangeServer(self.sessions, self.peer, executors, wakeup)
 
             def on_wakeup() -> None:
-                wakeup.drain()  # drain first, so that any later signal wakes the daemon again
+                # Drain first, so that any later signal wakes the daemon again.
+                datagrams = wakeup.drain()
                 runner.wake()
+                exchanges.start_requested_exchanges(datagrams)
 
-            loop.add_reader(wakeup.fileno(), on_wakeup)
-            stack.callback(loop.remove_reader, wakeup.fileno())
             self._emit_event("open", f"replica {replica[:12]}, project {self.config.project}")
             scheduler = GitSyncScheduler(
                 self.config, self.sessions, self.peer, executors, runner.wake, self.report
             )
             await stack.enter_async_context(executors.run())
+            loop.add_reader(wakeup.fileno(), on_wakeup)
+            stack.callback(loop.remove_reader, wakeup.fileno())
             for coroutine in (
                 runner.run(partial(self._run_step, scheduler)),
                 self._publish_hellos_forever(),
@@ -338,6 +162,35 @@ class SyncDaemon:
         self._emit_event(
             "closed", "nothing is lost; all commands keep working without the sync daemon"
         )
+
+    @asynccontextmanager
+    async def serve_or_stand_by(self, store_dir: str) -> AsyncIterator[None]:
+        """Run within this context, or leave that to the replica's daemon for as long as it runs.
+
+        Raise `busy` if that daemon does not serve the first of the spaces.
+        """
+        async with AsyncExitStack() as stack:
+            try:
+                await stack.enter_async_context(self.serve())
+            except BusyError:
+                if not is_daemon_running(store_dir):
+                    raise
+                daemon_link.require_served_space(store_dir, self.config.spaces[0])
+                executors = await stack.enter_async_context(Executors(self._open_space).run())
+                executors.start_task(self._take_over_when_free(store_dir))
+            yield
+
+    async def _take_over_when_free(self, store_dir: str) -> None:
+        while True:
+            await asyncio.sleep(STANDBY_INTERVAL_S)
+            if not is_daemon_running(store_dir):
+                with suppress(BusyError):  # another process was faster
+                    async with self.serve():
+                        await asyncio.Future()
+
+    def _get_scope(self) -> daemon_link.DaemonScope:
+        remotes = tuple(remote.cache_key for remote in self.config.remotes)
+        return daemon_link.DaemonScope(pid=os.getpid(), spaces=self.config.spaces, remotes=remotes)
 
     def _open_peer(self) -> None:
         """Connect to other daemons. Without Zenoh, use only git unless a network is configured."""

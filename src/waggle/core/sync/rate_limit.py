@@ -16,6 +16,7 @@ import re
 from hashlib import blake2b
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.git.remote import Remote
 from waggle.base.git.remote_errors import RemoteProblem
@@ -33,6 +34,10 @@ POLLING_WORKERS_MAX = 10
 """More workers than this lengthen their intervals, so that together they poll no more often."""
 WORKER_INTERVAL_S_MAX = 480.0
 """A worker's longest interval, which gets a renewed claim to the remote before it expires."""
+PUSH_BURST = 4
+"""How many pushes a worker may be ahead of a host's average rate when it claims or lands."""
+PUSH_DEBT_MAX = PUSH_BURST + 3
+"""The most pushes that a worker makes up for by waiting. A landing, with 3, counts in full."""
 JITTER = 0.2
 """An interval is longer by up to this fraction, so that devices do not sync in lockstep."""
 HOSTED_DOMAINS = (
@@ -112,6 +117,41 @@ def compute_worker_delay_s(
     if failure is not None and failure.kind == "limited":
         backoff = backoff.adjust_after_sync(failure)
     return backoff.compute_delay_s(jitter)
+
+
+class Allowance(Struct, frozen=True, kw_only=True):
+    """Limits an average rate and permits bursts, as a token bucket does.
+
+    Each use adds to a debt, in seconds, which the passing of time pays off.
+    """
+
+    burst_s: float
+    """The debt up to which an urgent use need not wait."""
+    debt_s_max: float
+    """Debt beyond this is forgiven, which limits every wait."""
+    paid_s: float = 0.0
+    """The time at which no debt is left."""
+
+    def spend(self, now_s: float, cost_s: float) -> Allowance:
+        """Return the allowance after a use that costs `cost_s`."""
+        paid_s = max(self.paid_s, now_s) + cost_s
+        return replace(self, paid_s=min(paid_s, now_s + self.debt_s_max))
+
+    def compute_wait_s(self, now_s: float, *, is_urgent: bool) -> float:
+        """Return how long the next use must wait. One that is not urgent waits out all debt."""
+        debt_s = self.paid_s - now_s
+        if is_urgent:
+            debt_s -= self.burst_s
+        return max(0.0, debt_s)
+
+
+def spend_pushes(allowance: Allowance, interval_s: float, now_s: float, pushes: int) -> Allowance:
+    """Return `allowance` after `pushes` to a host that takes one every `interval_s` on average."""
+    debt_s_max = PUSH_DEBT_MAX * interval_s
+    if interval_s <= LOCAL_INTERVAL_S:  # there is no host to protect, so nothing urgent waits
+        debt_s_max = interval_s
+    resized = replace(allowance, burst_s=PUSH_BURST * interval_s, debt_s_max=debt_s_max)
+    return resized.spend(now_s, pushes * interval_s)
 
 
 def choose_relay_daemon(remote: Remote, replica: str, nodes: frozenset[str]) -> str:

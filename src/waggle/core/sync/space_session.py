@@ -14,6 +14,7 @@ from typing import Literal, Self, TypeAlias, TypeVar
 from msgspec import Struct
 
 from waggle.base.git.remote import Remote
+from waggle.core.log.journal.wakeup import wake_watchers
 from waggle.core.log.space import LocalSpace
 from waggle.core.sync import replication_status, wire
 from waggle.core.sync.git_sync import Report
@@ -265,6 +266,9 @@ class SpaceSession:
         self.space.refresh_view()
         admitted = self.space.view.get_accepted_heads()
         if admitted != self._admitted:
+            changed = {replica for replica, _ in admitted.items() ^ self._admitted.items()}
+            if changed != {self.space.journal.replica}:  # a local append has woken them already
+                wake_watchers(self.space.store_dir)
             self._admitted = admitted
             self._emit_event("heard", f"{sum(head.seq for head in admitted.values())} entries")
 
@@ -280,21 +284,31 @@ class SpaceSession:
                 self._executors.start_task(self._send_request(request))
 
     async def _send_request(self, request: AddressedRequest) -> None:
-        data = wire.encode_message(request.request)
         try:
-            messages = await self._executors.run_blocking(
-                lambda: self._peer.send_request(
-                    self.space.name, request.node, data, timeout_s=REQUEST_TIMEOUT_S
-                )
-            )
+            messages = await self.request_messages(request)
         finally:
             self._requested_logs.discard(request.request.replica)
+        await self.receive_response(request.node, messages)
+
+    async def request_messages(
+        self, request: AddressedRequest, timeout_s: float = REQUEST_TIMEOUT_S
+    ) -> list[bytes]:
+        """Return the response to `request`, which is empty if it has nothing or does not come."""
+        data = wire.encode_message(request.request)
+        return await self._executors.run_blocking(
+            lambda: self._peer.send_request(
+                self.space.name, request.node, data, timeout_s=timeout_s
+            )
+        )
+
+    async def receive_response(self, node: str, messages: Sequence[bytes]) -> None:
+        """Verify and store the `messages` with which the daemon `node` has responded."""
         segments = [message for message in messages if wire.is_segment_message(message)]
         if segments:
-            await self._ingest_segments(request.node, segments)
+            await self._ingest_segments(node, segments)
         for message in messages:
             if not wire.is_segment_message(message):
-                self._start_one_request_per_log(self.gossip.receive_message(request.node, message))
+                self._start_one_request_per_log(self.gossip.receive_message(node, message))
         self._wake()
 
     async def _ingest_segments(self, node: str, segments: Sequence[bytes]) -> None:

@@ -52,6 +52,10 @@ AFTER_ARCHIVING = ExtensionPoint[Callable[[LocalSpace, Transport, Remote, Collec
     "after_archiving"
 )
 """Removes from a remote what some retired devices have left there besides their logs."""
+POLL_FOR_WATCHERS = ExtensionPoint[Callable[[LocalSpace, Transport, Sequence[bytes]], None]](
+    "poll_for_watchers"
+)
+"""Fetches, after a sync of the daemon, what the notes of the store's watchers ask for."""
 
 
 def upload_content(

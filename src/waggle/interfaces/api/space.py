@@ -77,8 +77,8 @@ class Space(Entries, MethodGroup):
     voters.
 
     `async with` also runs this replica's sync daemon for all local spaces, so that writes are sent
-    immediately and other devices' writes are received. `async for entry in space.follow()` yields
-    new entries, and also works alongside `waggle up`.
+    immediately and other devices' writes are received. If a daemon such as `waggle up` is running,
+    it uses that one. `async for entry in space.follow()` yields new entries.
     """
 
     _stack: AsyncExitStack
@@ -198,7 +198,10 @@ class Space(Entries, MethodGroup):
                 ) from error
 
     async def __aenter__(self) -> Self:
-        """Start the sync daemon. Raise `busy` if one is running, `invalid` for bad settings."""
+        """Start the sync daemon, or use the one that is running.
+
+        Raise `busy` if that one does not serve this space, and `invalid` for bad settings.
+        """
         from waggle.core.sync.node import (
             create_daemon,  # imported lazily because few programs sync live
         )
@@ -215,7 +218,8 @@ class Space(Entries, MethodGroup):
                 os.environ,
                 report=_log_daemon_warning,
             )
-            await stack.enter_async_context(DaemonThread(daemon.serve))
+            serve = partial(daemon.serve_or_stand_by, self._repository.store_dir)
+            await stack.enter_async_context(DaemonThread(serve))
             self._stack = stack.pop_all()
         return self
 

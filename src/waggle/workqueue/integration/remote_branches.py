@@ -7,7 +7,7 @@ someone has. The store therefore remembers the branches that waggle has seen on 
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Literal
 
 import msgspec
@@ -15,14 +15,22 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
-from waggle.base.git.subprocess_git import Git
-from waggle.base.git.transport import build_noninteractive_env, create_remote_job
+from waggle.base.git.transport import Transport
 from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.process import ProcessResult
 from waggle.base.utils.text import sanitize_line
+from waggle.core.log.journal.wakeup import wake_watchers
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.worktree.commits import open_common_git
+from waggle.workqueue.integration.worker_notes import decode_worker_notes
 
 TRANSFER_TIMEOUT_S = 900.0
 """The time limit for a push or fetch."""
+STALL_S = 10.0
+"""A remote that takes longer than this is not waited for by work that can do without it."""
+LIST_TIMEOUT_S = 120.0
+"""The time limit for asking where a branch is."""
+FetchOutcome = Literal["fetched", "gone", "failed"]
 _SEEN_FILE = "target-branches.json"
 
 
@@ -48,31 +56,55 @@ class RemoteBranches(Struct, frozen=True, kw_only=True):
 
 def run_transfer(repository: Repository, environ: Mapping[str, str], *args: str) -> ProcessResult:
     """Run a git command that contacts a remote, without prompts and with a time limit."""
-    git = Git(repository.common_dir, environ=build_noninteractive_env(environ))
-    with create_remote_job(git, TRANSFER_TIMEOUT_S) as job:
-        return job.run(git.build_command(args))
+    return Transport(repository.common_dir, environ, TRANSFER_TIMEOUT_S).run_command(args)
 
 
 def fetch_branch(
     repository: Repository, remote: str, name: str, environ: Mapping[str, str], *options: str
-) -> Literal["fetched", "gone", "failed"]:
+) -> FetchOutcome:
     """Update a branch's tracking ref. It is `gone` only if the remote says that it lacks it."""
+    transport = Transport(repository.common_dir, environ, TRANSFER_TIMEOUT_S)
+    return _fetch_with(transport, remote, name, options)
+
+
+def fetch_branch_if_moved(
+    transport: Transport, repository: Repository, remote: str, name: str
+) -> FetchOutcome:
+    """List a branch within the time limit of `transport`, and fetch it unless it is unchanged."""
+    commit = open_common_git(repository).find_commit(f"refs/remotes/{remote}/{name}")
+    if commit:
+        ref = f"refs/heads/{name}"
+        result = transport.run_command(("ls-remote", "--heads", remote, ref))
+        if result.status != 0:
+            return "failed"
+        if f"{commit}\t{ref}" in result.stdout.decode(errors="replace").split("\n"):
+            return "fetched"
+    return _fetch_with(transport, remote, name, ())
+
+
+def _fetch_with(
+    transport: Transport, remote: str, name: str, options: Sequence[str]
+) -> FetchOutcome:
     spec = f"+refs/heads/{name}:refs/remotes/{remote}/{name}"
-    options += ("--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
-    result = run_transfer(repository, environ, "fetch", *options, "--refmap=", remote, spec)
+    quiet = ("--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
+    arguments = ("fetch", *options, *quiet, "--refmap=", remote, spec)
+    result = transport.run_command(arguments, TRANSFER_TIMEOUT_S)
     if result.status == 0:
         return "fetched"
     return "gone" if "find remote ref" in result.stderr else "failed"
 
 
-def has_branch_changed(
-    repository: Repository, remote: str, name: str, commit: str, environ: Mapping[str, str]
-) -> bool:
-    """Return whether `remote` answers, and its branch is gone or no longer at `commit`."""
-    ref = f"refs/heads/{name}"
-    result = run_transfer(repository, environ, "ls-remote", "--heads", remote, ref)
-    rows = result.stdout.decode(errors="replace").split("\n")
-    return result.status == 0 and f"{commit}\t{ref}" not in rows
+def poll_worker_targets(space: LocalSpace, transport: Transport, notes: Sequence[bytes]) -> None:
+    """Fetch the targets in the `notes` of running workers, and wake those if any has moved."""
+    git = open_common_git(space.repository)
+    targets = {(note.remote, note.branch) for note in decode_worker_notes(notes) if note.remote}
+    for remote, name in sorted(targets):
+        ref = f"refs/remotes/{remote}/{name}"
+        before = git.find_commit(ref)
+        # The worker finds out about a failure itself, before it lands anything.
+        fetch_branch_if_moved(transport, space.repository, remote, name)
+        if git.find_commit(ref) != before:
+            wake_watchers(space.store_dir)
 
 
 def list_remote_branches(

@@ -14,7 +14,7 @@ from waggle.base.git.locate import Repository
 from waggle.base.git.remote import normalize_url
 from waggle.base.git.remote_errors import RemoteProblem
 from waggle.base.git.subprocess_git import Git, GitFailedError
-from waggle.base.git.transport import classify_push_failure
+from waggle.base.git.transport import Transport, classify_push_failure
 from waggle.base.utils.process import ProcessResult
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.isolation.worktree.commits import open_common_git
@@ -47,19 +47,43 @@ class Target(Struct, frozen=True, kw_only=True):
 
 
 def fetch_target_branch(
-    repository: Repository, requested: str, environ: Mapping[str, str], *, expected: str = ""
+    repository: Repository,
+    requested: str,
+    environ: Mapping[str, str],
+    *,
+    list_timeout_s: float | None = None,
 ) -> Target:
     """Fetch and return the named branch, or the remote's default branch if no name is given.
 
     If the remote is unreachable, use its last fetched state. If it has renamed its default branch,
     follow it. Raise `not_found` if the branch does not exist, or is gone from the remote.
 
-    A branch that is still at the commit `expected` is only listed. Even a fetch of nothing walks
-    the commits of all refs, which include the archived logs.
+    With `list_timeout_s`, first list the branch, and take a remote that needs longer for that as
+    unreachable. A branch that has not moved is then not fetched: even a fetch of nothing walks the
+    commits of all refs, which include the archived logs.
     """
-    target = _fetch_branch(repository, requested, environ, expected)
+    target = _fetch_branch(repository, requested, environ, list_timeout_s)
+    return _mark_if_secondary(repository, target, is_requested=bool(requested))
+
+
+def reread_target(repository: Repository, target: Target) -> Target:
+    """Return `target` as this clone has it now, which any fetch or push may have changed."""
+    commit = open_common_git(repository).find_commit(target.ref) or target.commit
+    return _mark_if_secondary(repository, replace(target, commit=commit), is_requested=True)
+
+
+def read_other_target(repository: Repository, sibling: Target, name: str) -> Target | None:
+    """Return the branch `name` beside `sibling` as it was last fetched, if it ever was."""
+    ref = sibling.ref.removesuffix(sibling.name) + name
+    commit = open_common_git(repository).find_commit(ref)
+    if not commit:
+        return None
+    return replace(sibling, name=name, ref=ref, commit=commit, renamed_from="", is_primary=False)
+
+
+def _mark_if_secondary(repository: Repository, target: Target, *, is_requested: bool) -> Target:
     saved = load_settings(repository.store_dir) or WorkSettings()
-    if not (saved.onto or requested):
+    if not (saved.onto or is_requested):
         return target
     primary = saved.onto or find_default_branch(repository, target.remote)
     return replace(target, is_primary=target.name == primary)
@@ -72,7 +96,7 @@ def find_default_branch(repository: Repository, remote: str | None) -> str:
 
 
 def _fetch_branch(
-    repository: Repository, requested: str, environ: Mapping[str, str], expected: str
+    repository: Repository, requested: str, environ: Mapping[str, str], list_timeout_s: float | None
 ) -> Target:
     git = open_common_git(repository)
     remote = choose_remote(git)
@@ -84,16 +108,14 @@ def _fetch_branch(
     name = name or remote_default or _read_current_branch(repository)
     if remote is not None:
         ref = f"refs/remotes/{remote}/{name}"
-        is_current = (
-            bool(expected)
-            and git.find_commit(ref) == expected
-            and not remote_branches.has_branch_changed(repository, remote, name, expected, environ)
-        )
-        outcome = "fetched"
-        if not is_current:
+        if list_timeout_s is None:
             outcome = remote_branches.fetch_branch(repository, remote, name, environ)
+        else:
+            outcome = remote_branches.fetch_branch_if_moved(
+                Transport(repository.common_dir, environ, list_timeout_s), repository, remote, name
+            )
         exists = outcome != "gone"
-        commit = expected if is_current else git.find_commit(ref)
+        commit = git.find_commit(ref)
         tracked = Target(
             name=name, remote=remote, ref=ref, commit=commit, is_stale=outcome == "failed"
         )
@@ -189,7 +211,7 @@ def list_target_warnings(
     """Return what the user should know before agents start to build on `target`."""
     warnings = [describe_rename(target)] if target.renamed_from else []
     git = open_common_git(repository)
-    if target.remote and not is_requested:
+    if target.remote and not (is_requested or target.is_stale):
         default = remote_branches.list_remote_branches(repository, target.remote, environ).default
         if default and default != target.name:
             default = sanitize_line(default)

@@ -36,10 +36,10 @@ def observe_target(
             if f"renamed refs/heads/{name} to " in reflog
             and not git.find_commit(f"refs/heads/{name}")
         ]
+    if target.is_stale or not needs_branch_listing(target, targets):
+        return []
     former_defaults = [name for name in others if targets.default_commits.get(name)]
     is_new = target.name not in targets.default_commits
-    if target.is_stale or not (is_new or former_defaults):
-        return []
     branches = remote_branches.list_remote_branches(repository, target.remote, environ)
     if branches.likely_target != target.name:
         return [TargetSeen(onto=target.name)] if is_new and branches.names else []
@@ -55,6 +55,13 @@ def observe_target(
         TargetSeen(onto=target.name, default_at=target.commit, renamed_from=name)
         for name in old_names
     ]
+
+
+def needs_branch_listing(target: Target, targets: Targets) -> bool:
+    """Return whether `target` is new to the log, or tasks are for a former default branch."""
+    others = {*targets.by_task.values()} - {target.name}
+    has_former_default = any(targets.default_commits.get(name) for name in others)
+    return has_former_default or target.name not in targets.default_commits
 
 
 def derive_targets(

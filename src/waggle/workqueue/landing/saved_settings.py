@@ -13,6 +13,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.workqueue.integration import refs
+from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.integration.target import fetch_target_branch
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings, save_settings
@@ -91,7 +92,7 @@ def claim_primary_target(
     landings.record_earlier_landings(space)
     status = status_cache.load_status(store_dir)
     with suppress(NotFoundError):  # a branch that is gone gives up its place
-        name = fetch_target_branch(repository, primary.onto, environ).name
+        name = fetch_target_branch(repository, primary.onto, environ, list_timeout_s=STALL_S).name
         has_work = status is not None and bool(status.results or status.landed)
         is_used = has_work or name in load_targets(space).by_task.values()
         if is_used and name != onto and not is_default:

@@ -17,6 +17,7 @@ from waggle.workqueue.monitoring.notifier import (
     Notifier,
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.background_sync import SyncOutcome
 
 INTERRUPTED_NOTIFY_WAIT_S = 2.0
 """How long a stopped worker waits for its notifications, since it will soon be killed."""
@@ -50,13 +51,13 @@ class WorkerMonitor:
 
         return record_and_forward
 
-    def wrap_sync(self, sync: Callable[[], float]) -> Callable[[], float]:
+    def wrap_sync(self, sync: Callable[[], SyncOutcome]) -> Callable[[], SyncOutcome]:
         """Return `sync`, wrapped so that the pause it asks for does not fail the health check."""
 
-        def sync_and_record_pause() -> float:
-            pause_s = sync()
-            self._metrics.record_pause(pause_s)
-            return pause_s
+        def sync_and_record_pause() -> SyncOutcome:
+            outcome = sync()
+            self._metrics.record_pause(outcome.delay_s)
+            return outcome
 
         return sync_and_record_pause
 

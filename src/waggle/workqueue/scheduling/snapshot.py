@@ -23,7 +23,7 @@ from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, compute_task_states
-from waggle.workqueue.scheduling.target_queue import TargetQueueLoader
+from waggle.workqueue.scheduling.target_queue import FetchedTarget, RemoteCheck, TargetQueueLoader
 from waggle.workqueue.scheduling.working_set import WorkingSet, find_settled_tasks
 
 
@@ -51,6 +51,8 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     """That branch without the candidates that may have landed before, if there are any."""
     settled: Mapping[str, str] = {}
     """The state of each finished task that was not loaded, and that all other fields lack."""
+    remote_checks: frozenset[RemoteCheck] = frozenset()
+    """What in it holds only if the target was fetched after that had reached the log."""
 
     def list_states(self) -> dict[str, str]:
         """Return the state of every task of this target, including the settled ones."""
@@ -142,7 +144,7 @@ class Snapshot(Struct, frozen=True, kw_only=True):
         )
 
 
-def take_snapshot(
+def take_snapshot(  # noqa: PLR0913 - the options are keywords
     space: LocalSpace,
     merge_cache: MergeCache,
     onto: str,
@@ -152,16 +154,20 @@ def take_snapshot(
     is_read_only: bool = False,
     is_complete: bool = True,
     including: Collection[str] = (),
+    fetched: FetchedTarget | None = None,
 ) -> Snapshot:
     """Read the log, fetch the target, and rebuild `waggle/next` from the accepted candidates.
 
     With `is_read_only`, the log, the queue's refs and the status cache stay as they are. Unless
     it `is_complete`, the snapshot has only the working set of tasks, and those of `including`.
+    A target that is already `fetched` is not fetched again.
     """
     repository = space.repository
     working_set = WorkingSet(space, onto, is_complete=is_complete)
     working_set.include_tasks(including)
-    loader = TargetQueueLoader(space, merge_cache, environ, is_read_only, working_set.previous)
+    loader = TargetQueueLoader(
+        space, merge_cache, environ, is_read_only, working_set.previous, fetched
+    )
     loaded = loader.load_queue(onto, tests, working_set.tasks)
     renamed_from = loaded.target.renamed_from  # only the first fetch notices a rename
     while working_set.widen(loaded):
@@ -206,7 +212,7 @@ def take_snapshot(
         _save_status_cache(space, snapshot, loaded.searched, working_set)
     # A worker holds several snapshots at a time, which share these strings.
     settled = {intern(task): intern(item.state) for task, item in working_set.settled.items()}
-    return replace(snapshot, settled=settled)
+    return replace(snapshot, settled=settled, remote_checks=loaded.remote_checks)
 
 
 def _build_snapshot(

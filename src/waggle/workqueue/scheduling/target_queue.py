@@ -9,7 +9,7 @@ from functools import cache, partial
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.errors import NotFoundError
+from waggle.base.errors import NotFoundError, WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Body
@@ -20,14 +20,37 @@ from waggle.workqueue.integration import refs, target_discovery
 from waggle.workqueue.integration.history import History, read_history
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import LandingDoubt, QueuedCandidate, QueuedTask, QueueState
-from waggle.workqueue.integration.target import Target, fetch_target_branch, find_default_branch
+from waggle.workqueue.integration.target import (
+    Target,
+    fetch_target_branch,
+    find_default_branch,
+    read_other_target,
+    reread_target,
+)
 from waggle.workqueue.integration.task_targets import format_onto_option, load_targets
 from waggle.workqueue.records.branch import RECORDING_AGENT, LandingRecord
+from waggle.workqueue.records.targets import Targets
 from waggle.workqueue.scheduling import landings, status_cache
 from waggle.workqueue.scheduling.landings import TargetLandings
 
 _NO_OUTCOME_REASON = "a landing was started, its outcome is unknown, and the branch lacks it"
 _UNREADABLE_REASON = "git could not read all of the commits that may contain it"
+
+
+class RemoteCheck(Struct, frozen=True):
+    """Something in the log that only a later fetch of the target can confirm or explain."""
+
+    subject: str
+    needs_discovery: bool = False
+    """Whether it also takes a look at the remote's other branches."""
+
+
+class FetchedTarget(Struct, frozen=True):
+    """The result of an earlier fetch, with which the queue is loaded without any remote."""
+
+    target: Target
+    checked: frozenset[RemoteCheck] = frozenset()
+    """What was known before that fetch began."""
 
 
 class TargetQueue(Struct, frozen=True, kw_only=True):
@@ -39,6 +62,7 @@ class TargetQueue(Struct, frozen=True, kw_only=True):
     """The candidates of its tasks that it contains, oldest first."""
     searched: tuple[str, ...]
     """The candidates whose change none of its commits introduces."""
+    remote_checks: frozenset[RemoteCheck] = frozenset()
 
 
 class TargetQueueLoader(Struct, frozen=True):
@@ -47,9 +71,11 @@ class TargetQueueLoader(Struct, frozen=True):
     space: LocalSpace
     merge_cache: MergeCache
     environ: Mapping[str, str]
-    is_read_only: bool
-    previous: status_cache.CachedStatus | None
+    is_read_only: bool = False
+    previous: status_cache.CachedStatus | None = None
     """A cached status that the caller has already read."""
+    fetched: FetchedTarget | None = None
+    """If given, no remote is contacted, and the result says what should be asked of it."""
 
     def load_queue(
         self, onto: str, tests: Sequence[str], only: Collection[str] | None
@@ -62,8 +88,10 @@ class TargetQueueLoader(Struct, frozen=True):
         if only is None and not self.is_read_only:
             landings.record_earlier_landings(space)
         queue = load_queue_state(space, tests, only)
-        target, history, observed = self._observe_branch(queue, onto)
-        by_task = observed.targets | self._derive_missing_targets(queue, target, observed.targets)
+        checks = set[RemoteCheck]()
+        target, history, observed = self._observe_branch(queue, onto, checks)
+        derived = self._derive_missing_targets(queue, target, observed.targets, checks)
+        by_task = observed.targets | derived
         tasks = _place_tasks(space, queue, target, by_task)
         on_target = []
         absent = set[str]()
@@ -82,6 +110,7 @@ class TargetQueueLoader(Struct, frozen=True):
                         in_doubt[item] = LandingDoubt(_NO_OUTCOME_REASON, landing.record.at)
                     continue
                 absent.add(item)
+                checks.add(_build_landing_check(landing.record))
                 if not candidate.rejected:
                     tasks[task.id] = self._withhold_absent(task, item, landing.record, target)
         named_order = {item: index for index, item in enumerate(history.landed_at)}
@@ -93,21 +122,20 @@ class TargetQueueLoader(Struct, frozen=True):
             target=target,
             on_target=on_target,
             searched=observed.searched,
+            remote_checks=frozenset(checks),
         )
 
     def _observe_branch(
-        self, queue: QueueState, onto: str
+        self, queue: QueueState, onto: str, checks: set[RemoteCheck]
     ) -> tuple[Target, History, TargetLandings]:
         space, repository = self.space, self.space.repository
         # The log is read before the fetch. A recorded commit that the target lacks has therefore
         # been removed from it, and is not merely on its way.
         records = landings.load_landing_records(space, queue)
-        target = fetch_target_branch(repository, onto, self.environ)
+        target = self._fetch_or_reread_target(onto)
         tasks = {*queue.tasks, *(item.task for item in queue.candidates.values())}
         targets = load_targets(space, tasks)
-        if targets.by_task and self._record(
-            target_discovery.observe_target(repository, target, targets, self.environ)
-        ):
+        if targets.by_task and self._discover_renames(target, targets, checks):
             targets = load_targets(space, tasks)
         history = read_history(repository, target, queue, self.environ)
         previous = self.previous
@@ -119,8 +147,30 @@ class TargetQueueLoader(Struct, frozen=True):
         self._record(observed.unrecorded)
         return target, history, observed
 
+    def _fetch_or_reread_target(self, onto: str) -> Target:
+        repository = self.space.repository
+        if self.fetched is None:
+            return fetch_target_branch(repository, onto, self.environ)
+        target = reread_target(repository, self.fetched.target)
+        if onto in {"", target.name, target.renamed_from}:
+            return target
+        if other := read_other_target(repository, target, onto):
+            return other
+        raise WaggleError("not_found", f"{onto} has never been fetched", "Run `git fetch`.")
+
+    def _discover_renames(self, target: Target, targets: Targets, checks: set[RemoteCheck]) -> bool:
+        """Record what git shows about the names of `target`, and return whether it was news."""
+        if self.fetched is not None and target.remote is not None:
+            if target_discovery.needs_branch_listing(target, targets):
+                checks.add(RemoteCheck(f"names of {target.commit}", needs_discovery=True))
+            return False
+        repository = self.space.repository
+        return self._record(
+            target_discovery.observe_target(repository, target, targets, self.environ)
+        )
+
     def _derive_missing_targets(
-        self, queue: QueueState, target: Target, known: Mapping[str, str]
+        self, queue: QueueState, target: Target, known: Mapping[str, str], checks: set[RemoteCheck]
     ) -> dict[str, str]:
         """Return the targets of the tasks that could land although they are not in `known`."""
         repository = self.space.repository
@@ -128,12 +178,17 @@ class TargetQueueLoader(Struct, frozen=True):
         if not candidates:
             return {}
         derived = dict.fromkeys((candidate.task for candidate in candidates), "")
+        if self.fetched is not None and target.remote is not None and not target.is_stale:
+            checks.update(
+                RemoteCheck(f"target of {task}", needs_discovery=True) for task in derived
+            )
+            return derived
         others = {find_default_branch(repository, target.remote)}
         if target.remote:
             others |= target_discovery.list_used_targets(repository.store_dir, target.remote)
         for name in sorted(others - {target.name}):  # an older store's work may have landed there
             with suppress(NotFoundError):  # that branch is gone
-                _, _, observed = self._observe_branch(queue, name)
+                _, _, observed = self._observe_branch(queue, name, checks)
                 derived = {
                     task: derived[task] or observed.targets.get(task, "") for task in derived
                 }
@@ -160,6 +215,13 @@ class TargetQueueLoader(Struct, frozen=True):
         if target.is_stale:
             reason = f"{name} has landed, but {target.name} could not be fetched"
             return _withhold(task, reason, needs_person=False)
+        if (
+            target.remote
+            and self.fetched
+            and _build_landing_check(record) not in self.fetched.checked
+        ):
+            reason = f"{name} has landed, but {target.name} has not been fetched since"
+            return _withhold(task, reason, needs_person=False)
         return _withhold(
             task,
             f"{name} landed, but {target.name} no longer has its commit, and its change was not "
@@ -173,6 +235,10 @@ class TargetQueueLoader(Struct, frozen=True):
             return False
         self.space.append_all(drafts, RECORDING_AGENT)
         return True
+
+
+def _build_landing_check(record: LandingRecord) -> RemoteCheck:
+    return RemoteCheck(f"landing of {record.commit} at {record.at}")
 
 
 def _list_candidates_without_target(

@@ -1,6 +1,13 @@
 """The worker: the process that runs agents and keeps the branch tested.
 
 worker              takes tasks, runs attempts and lands their candidates
+snapshot_source     takes its snapshots, from what is on this device
+transfers           everything that it needs from remotes, beside its loop
+repeated_job        runs one kind of transfer, and notices a stall
+log_link            exchanges logs and claims, through the daemon or git
+target_follower     fetches the target
+news                wakes it when entries arrive
+awaited_files       notices entries that have arrived ahead of their files
 task_starter        picks and claims its next task
 running_attempts    the slots, claims and errors of a worker's attempts
 ordered_slots       tests the oldest attempt first

@@ -20,7 +20,7 @@ from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.state.start_gate import has_authority
 from waggle.core.sync.auto_archive import archive_when_due
 from waggle.core.sync.git_sync import Exchanged, GitSync, Report
-from waggle.core.sync.rate_limit import compute_worker_delay_s
+from waggle.core.sync.rate_limit import compute_sync_interval_s, compute_worker_delay_s
 from waggle.core.sync.send_check import get_hidden_replicas
 from waggle.core.sync.withheld_commits import publish_withheld_commits
 from waggle.isolation.worktree.lfs_upload import upload_candidate_content
@@ -43,6 +43,21 @@ _FETCH_KEY = "last fetch"
 """The key in `remote_errors` for why the last sync could not read a remote. A send leaves it."""
 
 
+class SyncOutcome(Struct, frozen=True, kw_only=True):
+    """What one sync means for the time of the next."""
+
+    has_remote: bool
+    delay_s: float = LOCAL_POLL_INTERVAL_S
+    """How long to wait before polling again."""
+    push_interval_s: float = 0.0
+    """The average time that the strictest host wants between two pushes of any devices."""
+    pushes: int = 0
+    """The pushes that it made, and those of other devices that it has seen."""
+    has_failed: bool = False
+    is_throttled: bool = False
+    """Whether a host has asked for fewer requests."""
+
+
 class BackgroundSync(Struct, frozen=True):
     """Syncs one space from any thread. An unreachable remote is reported, and is not an error."""
 
@@ -56,28 +71,40 @@ class BackgroundSync(Struct, frozen=True):
 
     def sync_and_get_next_delay(self) -> float:
         """Sync the logs, and return the number of seconds to wait before the next sync."""
+        return self.sync_logs().delay_s
+
+    def sync_logs(self) -> SyncOutcome:
+        """Sync the logs with all of their remotes."""
         with self.open_space() as space:
             remotes = space.list_log_remotes()
             if not remotes:
                 self.remote_errors.pop(_FETCH_KEY, None)
-                return LOCAL_POLL_INTERVAL_S  # there is no remote, so this device works alone
+                return SyncOutcome(has_remote=False)  # this device works alone
             report, _ = self._exchange_logs(space, remotes, TIMEOUT_S)
-            if duplicates := remove_duplicate_tasks(space, self.resolve_agent()):
-                self.emit(
-                    "remote", f"{describe_removed_duplicates(duplicates)}; continuing with those"
-                )
+            self.remove_duplicate_tasks(space)
             addresses = [get_remote_url(space.objects.git, remote) for remote in remotes]
             retired = get_retired_replicas(space.refresh_view())
             devices = len(space.count_accepted_and_unaccepted()[0].keys() - retired)
         failures = {remote.remote: remote.trouble for remote in report.remotes}
         jitter = int.from_bytes(space.runtime.entropy(4), "big") / 2**32
-        return max(
-            (
-                compute_worker_delay_s(address, devices, failures.get(remote.name), jitter)
-                for remote, address in zip(remotes, addresses, strict=True)
-            ),
-            default=LOCAL_POLL_INTERVAL_S,
+        delays_s = [
+            compute_worker_delay_s(address, devices, failures.get(remote.name), jitter)
+            for remote, address in zip(remotes, addresses, strict=True)
+        ]
+        problems = [problem for problem in failures.values() if problem]
+        return SyncOutcome(
+            has_remote=True,
+            delay_s=max(delays_s),
+            push_interval_s=max(compute_sync_interval_s(address, 1) for address in addresses),
+            pushes=max(bool(item.pushed) + len(item.received) for item in report.remotes),
+            has_failed=bool(problems or self.get_failed_fetch()),
+            is_throttled=any(problem.kind == "limited" for problem in problems),
         )
+
+    def remove_duplicate_tasks(self, space: LocalSpace) -> None:
+        """Remove this device's tasks that another device has imported first, and say so."""
+        if duplicates := remove_duplicate_tasks(space, self.resolve_agent()):
+            self.emit("remote", f"{describe_removed_duplicates(duplicates)}; continuing with those")
 
     def get_failed_fetch(self) -> str:
         """Return why the last sync could not read one of the remotes, or "" if it read them all."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from functools import cache, partial
 
 from msgspec import Struct
@@ -19,6 +19,7 @@ from waggle.base.utils.text import (
     quote_untrusted,
     shorten_id,
 )
+from waggle.core.events import EventName
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict
@@ -54,6 +55,7 @@ from waggle.workqueue.records.branch import (
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background import run_in_background
 from waggle.workqueue.workers.target_pace import TargetPace
+from waggle.workqueue.workers.transfers import SyncBarrier, Transfers
 from waggle.workqueue.workers.tree_claims import TreeClaims
 from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
@@ -61,6 +63,8 @@ RETRY_DELAY_S = 30.0
 """The delay before a retry when the tests could not run."""
 LANDING_DELAY_S_MAX = 960.0
 """Each try at landing is logged, so that delay doubles after each failure, up to this."""
+LANDING_PUSHES = 3
+"""The log before and after the target, and the target."""
 BATCH_MAX = 6
 """At most this many candidates wait to be tested together."""
 UNBATCHED_RUNS = 4
@@ -123,10 +127,10 @@ class BranchTester:
         by: Agent,
         tests: QueueTests,
         context: WorkerContext,
-        notify: Callable[..., None],
+        transfers: Transfers,
         wakeup: asyncio.Event,
     ) -> None:
-        """Store the dependencies. `notify` reports progress, and `wakeup` is set after a write."""
+        """Store the dependencies. `wakeup` is set after a write."""
         self.space = space
         self.by = by
         self.tests = tests
@@ -144,14 +148,18 @@ class BranchTester:
         self._landing_delay_s = RETRY_DELAY_S
         self._settled_ms = space.runtime.now_ms()
         """A landing without an outcome that started after this may still be under way."""
-        self._warn_once = cache(partial(notify, "warning"))
+        self._warn_once = cache(partial(self._notify, "warning"))
         self._context = context
-        self._notify = notify
+        self._transfers = transfers
+        self._sync_barrier = SyncBarrier(transfers)
         self._wakeup = wakeup
         self._pace = TargetPace(space.repository)
         self._due_baselines: dict[QueueTests, Snapshot] = {}
         """The target to test with each configuration. Running attempts may have an older one."""
         self.has_first_baseline = False
+
+    def _notify(self, event: EventName, message: str, task: str = "") -> None:
+        self._context.notify(event, message, task)
 
     @property
     def is_idle(self) -> bool:
@@ -261,6 +269,7 @@ class BranchTester:
     def _collect_finished_job(self, job: asyncio.Task[None], snapshot: Snapshot) -> None:
         self.active_job = None
         job.result()
+        self._transfers.logs.send_soon()
         self._pace.record_finished_run(snapshot)
         if self._pace.is_too_fast and snapshot.branch.commits:
             name = snapshot.target.name
@@ -279,7 +288,7 @@ class BranchTester:
             self._advance_bisection(snapshot.for_review_branch(), may_wait=urgency.review_may_wait)
 
     def _advance_landing(self, snapshot: Snapshot, environ: Mapping[str, str]) -> bool:
-        """Start to land the branch or to test it for that, and return whether either started."""
+        """Start to land the branch or to test it for that, and return whether that has priority."""
         if not self._is_landing_due(snapshot):
             return False
         if snapshot.trees[-1] in snapshot.queue.failing:
@@ -295,6 +304,17 @@ class BranchTester:
         if hold := self._explain_hold():
             self._report_cannot_land(snapshot, hold, is_hold=True)
             return False
+        return self._land_after_sync(snapshot, environ)
+
+    def _land_after_sync(self, snapshot: Snapshot, environ: Mapping[str, str]) -> bool:
+        """Start the landing or the sync before it, and return whether that has priority."""
+        if self._transfers.logs.compute_push_delay_s() > 0:
+            return False
+        # Someone may have rejected a change or paused the work while the tests ran.
+        if not self._sync_barrier.try_to_pass(snapshot.tip):
+            return not self._transfers.is_stalled  # other tests go ahead only if it takes long
+        if snapshot.target.remote:
+            self._transfers.logs.record_pushes(LANDING_PUSHES)
         self.active_job = asyncio.create_task(self._land_branch(snapshot, environ))
         return True
 
@@ -393,7 +413,7 @@ class BranchTester:
 
     @property
     def _claims(self) -> TreeClaims:
-        return TreeClaims(self.space, self.by, self.tests.digest, self._context)
+        return TreeClaims(self.space, self.by, self.tests.digest, self._transfers.logs)
 
     def _has_new_result(self, snapshot: Snapshot, tree: str) -> bool:
         """Return whether a tree that had no result in the snapshot has one now."""

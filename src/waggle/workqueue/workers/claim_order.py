@@ -20,7 +20,7 @@ from waggle.workqueue.scheduling.start_order import has_started_since_claim
 RIVAL_WAIT_MS = 20_000
 """How long the first claimant of a task waits for later ones to withdraw."""
 RIVAL_POLL_S = 1.0
-"""The time between two syncs during that wait."""
+"""The time between two syncs during that wait, unless the daemon brings news."""
 
 
 class ClaimOrder(Struct, frozen=True):

@@ -19,6 +19,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.accepted_vector import join_accepted_head_ids
 from waggle.core.state.claims import group_active_claims_by_task
 from waggle.workqueue.integration import refs, target
+from waggle.workqueue.integration.remote_branches import LIST_TIMEOUT_S
 from waggle.workqueue.integration.target_files import get_target_file
 from waggle.workqueue.integration.work_settings import load_settings
 from waggle.workqueue.scheduling import status_cache
@@ -89,20 +90,34 @@ class QueueRefresher:
         write_cache_file(self._path, msgspec.json.encode(self._own))
         return snapshot
 
+    @property
+    def expires_ms(self) -> int:
+        """When this object's last rebuild stops being current, even if nothing else changes."""
+        return self._own.expires_ms if self._own else 0
+
     def is_current(self, onto: str) -> bool:
         """Fetch the branch `onto`, and return whether a rebuild would change nothing."""
+        built_on = self._find_target_if_current()
+        return built_on is not None and built_on == self._fetch_target(onto)
+
+    def is_current_on(self, onto: target.Target) -> bool:
+        """Return whether a rebuild on `onto` would change nothing."""
+        return self._find_target_if_current() == onto
+
+    def _find_target_if_current(self) -> target.Target | None:
+        """Return the target of the last rebuild, or None if anything else has changed since."""
         space, last = self._space, read_cache_file(self._path, _LastRefresh)
         if last is None or last.status_token != self._read_status_token():
-            return False
+            return None
         own, basis = self._own or last, last.basis
-        return (
+        is_current = (
             own.basis == basis
             and own.at_ms <= space.runtime.now_ms() < own.expires_ms
             and basis.inputs_hash == _hash_inputs(space)
             and basis.tips_by_ref == refs.read_queue_refs(space.repository, self._selector)
-            and basis.onto == self._fetch_target(onto, basis.onto.commit)
             and (basis.objects_token is None or basis.objects_token == _read_objects_token(space))
         )
+        return basis.onto if is_current else None
 
     def update_status_time(self) -> None:
         """Record in the status that it is still current, unless it says so recently enough."""
@@ -123,9 +138,11 @@ class QueueRefresher:
     def _read_status_token(self) -> int:
         return status_cache.read_change_token(self._space.store_dir, self._selector)
 
-    def _fetch_target(self, name: str, expected: str) -> target.Target:
+    def _fetch_target(self, name: str) -> target.Target:
         repository = self._space.repository
-        onto = target.fetch_target_branch(repository, name, self._environ, expected=expected)
+        onto = target.fetch_target_branch(
+            repository, name, self._environ, list_timeout_s=LIST_TIMEOUT_S
+        )
         if onto.renamed_from and self._warn:  # only the first fetch notices a rename
             self._warn(target.describe_rename(onto))
         return onto

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from typing import TypedDict
 
@@ -10,6 +11,65 @@ from waggle.core.ledger import factory, task_locks
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import read_write_ids
 from waggle.workqueue.integration.model import LEASE_S
+from waggle.workqueue.integration.remote_branches import STALL_S
+from waggle.workqueue.workers.worker_setup import WorkerContext
+
+REFUSAL_PAUSE_S = 2.0
+"""How long a task that another device has reserved is left alone. Its claim is on its way."""
+
+
+class Reserver:
+    """A worker's reservations. Its loop waits for the ledger only briefly."""
+
+    def __init__(self, context: WorkerContext, wakeup: asyncio.Event) -> None:
+        """Store the dependencies. `wakeup` is set when a task may be worth another try."""
+        self._context = context
+        self._wakeup = wakeup
+        self._reserved: set[str] = set()
+        self._refused: set[str] = set()
+        self._late_calls: dict[str, asyncio.Task[bool]] = {}
+        """The calls to the ledger that a claim has stopped waiting for, by task."""
+
+    def may_reserve(self, task: str) -> bool:
+        """Return False while the ledger is stalled, or has only just refused `task`."""
+        return task not in self._refused and all(call.done() for call in self._late_calls.values())
+
+    async def reserve(self, task: str) -> bool:
+        """Reserve `task`. Return False if another device has it.
+
+        Also return False if the ledger stalls. The next call for `task` then gets its answer.
+        """
+        loop = asyncio.get_running_loop()
+        self._reserved.add(task)  # first, because the call may outlive a cancellation
+        call = self._late_calls.pop(task, None)
+        if call is None:
+            call = asyncio.create_task(asyncio.to_thread(self._context.reserve, task))
+        await asyncio.wait([call], timeout=STALL_S)
+        if not call.done():
+            self._late_calls[task] = call
+            call.add_done_callback(lambda _call: self._wakeup.set())
+            # An answer must not outlive the lease that it grants.
+            loop.call_later(LEASE_S / 2, self._late_calls.pop, task, None)
+            self._context.notify("waiting", "the ledger has yet to confirm its claim", task)
+            return False
+        if not call.result():
+            self._refused.add(task)
+            loop.call_later(REFUSAL_PAUSE_S, self._forget_refusal, task)
+        return call.result()
+
+    async def release(self, task: str) -> None:
+        """Release `task`, even if this coroutine is canceled."""
+        await asyncio.shield(asyncio.to_thread(self._context.unreserve, task))
+        self._reserved.discard(task)
+
+    def release_all(self) -> None:
+        """Release the reservations that stopped attempts have left."""
+        for task in sorted(self._reserved):
+            self._context.unreserve(task)
+
+    def _forget_refusal(self, task: str) -> None:
+        self._refused.discard(task)
+        self._wakeup.set()
 
 
 class ReservationCallbacks(TypedDict, total=False):

@@ -20,6 +20,7 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background import run_in_background, to_waggle_error
 from waggle.workqueue.workers.ordered_slots import OrderedSlots
 from waggle.workqueue.workers.question_retries import QuestionRetries
+from waggle.workqueue.workers.reservations import Reserver
 from waggle.workqueue.workers.task_runner import AttemptContext, AttemptProgress, NotJudgedError
 from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
@@ -101,7 +102,8 @@ class RunningAttempts:
         self._by_claim: dict[str, RunningAttempt] = {}
         self._test_slots = OrderedSlots(options.jobs * options.race)
         self._ranks = itertools.count()
-        self._reserved: set[str] = set()
+        self.reserver = Reserver(context, wakeup)
+        self.ended_count = 0
         self._errors: dict[str, list[WaggleError]] = {}
         """Why the latest attempts at each task could not be run."""
         self._crashes: list[BaseException] = []
@@ -139,16 +141,6 @@ class RunningAttempts:
     def has_unsaved_work(self) -> bool:
         """Return whether an attempt is still running, or has ended without its final checkpoint."""
         return bool(self._by_claim) or self._has_failed_to_save
-
-    async def reserve(self, task: str) -> bool:
-        """Reserve `task` in the ledger. Return False if another device has it."""
-        self._reserved.add(task)  # first, because the call may outlive a cancellation
-        return await asyncio.to_thread(self._context.reserve, task)
-
-    def release_reservations(self) -> None:
-        """Release the reservations in the ledger that stopped attempts have left."""
-        for task in sorted(self._reserved):
-            self._context.unreserve(task)
 
     def start(
         self,
@@ -232,8 +224,7 @@ class RunningAttempts:
         finally:
             attempts.release_claim(claim)
             if not plans[0].joins_agent and not self.keeps_reservations:
-                await asyncio.shield(asyncio.to_thread(self._context.unreserve, task))
-                self._reserved.discard(task)
+                await self.reserver.release(task)
 
     async def _stop_if_base_fails(self, claim: str, turn: _TestTurn) -> None:
         """Spare the task a failed attempt on accepted candidates that break each other."""
@@ -263,6 +254,7 @@ class RunningAttempts:
 
     def _remove(self, claim: str) -> None:
         attempt = self._by_claim.pop(claim)
+        self.ended_count += 1
         self._has_failed_to_save |= attempt.progress.has_unsaved_work
         if not attempt.job.cancelled() and (error := attempt.job.exception()):
             self._crashes.append(error)

@@ -27,11 +27,13 @@ from waggle.workqueue.scheduling.scheduler import ScheduledTask, map_exclusions_
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_order import list_startable_tasks
 from waggle.workqueue.scheduling.start_point import StartPoint, find_start_point
+from waggle.workqueue.workers.awaited_files import are_files_on_their_way
 from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, find_turn_to_review
 from waggle.workqueue.workers.running_attempts import RunningAttempts
 from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_runner import AttemptContext
+from waggle.workqueue.workers.transfers import Transfers
 from waggle.workqueue.workers.worker_setup import (
     WorkerContext,
     WorkerOptions,
@@ -45,6 +47,7 @@ class StarterHost(Protocol):
     options: WorkerOptions
     attempts: AttemptContext
     running: RunningAttempts
+    transfers: Transfers
     wakeup: asyncio.Event
 
     @property
@@ -54,8 +57,8 @@ class StarterHost(Protocol):
     def has_free_slot(self, snapshot: Snapshot) -> bool:
         """Return whether another agent may start."""
 
-    async def sync_and_refresh(self) -> tuple[Snapshot, float]:
-        """Return a new snapshot, and the seconds until the next sync is due."""
+    async def refresh(self) -> Snapshot:
+        """Return a new snapshot."""
 
 
 class TaskStarter:
@@ -65,6 +68,7 @@ class TaskStarter:
         self._worker = worker
         self._planner = planner
         self._running = worker.running
+        self._transfers = worker.transfers
         self._now_ms = worker.context.now_ms
         space = worker.attempts.space
         self._claims = ClaimOrder(space, f"{space.replica}/{worker.attempts.by.name}", self._now_ms)
@@ -89,6 +93,13 @@ class TaskStarter:
         has_work = scheduled.state == "ready" or self.find_review_turn(snapshot, task) is not None
         has_work = has_work or (scheduled.state == "waiting" and scheduled.round is not None)
         return has_work and self._worker.conditions.may_take_task(snapshot.queue.tasks[task])
+
+    def awaits_files(self, task: QueuedTask) -> bool:
+        """Return whether `task` needs files or commits that are still on their way."""
+        return are_files_on_their_way(self._worker.attempts.space, task, self._now_ms())
+
+    def _can_claim_now(self, task: QueuedTask) -> bool:
+        return self._transfers.logs.compute_claim_delay_s() == 0 and not self.awaits_files(task)
 
     def find_review_turn(self, snapshot: Snapshot, task: str) -> ReviewTurn | None:
         """Return when this worker can give the comparison or review that `task` waits for."""
@@ -171,7 +182,8 @@ class TaskStarter:
         if lacks_agent and self._list_agents_for(snapshot, scheduled):
             return False  # the round has waited long enough, but here is the agent that it lacks
         has_room = len(self._running) <= self._worker.options.jobs
-        return has_room and scheduled.task not in self._running.list_tasks()
+        is_free = has_room and scheduled.task not in self._running.list_tasks()
+        return is_free and self._can_claim_now(snapshot.queue.tasks[scheduled.task])
 
     def _needs_paused_judge(self, snapshot: Snapshot, task: str) -> bool:
         decision = snapshot.queue.answers.get(task)
@@ -223,11 +235,13 @@ class TaskStarter:
         is_taken = (holder and holder.is_worker) or task in self._running.list_tasks()
         if is_taken or snapshot.tasks[task].round or len(self._running) > self._worker.options.jobs:
             return False
-        return self._is_task_pending(snapshot, task)
+        is_pending = self._is_task_pending(snapshot, task)
+        return is_pending and self._can_claim_now(snapshot.queue.tasks[task])
 
     def _withdraw_claim(self, claim: str) -> None:
         self._worker.attempts.release_claim(claim)
-        self._worker.wakeup.set()  # a rival may be waiting for the release
+        self._transfers.logs.note_claim_verdict()
+        self._worker.wakeup.set()
 
     def _start_comparisons(self, snapshot: Snapshot) -> None:
         """Compare the candidates of a race that was cut short, or of several workers."""
@@ -289,10 +303,13 @@ class TaskStarter:
 
     def _can_start(self, snapshot: Snapshot, scheduled: ScheduledTask) -> bool:
         if scheduled.round is None:
-            has_place = scheduled.task not in self._running.list_tasks()
+            is_running = scheduled.task in self._running.list_tasks()
+            has_place = not is_running and self._running.reserver.may_reserve(scheduled.task)
         else:
             has_place = self._claims.has_place(scheduled.round)
-        return has_place and bool(self._list_agents_for(snapshot, scheduled))
+        if not (has_place and self._list_agents_for(snapshot, scheduled)):
+            return False
+        return self._can_claim_now(snapshot.queue.tasks[scheduled.task])
 
     def _list_agents_for(self, snapshot: Snapshot, scheduled: ScheduledTask) -> list[str]:
         """Return the agents that may start on `scheduled` now."""
@@ -310,7 +327,8 @@ class TaskStarter:
         in_use = self._running.list_plans(task.id)
         stale = [item for item in self._claims.list_replaceable_claims(task) if item not in in_use]
         claim = self._worker.attempts.claim_task(task.id, stale)
-        snapshot, _ = await self._worker.sync_and_refresh()
+        await self._transfers.exchange_claims()
+        snapshot = await self._worker.refresh()
         scheduled = snapshot.tasks.get(task.id)
         if scheduled and scheduled.round and self._claims.has_place(scheduled.round, claim):
             start = find_start_point(snapshot, scheduled)
@@ -446,14 +464,15 @@ class TaskStarter:
                 )
                 != task.id
             )
-            or (joined_attempt is None and not await self._running.reserve(task.id))
+            or self.awaits_files(task)
+            or (joined_attempt is None and not await self._running.reserver.reserve(task.id))
         ):
             self._spread = max(self._spread, self._claims.count_claims(task.id) - 1)
             self._withdraw_claim(claim)
             return snapshot
         self._spread = 1
         self._take_task(snapshot, task.id)
-        if not joined_attempt:
+        if not (joined_attempt or self._transfers.is_stalled):
             earlier = (item for item in snapshot.queue.attempts if item.task == task.id)
             for attempt in checkpoint_sync.list_interrupted_attempts(earlier):
                 fetch = checkpoint_sync.fetch_checkpoint
@@ -472,18 +491,17 @@ class TaskStarter:
     async def _await_turn(self, task: str, claim: str, *, joins: bool) -> tuple[Snapshot, bool]:
         """Publish a claim, and return a later snapshot and whether this worker may go ahead."""
         since_ms, waited_ms = self._now_ms(), 0
-        snapshot, _ = await self._worker.sync_and_refresh()
+        await self._transfers.exchange_claims()
         if joins:
-            return snapshot, True
+            return await self._worker.refresh(), True
         while (turn := self._claims.decide_turn(task, waited_ms)) == "wait":
-            await asyncio.sleep(RIVAL_POLL_S)
             waited_ms = self._now_ms() - since_ms
-            snapshot, _ = await self._worker.sync_and_refresh()
+            await self._transfers.wait_for_rivals(RIVAL_POLL_S)
         space = self._worker.attempts.space
         if turn == "go" and space.read_snapshot().has_peers:
             self._worker.attempts.renew_claim(claim, LEASE_S + 1)  # a later end confirms the claim
-            self._worker.wakeup.set()
-        return snapshot, turn == "go"
+            self._transfers.logs.note_claim_verdict()
+        return await self._worker.refresh(), turn == "go"
 
 
 def _has_same_revision(snapshot: Snapshot, scheduled: ScheduledTask) -> bool:

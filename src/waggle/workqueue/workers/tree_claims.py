@@ -10,7 +10,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.workqueue.records.branch import OpenTreeClaim, TreeClaim, list_open_tree_claims
 from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
-from waggle.workqueue.workers.worker_setup import WorkerContext
+from waggle.workqueue.workers.log_link import LogLink
 
 TREE_BID_S = 20
 """How long a claim to test a tree lasts if its device does not start the tests."""
@@ -26,7 +26,7 @@ class TreeClaims(Struct, frozen=True):
     space: LocalSpace
     by: Agent
     tests: str
-    context: WorkerContext
+    logs: LogLink
 
     def list_claimed_by_others(self) -> set[str]:
         """Return the trees that other workers are testing, or are about to."""
@@ -34,6 +34,7 @@ class TreeClaims(Struct, frozen=True):
 
     async def acquire(self, tree: str) -> bool:
         """Claim a tree, and return whether it is this worker's turn to test it."""
+        await asyncio.sleep(self.logs.compute_claim_delay_s())
         if tree in self.list_claimed_by_others():
             return False
         self._append_claim(tree, TREE_BID_S)
@@ -47,13 +48,12 @@ class TreeClaims(Struct, frozen=True):
         """Confirm the claim on a tree, and renew it until this coroutine is canceled."""
         while True:
             self._append_claim(tree, TREE_LEASE_S)
-            if self._has_peers():
-                await asyncio.to_thread(self.context.send)
+            self.logs.note_claim_verdict()
+            self.logs.send_claim_verdicts()
             await asyncio.sleep(TREE_LEASE_S / 2)
 
     async def _sync_and_decide(self, tree: str, waited_ms: int) -> Turn:
-        if self._has_peers():
-            await asyncio.to_thread(self.context.sync)
+        await self.logs.exchange_claims()
         claims = [claim for claim in self._list_claims() if claim.tree == tree]
         if all(claim.writer == self._writer for claim in claims):
             return "go"  # even if its own claim has ended, as it does for a tree it tested before
@@ -63,9 +63,6 @@ class TreeClaims(Struct, frozen=True):
     @property
     def _writer(self) -> str:
         return f"{self.space.replica}/{self.by.name}"
-
-    def _has_peers(self) -> bool:
-        return self.space.read_snapshot().has_peers
 
     def _list_claims(self) -> list[OpenTreeClaim]:
         """Return the claims in force, except those of devices whose result would not count."""

@@ -3,13 +3,13 @@
 There is no coordinator. Each worker reads the log, makes its own decisions (scheduling/) and
 records what it does. Concurrent actions are resolved in the same way on every device, so any worker
 can die at any moment and the others continue.
+
+The loop reads only what is on this device. Transfers run beside it (transfers.py), and wake it.
 """
 
 from __future__ import annotations
 
 import asyncio
-import threading
-from functools import partial
 
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.base.errors import WaggleError
@@ -19,21 +19,23 @@ from waggle.base.utils.waiting import finish_despite_cancellation, wait_at_most
 from waggle.core.events import EventName
 from waggle.core.state import claims
 from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
+from waggle.workqueue.integration.target import Target
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
 from waggle.workqueue.scheduling.review_turns import ReviewTurn
-from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
+from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_order import are_tasks_entangled, list_startable_tasks
 from waggle.workqueue.scheduling.start_point import find_start_point
 from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.effect_rounds import EffectRounds
-from waggle.workqueue.workers.idle_refresh import QueueRefresher
 from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_obsolete_attempt
+from waggle.workqueue.workers.snapshot_source import SnapshotSource
 from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_dirs import DiskCleaner
 from waggle.workqueue.workers.task_starter import TaskStarter
+from waggle.workqueue.workers.transfers import SyncBarrier, Transfers
 from waggle.workqueue.workers.worker_checkpoints import CheckpointPusher
 from waggle.workqueue.workers.worker_setup import (
     WorkerConfig,
@@ -51,16 +53,17 @@ CLOSING_MARGIN_MS = 5000
 class Worker:
     """A running worker. The event loop runs in one thread, and slow calls run in other threads."""
 
-    def __init__(self, context: WorkerContext, config: WorkerConfig, onto: str) -> None:
-        """Set up the worker. `onto` is the target commit that `config` was built from."""
+    def __init__(self, context: WorkerContext, config: WorkerConfig, onto: Target) -> None:
+        """Set up the worker. `onto` is the target that `config` was built from."""
         attempts = config.attempts
         self.context = context
         self.options = config.options
         self.attempts = attempts
         self.wakeup = asyncio.Event()
         self.running = RunningAttempts(context, config.options, self.wakeup)
+        self.transfers = Transfers(context, attempts.space, onto, attempts.by.name, self.wakeup)
         self.branch_tester = BranchTester(
-            attempts.space, attempts.by, config.tests, context, self._notify, self.wakeup
+            attempts.space, attempts.by, config.tests, context, self.transfers, self.wakeup
         )
         planner = AttemptPlanner(
             attempts.space,
@@ -72,7 +75,7 @@ class Worker:
         self._cleaner = DiskCleaner(context, attempts.space, attempts.options.directory)
         self._checkpoints = CheckpointPusher(context)
         self._started_ms = context.now_ms()
-        self._policy_commit = onto
+        self._policy_commit = onto.commit
         """The target commit whose policy was last loaded."""
         self._policy_error = ""
         """Why that policy prevents agents from starting, or ""."""
@@ -82,40 +85,25 @@ class Worker:
         """The last reported reason that no agents start."""
         self._companion = CompanionRunner(context, self.wakeup)
         self._effects = EffectRounds(context, attempts.space, self.wakeup)
-        self._snapshot_space = context.open_space()
-        self._snapshot_lock = threading.Lock()
-        self._refresher = QueueRefresher(self._snapshot_space, context.environ)
-        self._last_snapshot: tuple[WorkerOptions, Snapshot] | None = None
+        self._snapshots = SnapshotSource(context)
+        self._exit_barrier = SyncBarrier(self.transfers)
+        self._announced_ends = 0
+        """How many attempts had ended when a sync was last brought forward for them."""
 
     async def run(self) -> WorkerSummary:
         """Process tasks until the end time, or until nothing is left to do."""
         self.release_own_claims()  # those of a killed worker with this name
         await asyncio.to_thread(clean_up_killed_runs, self.attempts.options.directory)
         try:
-            snapshot, pause_s = await self._refresh_and_reload_config()
+            await self.transfers.start()
+            snapshot = await self._refresh_and_reload_config()
             self._report_race_tasks(snapshot)
-            while not self._should_exit(snapshot):
-                self.running.raise_fatal_error()
-                await self._remove_old_environments(snapshot)
-                if self.options.land or not self._has_finished_its_tasks(snapshot):
-                    push_environ = self.context.environ if self.options.land else None
-                    self.branch_tester.test_or_land(
-                        snapshot, push_environ, self._assess_branch_test_urgency(snapshot)
-                    )
-                self._stop_obsolete_attempts(snapshot)
-                self._companion.start_round_if_due(snapshot, self.options)
-                self._effects.follow_queue(snapshot)
-                await self._start_agents(snapshot)
-                self._report_delays(snapshot)
-                await self._cleaner.remove_task_dirs(snapshot, self.running.list_tasks())
-                await self._checkpoints.push_if_due(snapshot, self.attempts.space.replica)
-                pause_s = self._companion.clamp_to_next_round(pause_s)
-                pause_s = self._clamp_to_next_review(snapshot, pause_s)
-                # Others may have written by the end of the pause.
-                await wait_at_most(self.wakeup.wait(), self._clamp_to_end_time(snapshot, pause_s))
+            while not self._may_exit(snapshot):
+                await self._act_on(snapshot)
+                await wait_at_most(self.wakeup.wait(), self._compute_pause_s(snapshot))
                 self.wakeup.clear()  # later events may be missing from the next snapshot
                 self._companion.collect_finished_round()
-                snapshot, pause_s = await self._refresh_and_reload_config()
+                snapshot = await self._refresh_and_reload_config()
             return await self._finish()
         except asyncio.CancelledError:
             self._companion.abandon_round()
@@ -126,21 +114,60 @@ class Worker:
             await finish_despite_cancellation(self._clean_up())
             await self._companion.wait_for_round()
 
+    async def _act_on(self, snapshot: Snapshot) -> None:
+        """Start and stop what `snapshot` calls for."""
+        self.running.raise_fatal_error()
+        await self._remove_old_environments(snapshot)
+        if self.options.land or not self._has_finished_its_tasks(snapshot):
+            push_environ = self.context.environ if self.options.land else None
+            urgency = self._assess_branch_test_urgency(snapshot)
+            self.branch_tester.test_or_land(snapshot, push_environ, urgency)
+        self._stop_obsolete_attempts(snapshot)
+        self._companion.start_round_if_due(snapshot, self.options)
+        self._effects.follow_queue(snapshot)
+        await self._start_agents(snapshot)
+        self.transfers.logs.send_claim_verdicts()
+        if self._announced_ends != self.running.ended_count:
+            self._announced_ends = self.running.ended_count
+            self.transfers.logs.send_soon()
+        self._report_delays(snapshot)
+        await self._cleaner.remove_task_dirs(snapshot, self.running.list_tasks())
+        self._checkpoints.start_push_if_due(snapshot, self.attempts.space.replica)
+
+    def _compute_pause_s(self, snapshot: Snapshot) -> float:
+        """Return how long the loop may sleep if nothing wakes it."""
+        # Some writers cannot wake it, such as git itself when it moves a local target.
+        pause_s = self.transfers.logs.outcome.delay_s
+        # The clock has whole milliseconds, and the deadline must have passed afterwards.
+        pause_s = min(pause_s, (self._snapshots.expires_ms + 1 - self.context.now_ms()) / 1000)
+        if push_delay_s := self.transfers.logs.compute_push_delay_s():
+            pause_s = min(pause_s, push_delay_s)
+        pause_s = self._companion.clamp_to_next_round(pause_s)
+        pause_s = self._clamp_to_next_review(snapshot, pause_s)
+        return self._clamp_to_end_time(snapshot, pause_s)
+
     async def _clean_up(self) -> None:
+        self.transfers.close()
+        self._checkpoints.cancel()
         self.running.keeps_reservations = True
         await self._cancel_running_jobs()
-        await asyncio.to_thread(self._close_snapshot_space)
+        await asyncio.to_thread(self._snapshots.close)
         await self.branch_tester.tests.runner.environments.shared_checkout.remove()
 
     async def _finish(self) -> WorkerSummary:
+        if self._has_reached_end_time():  # otherwise it has just synced
+            await self.transfers.sync_briefly()
+        # A running sync could push the release of a claim before the attempt's checkpoint.
+        await self.transfers.finish()
         for attempt in self.running:
             if not attempt.stopped:
                 self.running.stop(attempt, "the end time was reached")
         await self._cancel_running_jobs()
+        await self._checkpoints.finish()
         self._checkpoints.warn(await asyncio.to_thread(self.push_all_checkpoints))
-        snapshot, _ = await self.sync_and_refresh()
+        snapshot = await self.refresh()
         if await self._companion.finish(snapshot, self.options):
-            snapshot, _ = await self.sync_and_refresh()
+            snapshot = await self.refresh()
         is_pushed = await asyncio.to_thread(self.context.sign_off) or not self._starter.started
         await self._cleaner.remove_task_dirs(snapshot, self.running.list_tasks())
         await self._cleaner.wait_for_maintenance()
@@ -169,7 +196,7 @@ class Worker:
 
     def release_reservations(self) -> None:
         """Release the reservations in the ledger that stopped attempts have left."""
-        self.running.release_reservations()
+        self.running.reserver.release_all()
 
     def release_companion_lease(self) -> None:
         """Release the lease that a round of the companion held when it was abandoned."""
@@ -286,9 +313,9 @@ class Worker:
 
     # --- refreshing ------------------------------------------------------------------------------
 
-    async def _refresh_and_reload_config(self) -> tuple[Snapshot, float]:
+    async def _refresh_and_reload_config(self) -> Snapshot:
         """Refresh the snapshot and reload `.waggle.toml` if the target moved."""
-        snapshot, pause_s = await self.sync_and_refresh()
+        snapshot = await self.refresh()
         while snapshot.target.commit != self._policy_commit:
             self._policy_commit, self._policy_error = snapshot.target.commit, ""
             try:
@@ -300,7 +327,7 @@ class Worker:
                 await self.branch_tester.tests.runner.environments.shared_checkout.remove()
                 self.options, self.attempts = config.options, config.attempts
                 self.branch_tester.tests = config.tests
-                snapshot, pause_s = await self.sync_and_refresh()  # with the new test commands
+                snapshot = await self.refresh()  # with the new test commands
         if any(task.is_from_forge and not task.dropped for task in snapshot.queue.tasks.values()):
             environments = self.branch_tester.tests.runner.environments
             if warning := await self.attempts.forge_guard.engage(environments):
@@ -312,33 +339,28 @@ class Worker:
         if skipped and skipped != self._reported_skipped:
             self._notify("warning", skipped)
         self._reported_skipped = skipped
-        return snapshot, pause_s
+        return snapshot
 
-    async def sync_and_refresh(self) -> tuple[Snapshot, float]:
-        pause_s = await asyncio.to_thread(self.context.sync)
-        snapshot = await asyncio.to_thread(self._take_snapshot)
-        if mark_tasks_done_or_reopened(self.attempts.space, self.attempts.by, snapshot):
-            self.wakeup.set()  # the next sync sends it to the others
+    async def refresh(self) -> Snapshot:
+        """Return a snapshot of what has arrived. Wait briefly for a target that lags behind it."""
+        space, logs = self.attempts.space, self.transfers.logs
+        snapshot = await self._take_snapshot()
+        while await self.transfers.target.catch_up_with(space, snapshot):
+            snapshot = await self._take_snapshot()
+        if mark_tasks_done_or_reopened(space, self.attempts.by, snapshot):
+            logs.send_soon()
+            self.wakeup.set()  # the snapshot lacks these entries
         self.attempts.delivery.reviewers.attempts = snapshot.queue.attempts
         self.context.observe(snapshot, len(self.running))
-        return snapshot, pause_s
+        return snapshot
 
-    def _take_snapshot(self) -> Snapshot:
-        space, merges, options = self._snapshot_space, self.attempts.merge_cache, self.options
-        environ = self.context.environ
-        take = partial(take_snapshot, space, merges, options.onto, options.tests, environ)
-        with self._snapshot_lock:
-            last = self._last_snapshot
-            if last and last[0] is options and self._refresher.is_current(options.onto):
-                self._refresher.update_status_time()
-                return last[1]
-            snapshot = self._refresher.refresh(partial(take, is_complete=False))
-            self._last_snapshot = options, snapshot
-            return snapshot
-
-    def _close_snapshot_space(self) -> None:
-        with self._snapshot_lock:  # the thread of a canceled refresh may still be using it
-            self._snapshot_space.close()
+    async def _take_snapshot(self) -> Snapshot:
+        transfers, merges = self.transfers, self.attempts.merge_cache
+        transfers.begin_snapshot()
+        fetched = transfers.target.fetched
+        snapshot = await asyncio.to_thread(self._snapshots.take, self.options, merges, fetched)
+        transfers.news.record_refresh(asyncio.get_running_loop().time() - transfers.snapshot_s)
+        return snapshot
 
     def _has_finished_its_tasks(self, snapshot: Snapshot) -> bool:
         """Return whether a worker with `max_tasks` has no agent left to run."""
@@ -349,6 +371,21 @@ class Worker:
             return False
         is_pending = self._starter.has_pending_task(snapshot)
         return not is_pending or bool(conditions.explain_start_blocked(snapshot))
+
+    def _has_reached_end_time(self) -> bool:
+        end_ms = self.options.until_ms
+        return end_ms is not None and self.context.now_ms() >= end_ms
+
+    def _may_exit(self, snapshot: Snapshot) -> bool:
+        """Return whether the worker should exit, and a remote has just brought no more work."""
+        if not self._should_exit(snapshot):
+            return False
+        logs = self.transfers.logs
+        # A first sync may take long because it has much to fetch, which is the work to be done.
+        is_futile = logs.job.is_held or (self.transfers.is_stalled and logs.has_finished_sync)
+        if is_futile or self._has_reached_end_time():
+            return True
+        return self._exit_barrier.try_to_pass((self.running.ended_count, snapshot.tip))
 
     def _should_exit(self, snapshot: Snapshot) -> bool:
         has_finished, end_ms = self._has_finished_its_tasks(snapshot), self.options.until_ms
@@ -461,6 +498,9 @@ class Worker:
         for task, turn in self._list_later_reviews(snapshot).items():
             name = resolve_agent_spec(turn.agent).name
             delays[task] = f"{name} is asked for its review at {format_local_time(turn.due_ms)}"
+        for task, item in self._starter.list_eligible_tasks(snapshot).items():
+            if item.state == "ready" and self._starter.awaits_files(snapshot.queue.tasks[task]):
+                delays[task] = "its files are still on their way from another device"
         for task, reason in delays.items():
             if (task, reason) not in self._reported_delays:
                 self._reported_delays.add((task, reason))

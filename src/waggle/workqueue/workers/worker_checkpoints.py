@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from waggle.base.git.transport import Transport
-from waggle.workqueue.integration.remote_branches import TRANSFER_TIMEOUT_S
+from waggle.base.git.transport import REMOTE_JOBS, Transport
+from waggle.workqueue.integration.remote_branches import STALL_S, TRANSFER_TIMEOUT_S
 from waggle.workqueue.scheduling import checkpoint_sync
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.worker_setup import WorkerContext
@@ -16,11 +16,35 @@ class CheckpointPusher:
 
     def __init__(self, context: WorkerContext) -> None:
         self._context = context
+        self._job: asyncio.Task[None] | None = None
         self._due_ms = 0
         self._spent: set[str] | None = None
         """This device's attempts whose checkpoints nobody needed at the last update."""
         self._retry_ms: int | None = None
         """When to repeat an update that left a ref to delete."""
+
+    def start_push_if_due(self, snapshot: Snapshot, replica: str) -> None:
+        """Do `push_if_due` beside the worker's loop, and raise the error of the last one."""
+        if self._job is not None:
+            if not self._job.done():
+                return
+            self._job.result()
+        self._job = asyncio.create_task(self.push_if_due(snapshot, replica))
+
+    async def finish(self) -> None:
+        """Wait for the current push, and interrupt it if it stalls."""
+        if self._job is None:
+            return
+        await asyncio.wait([self._job], timeout=STALL_S)
+        if not self._job.done():
+            with REMOTE_JOBS.suspend():
+                await asyncio.wait([self._job])
+        self._job.result()
+
+    def cancel(self) -> None:
+        """Stop waiting for the current push."""
+        if self._job is not None:
+            self._job.cancel()
 
     async def push_if_due(self, snapshot: Snapshot, replica: str) -> None:
         """Update the remotes at the start, once a checkpoint is spent, and at intervals.

@@ -18,6 +18,7 @@ from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.workqueue.effects.service import EffectContext
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.background_sync import SyncOutcome
 from waggle.workqueue.workers.task_runner import AttemptContext
 
 WORKERS_MAX = 64
@@ -90,8 +91,9 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     repository: Repository
     environ: Mapping[str, str]
     open_space: Callable[[], LocalSpace]
-    sync: Callable[[], float]
-    """Syncs the logs and returns the number of seconds to wait before the next sync."""
+    sync: Callable[[], SyncOutcome]
+    review_news: Callable[[LocalSpace], None]
+    """Acts on other devices' new entries, however they came. An error stops the worker."""
     send: Callable[[], bool]
     """Pushes this device's log without fetching, and returns whether every remote has it."""
     sign_off: Callable[[], bool]

@@ -1,7 +1,7 @@
 """The local state that belongs to this replica.
 
 journal            the replica's entries, durable before an append returns
-wakeup             lets an append wake the sync daemon
+wakeup             lets an append wake the sync daemon and workers
 identity           the replica's key, renewed if the store is copied; the acting agent
 operator_key       the key with which the operator signs decisions
 invitation_secret  keeps an invitation out of child processes

@@ -43,7 +43,7 @@ from waggle.base.utils.sqlite import (
     translate_sqlite_error,
 )
 from waggle.core.log.format.line import make_key_reused_error, prepend_timestamp
-from waggle.core.log.journal.wakeup import wake_daemon
+from waggle.core.log.journal.wakeup import wake_daemon, wake_watchers
 
 Tip = tuple[str, int, str]
 """The end of a verified chain: its newest segment, last seq and last entry id."""
@@ -107,7 +107,7 @@ class ClockAheadError(Exception):
 class Journal:
     """A store's open journal. Use from one thread at a time."""
 
-    __slots__ = ("_cached_tips", "db", "path", "replica")
+    __slots__ = ("_cached_tips", "db", "own_watcher", "path", "replica")
 
     def __init__(self, store_dir: str, *, copy: bool = False) -> None:
         """Open the journal. With `copy`, open a read-only copy in memory."""
@@ -117,6 +117,8 @@ class Journal:
         else:
             self.db = connect_database(self.path)
         self.replica = ""
+        self.own_watcher = ""
+        """The watcher that appends through this object, and need not be woken for that."""
         self._cached_tips: tuple[object, dict[str, list[Tip]]] = (None, {})
         """The last result of `get_all_tips`, after what it is valid for."""
         try:
@@ -215,7 +217,9 @@ class Journal:
         """
         with self.transaction() as db:
             written = insert_entries(db, space, pending, wall_ms, seen_at)
-        wake_daemon(os.path.dirname(self.path))
+        store_dir = os.path.dirname(self.path)
+        wake_daemon(store_dir)
+        wake_watchers(store_dir, self.own_watcher)
         return written
 
     def find_by_key(self, space: str, key: str) -> Written | None:

@@ -1,12 +1,12 @@
-"""Wake the store's sync daemon after an append in any process, so that it need not poll the disk.
+"""Wake the store's sync daemon and workers after an append, so that they need not poll the disk.
 
-The daemon listens on a loopback UDP socket and writes its port to a file in the store. After an
-append is durable, the writer sends one datagram to that port. Sending never blocks or fails. The
-datagram has no content; the daemon reads the journal, so a stray one is harmless.
+Each of them listens on a loopback UDP socket and writes its port to a file in the store. After an
+append is durable, the writer sends one datagram to each port. Sending never blocks or fails. The
+datagram has no content; its receiver reads the journal, so a stray one is harmless.
 
-No wake-up is lost as long as the daemon drains the socket before reading the journal, and reads it
-once after creating the socket. Processes that share a store but not a loopback interface, such as
-containers, cannot wake the daemon, so it also polls occasionally.
+No wake-up is lost as long as the receiver drains the socket before reading the journal, and reads
+it once after creating the socket. Processes that share a store but not a loopback interface, such
+as containers, cannot wake each other, so the receivers also poll occasionally.
 """
 
 from __future__ import annotations
@@ -17,71 +17,132 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import BusyError, WaggleError
-from waggle.base.utils.files import read_file, write_private_file
+from waggle.base.utils.files import list_dir_if_present, read_file, write_private_file
 from waggle.base.utils.sqlite import hold_lock
 
 if TYPE_CHECKING:
     import socket
 
 WAKEUP_FILE = "bell"
+WATCHERS_DIR = "bells"
+"""Has a file for each process other than the daemon that wants to hear of new entries."""
 PID_FILE = "node.pid"
+DATAGRAM_BYTES_MAX = 512
 DRAIN_MAX = 1024
 """The most datagrams that one `drain` reads. If more are queued, the socket stays readable."""
 DAEMON_LOCK_WAIT_MS = 500
-"""How long a daemon waits for its lock, which `is_daemon_running` holds briefly."""
-_LOOPBACK = "127.0.0.1"
+"""How long a listener waits for its lock, which `is_lock_held` holds briefly."""
+LOOPBACK = "127.0.0.1"
 
 
 def wake_daemon(store_dir: str) -> None:
     """Wake the store's sync daemon if there is one. This never blocks or raises."""
-    # The append is already durable, and any daemon that misses the wake-up polls eventually.
+    _wake_listener(os.path.join(store_dir, WAKEUP_FILE))
+
+
+def wake_watchers(store_dir: str, skipped: str = "") -> None:
+    """Wake the store's watchers, except the one named `skipped`. This never blocks or raises."""
+    directory = os.path.join(store_dir, WATCHERS_DIR)
+    with suppress(OSError):  # a watcher that misses the wake-up polls eventually
+        for name in list_dir_if_present(directory):
+            if name != skipped:
+                _wake_listener(os.path.join(directory, name))
+
+
+def _wake_listener(path: str) -> None:
+    # The append is already durable, and a listener that misses the wake-up polls eventually.
     with suppress(OSError, ValueError, OverflowError):
-        _send_wakeup(read_file(os.path.join(store_dir, WAKEUP_FILE)))
+        port = read_port(path)
+        import socket  # imported lazily: most stores have no listener
+
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
+            sender.settimeout(0)
+            sender.sendto(b"!", (LOOPBACK, port))
 
 
-def _send_wakeup(address_line: bytes) -> None:
-    import socket  # imported lazily: most stores have no daemon
-
-    port = address_line.partition(b" ")[0]  # an older daemon writes more
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
-        sender.settimeout(0)
-        sender.sendto(b"!", (_LOOPBACK, int(port)))
+def read_port(path: str) -> int:
+    """Return the port in a listener's file. Raise OSError or ValueError if there is none."""
+    return int(read_file(path).partition(b" ")[0])
 
 
 class WakeupListener:
-    """The daemon's wake-up socket. Create and close it while holding the daemon lock."""
+    """A wake-up socket. Create and close it while holding the lock that goes with its file."""
 
-    def __init__(self, store_dir: str) -> None:
-        """Bind a port and publish it. Raise OSError if binding fails, `environment` if writing."""
+    def __init__(self, store_dir: str, file: str = WAKEUP_FILE, note: str = "") -> None:
+        """Bind a port, and publish it in `file` with a `note` for other processes.
+
+        Raise OSError if binding fails, and `environment` if writing does.
+        """
         import socket
 
-        self._path = os.path.join(store_dir, WAKEUP_FILE)
+        self._path = os.path.join(store_dir, file)
         self.socket: socket.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         try:
             self.socket.settimeout(0)
-            self.socket.bind((_LOOPBACK, 0))
-            self._address_line = b"%d" % self.socket.getsockname()[1]
-            write_private_file(self._path, self._address_line.decode())
+            self.socket.bind((LOOPBACK, 0))
+            self.publish_note(note)
         except BaseException:
             self.socket.close()
             raise
+
+    def publish_note(self, note: str) -> None:
+        """Replace the note in this listener's file. Raise `environment` if that fails."""
+        line = f"{self.socket.getsockname()[1]} {note}".strip()
+        write_private_file(self._path, line)
+        self._address_line = line.encode()
 
     def fileno(self) -> int:
         """Return the socket's descriptor, which becomes readable on a wake-up."""
         return self.socket.fileno()
 
-    def drain(self) -> None:
-        """Discard the queued datagrams without blocking."""
+    def drain(self) -> list[tuple[bytes, int]]:
+        """Return the queued datagrams with their senders' ports, without blocking."""
+        datagrams = []
         with suppress(OSError):  # the queue is empty, or else the socket stays readable
             for _ in range(DRAIN_MAX):
-                self.socket.recv(1)
+                data, (_, port) = self.socket.recvfrom(DATAGRAM_BYTES_MAX)
+                datagrams.append((data, port))
+        return datagrams
 
     def close(self) -> None:
-        """Close the socket and delete the wake-up file unless another daemon has replaced it."""
+        """Close the socket and delete the wake-up file unless another process has replaced it."""
         self.socket.close()
         with suppress(OSError):  # a leftover file only names a port that nobody listens on
             if read_file(self._path) == self._address_line:
                 os.remove(self._path)
+
+
+@contextmanager
+def watch_store(store_dir: str, name: str) -> Iterator[WakeupListener]:
+    """Yield a socket that hears of every new entry. No running watcher may have the same `name`.
+
+    Raise as `WakeupListener` does.
+    """
+    with hold_lock(store_dir, _get_watcher_lock(name), DAEMON_LOCK_WAIT_MS):
+        os.makedirs(os.path.join(store_dir, WATCHERS_DIR), mode=0o700, exist_ok=True)
+        listener = WakeupListener(store_dir, os.path.join(WATCHERS_DIR, name))
+        try:
+            yield listener
+        finally:
+            listener.close()
+
+
+def read_watcher_notes(store_dir: str) -> list[bytes]:
+    """Return the note of each watcher that is running. A killed one leaves its file behind."""
+    directory = os.path.join(store_dir, WATCHERS_DIR)
+    notes = []
+    for name in sorted(list_dir_if_present(directory)):
+        lock = _get_watcher_lock(name)
+        # A temporary file has no lock, and must not get one by being tested.
+        has_lock_file = os.path.exists(os.path.join(store_dir, f"{lock}.lock"))
+        if has_lock_file and is_lock_held(store_dir, lock):
+            with suppress(FileNotFoundError):  # it has just ended
+                notes.append(read_file(os.path.join(directory, name)).partition(b" ")[2])
+    return notes
+
+
+def _get_watcher_lock(name: str) -> str:
+    return f"{WAKEUP_FILE}-{name}"
 
 
 @contextmanager

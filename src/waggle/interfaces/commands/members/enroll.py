@@ -1,4 +1,4 @@
-"""Join a pool with an invitation when a worker starts, and stop once the pool is revoked."""
+"""Join a pool with an invitation when a worker starts."""
 
 from __future__ import annotations
 
@@ -30,14 +30,6 @@ def enroll_or_ensure_store(context: Context) -> None:
             device = shorten_id(context.space.replica)
             context.emit("remote", f"joined pool {invitation.statement.pool} as device {device}")
     enrollment.raise_if_revoked(context.space)
-
-
-def sync_and_check_invitation(context: Context, remote_errors: dict[str, str]) -> float:
-    """Sync and return the seconds until the next sync; raise `not_allowed` once revoked."""
-    delay_s = build_background_sync(context, remote_errors).sync_and_get_next_delay()
-    with context.open_space() as space:
-        enrollment.raise_if_revoked(space)
-    return delay_s
 
 
 def _read_invitation(context: Context) -> Invitation | None:

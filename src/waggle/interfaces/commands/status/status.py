@@ -22,6 +22,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
     format_epoch_ms,
+    format_local_time,
     sanitize_line,
     shorten_id,
     shorten_prose,
@@ -106,6 +107,7 @@ from waggle.interfaces.commands.worker.summary import (
     format_queue_summary,
 )
 from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
+from waggle.workqueue.integration.worker_notes import STALL_CONSEQUENCE, find_stall_start_ms
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice, load_host_notices
 from waggle.workqueue.scheduling.queue_findings import load_finding
 
@@ -234,6 +236,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """What the host said when this clone last pushed each target, if it said anything."""
     blocked: str | None = None
     """Why no agent and no effect starts on this device, and no worker lands."""
+    remote_stalled_ms: int | None = None
+    """Since when a remote has kept a running worker waiting, in milliseconds since the epoch."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -248,6 +252,10 @@ def _format_status(result: StatusShape) -> Iterator[str]:
 def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
     if result.blocked:
         yield f"blocked  {result.blocked}"
+    if result.remote_stalled_ms:
+        since = format_local_time(result.remote_stalled_ms)
+        yield f"stalled  a remote has been slow or silent since {since}"
+        yield f"  {STALL_CONSEQUENCE}"
     yield from format_questions(result.race_questions)
     yield from _format_races([race for race in result.open_races if race.finding.needs_person])
     yield from format_pending_decisions(result.work) if result.work else ()
@@ -391,6 +399,7 @@ def status(context: Context) -> StatusShape:
         chains=list_chains(space),
         host_notices=load_host_notices(space.store_dir),
         blocked=block.reason if block else None,
+        remote_stalled_ms=find_stall_start_ms(space.store_dir),
     )
 
 

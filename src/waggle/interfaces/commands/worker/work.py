@@ -16,6 +16,8 @@ from waggle.base.utils.local_time import find_next_time, list_instants
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.core.events import Event
+from waggle.core.log.space import LocalSpace
+from waggle.core.membership import enrollment
 from waggle.core.state.tasks import find_task
 from waggle.forge.config import load_forge_config
 from waggle.interfaces.commands.answer_status import list_answers_since, read_decisions
@@ -47,7 +49,6 @@ from waggle.interfaces.commands.landing.risky_changes import (
 )
 from waggle.interfaces.commands.members.enroll import (
     enroll_or_ensure_store,
-    sync_and_check_invitation,
 )
 from waggle.interfaces.commands.operation import operation
 from waggle.interfaces.commands.worker.config import (
@@ -59,6 +60,7 @@ from waggle.interfaces.commands.worker.config import (
 from waggle.interfaces.commands.worker.departure import Departure
 from waggle.isolation.sandbox.backend import describe_isolation
 from waggle.workqueue.integration import target
+from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
@@ -200,7 +202,9 @@ def _process_queue(
 ) -> QueueRunResult:
     context.on_event = wrap_with_event_log(context.space, _wrap_listener_with_titles(context))
     repository = context.repository
-    onto = target.fetch_target_branch(repository, request.onto or "", context.environ)
+    onto = target.fetch_target_branch(
+        repository, request.onto or "", context.environ, list_timeout_s=STALL_S
+    )
     _warn_about_target(context, onto, is_requested=bool(request.onto))
     loaded_policy = policy.read_policy(repository, onto.commit)
     effective_policy = resolve_policy(context, request, loaded_policy)
@@ -226,7 +230,7 @@ def _process_queue(
                 worker_factory,
                 loaded_policy,
                 effective_policy,
-                onto.commit,
+                onto,
                 companion,
                 monitor,
                 departure,
@@ -303,19 +307,24 @@ async def _run_worker(
     worker_factory: WorkerFactory,
     loaded_policy: LoadedPolicy,
     effective_policy: WorkPolicy,
-    onto: str,
+    onto: target.Target,
     companion: ForgePoller | None,
     monitor: WorkerMonitor,
     departure: Departure,
 ) -> tuple[WorkerSummary, BranchShape, tuple[HostNotice, ...]]:
-    remote_errors = departure.remote_errors
-    background_sync = build_background_sync(context, remote_errors)
-    config = worker_factory.build_config(loaded_policy, effective_policy, onto)
+    background_sync = build_background_sync(context, departure.remote_errors)
+
+    def review_news(space: LocalSpace) -> None:
+        enrollment.raise_if_revoked(space)
+        background_sync.remove_duplicate_tasks(space)
+
+    config = worker_factory.build_config(loaded_policy, effective_policy, onto.commit)
     worker_context = WorkerContext(
         repository=context.repository,
         environ=context.environ,
         open_space=context.open_space,
-        sync=monitor.wrap_sync(partial(sync_and_check_invitation, context, remote_errors)),
+        sync=monitor.wrap_sync(background_sync.sync_logs),
+        review_news=review_news,
         send=background_sync.send_own_log,
         get_failed_fetch=background_sync.get_failed_fetch,
         sign_off=departure.sign_off,

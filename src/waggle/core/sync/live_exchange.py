@@ -1,0 +1,88 @@
+"""Make sure, on request, that the connected daemons and this one have each other's entries.
+
+Gossip is not acknowledged. A worker that has claimed a task needs to know that its claim has
+arrived, and whether another was earlier. The daemon finds out with ordinary requests for logs, so
+the other daemons may be of any version.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+
+from msgspec import Struct, field
+
+from waggle.core.log.journal.wakeup import LOOPBACK, WakeupListener
+from waggle.core.sync import daemon_link
+from waggle.core.sync.peer import Peer
+from waggle.core.sync.space_session import Executors, SpaceSession
+
+RESPONSE_TIMEOUT_S = 1.0
+RETRY_DELAYS_S = (0.02, 0.05, 0.1, 0.2, 0.4)
+"""The pauses in which a peer that lacks the newest entry can fetch it."""
+EXCHANGES_MAX = 64
+"""How many exchanges may be under way. Any local process can ask for one."""
+
+
+class ExchangeServer(Struct):
+    """Answers `daemon_link.request_live_exchange`. Use it on the daemon's event loop."""
+
+    sessions: Mapping[str, SpaceSession]
+    peer: Peer
+    executors: Executors
+    listener: WakeupListener
+    waiting_ports: set[int] = field(default_factory=set)
+
+    def start_requested_exchanges(self, datagrams: Iterable[tuple[bytes, int]]) -> None:
+        """Start an exchange for each of the `datagrams` that asks for one."""
+        for data, port in datagrams:
+            if not data.startswith(daemon_link.EXCHANGE_REQUEST):
+                continue
+            name = data.removeprefix(daemon_link.EXCHANGE_REQUEST).decode(errors="replace")
+            is_new = port not in self.waiting_ports
+            if name in self.sessions and is_new and len(self.waiting_ports) < EXCHANGES_MAX:
+                self.waiting_ports.add(port)
+                self.executors.start_task(self._exchange_and_reply(self.sessions[name], port))
+
+    async def _exchange_and_reply(self, session: SpaceSession, port: int) -> None:
+        reply = daemon_link.EXCHANGE_INCOMPLETE
+        if await self._exchange_with_all_peers(session):
+            reply = daemon_link.EXCHANGE_COMPLETE
+        self.waiting_ports.discard(port)
+        with suppress(OSError):  # the caller stops waiting, and uses git
+            self.listener.socket.sendto(reply, (LOOPBACK, port))
+
+    async def _exchange_with_all_peers(self, session: SpaceSession) -> bool:
+        peers = daemon_link.find_peers(session.space)
+        connected = self.peer.list_connected_replicas(session.space.name)
+        if peers.has_open_invitation or not peers.replicas <= connected:
+            return False
+        exchanges = [exchange_logs(session, node) for node in peers.replicas]
+        return all(await asyncio.gather(*exchanges))
+
+
+async def exchange_logs(session: SpaceSession, node: str) -> bool:
+    """Return whether `node` has this device's log, and its own was fetched after that."""
+    return await _confirm_delivery(session, node) and await _fetch_log(session, node)
+
+
+async def _confirm_delivery(session: SpaceSession, node: str) -> bool:
+    space = session.space
+    seq, _, _ = space.journal.get_head(space.name)
+    # Only a daemon that has the newest entry can respond with it.
+    request = session.gossip.build_request(node, space.journal.replica, max(0, seq - 1))
+    for delay_s in RETRY_DELAYS_S:
+        if await session.request_messages(request, RESPONSE_TIMEOUT_S):
+            return True
+        await asyncio.sleep(delay_s)
+    return False
+
+
+async def _fetch_log(session: SpaceSession, node: str) -> bool:
+    known_seq, _ = session.gossip.get_log_heads().get(node, (0, ""))
+    # Asking for a known entry too tells a response without news from a lost one.
+    request = session.gossip.build_request(node, node, max(0, known_seq - 1))
+    messages = await session.request_messages(request, RESPONSE_TIMEOUT_S)
+    await session.receive_response(node, messages)
+    return bool(messages) or known_seq == 0
