@@ -33,6 +33,7 @@ class LogLink:
         self._on_change = on_change
         self._pushes = Allowance(burst_s=0, debt_s_max=0)
         self._has_unsent_verdict = False
+        self._should_look_for_ledger = True
 
     # --- claims ----------------------------------------------------------------------------------
 
@@ -59,6 +60,14 @@ class LogLink:
         if not self.claims_need_git:
             return 0.0
         return self.compute_push_delay_s()
+
+    def should_ask_ledger(self) -> bool:
+        """Return whether the claim that was just exchanged must also be reserved in the ledger."""
+        if self._context.knows_ledger() or (self.claims_need_git and not self.job.is_stalled):
+            return True
+        # The claim has not waited for the remote, and does not start to on the chance of a ledger.
+        self._should_look_for_ledger = True
+        return False
 
     def note_claim_verdict(self) -> None:
         """Note that a claim was confirmed or withdrawn, which a rival may be waiting to learn."""
@@ -89,8 +98,20 @@ class LogLink:
         self.is_left_to_daemon = await asyncio.to_thread(self._is_synced_by_daemon)
         # Only a sync of its own can end what the worker's last failure holds back.
         is_in_order = not (self.outcome.has_failed or self.job.is_stalled)
-        if self.is_left_to_daemon and is_in_order and not is_requested:
-            return self.outcome.delay_s
+        if is_requested or not (self.is_left_to_daemon and is_in_order):
+            await self._sync_through_git()
+        if self._should_look_for_ledger and not self.outcome.has_failed:
+            await self._look_for_ledger()
+        debt_s = self._pushes.compute_wait_s(asyncio.get_running_loop().time(), is_urgent=False)
+        return max(self.outcome.delay_s, debt_s)
+
+    async def _look_for_ledger(self) -> None:
+        self._should_look_for_ledger = False
+        has_peers = self.outcome.has_remote and daemon_link.find_peers(self._space).exist
+        if has_peers and not self._context.knows_ledger():
+            await asyncio.to_thread(self._context.look_for_ledger)
+
+    async def _sync_through_git(self) -> None:
         self._has_unsent_verdict = False
         previous = self.outcome
         self.outcome = await asyncio.to_thread(self._context.sync)
@@ -101,7 +122,6 @@ class LogLink:
             self.job.held_until_s = max(self.job.held_until_s, now_s + self.outcome.delay_s)
         if self.outcome.has_failed != previous.has_failed:
             self._on_change()
-        return max(self.outcome.delay_s, self._pushes.compute_wait_s(now_s, is_urgent=False))
 
     def _is_synced_by_daemon(self) -> bool:
         scope = daemon_link.read_daemon_scope(self._space.store_dir)

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
 from typing import TypedDict
 
 from waggle.base.errors import WaggleError
 from waggle.core.ledger import factory, task_locks
+from waggle.core.ledger.git_backend import LOCAL_ADDRESS, GitLedger
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import read_write_ids
 from waggle.workqueue.integration.model import LEASE_S
@@ -77,6 +80,8 @@ class ReservationCallbacks(TypedDict, total=False):
 
     reserve: Callable[[str], bool]
     unreserve: Callable[[str], None]
+    knows_ledger: Callable[[], bool]
+    look_for_ledger: Callable[[], None]
 
 
 def build_reservation_callbacks(
@@ -84,8 +89,8 @@ def build_reservation_callbacks(
 ) -> ReservationCallbacks:
     """Return callbacks that reserve tasks in the ledger, or none if there is no ledger.
 
-    With claims alone, two devices can start the same task at the same moment. The callbacks run
-    in other threads, so they get their own space from `open_space`.
+    With claims alone, two devices can start the same task at the same moment. Those that wait
+    run in other threads, so they get their own space from `open_space`.
     """
     writer = f"{space.replica}/{name}"
     try:
@@ -106,4 +111,25 @@ def build_reservation_callbacks(
         with open_space() as own_space:
             task_locks.release_task(own_space, task, writer)
 
-    return {"reserve": reserve, "unreserve": unreserve}
+    def look_for_ledger() -> None:
+        # Most remotes have none, and one that does not answer is asked again after the next claim.
+        with open_space() as own_space, suppress(WaggleError):
+            factory.open_ledger(own_space).fetch_value("task")
+
+    return {
+        "reserve": reserve,
+        "unreserve": unreserve,
+        "knows_ledger": partial(_knows_ledger, space),
+        "look_for_ledger": look_for_ledger,
+    }
+
+
+def _knows_ledger(space: LocalSpace) -> bool:
+    """Return False only for a ledger that a remote may have, but that this device has not seen."""
+    try:
+        ledger = factory.open_ledger(space)
+    except WaggleError:
+        return False
+    if not isinstance(ledger, GitLedger) or ledger.address == LOCAL_ADDRESS:
+        return True
+    return ledger.get_verified_tip() is not None

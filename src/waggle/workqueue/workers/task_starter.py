@@ -465,7 +465,7 @@ class TaskStarter:
                 != task.id
             )
             or self.awaits_files(task)
-            or (joined_attempt is None and not await self._running.reserver.reserve(task.id))
+            or (joined_attempt is None and not await self._reserve(task.id))
         ):
             self._spread = max(self._spread, self._claims.count_claims(task.id) - 1)
             self._withdraw_claim(claim)
@@ -487,6 +487,12 @@ class TaskStarter:
             plans = self._planner.divide_checkpoints(snapshot, plans)
         self._start_plans(snapshot, plans, start, claim)
         return snapshot
+
+    async def _reserve(self, task: str) -> bool:
+        """Return False if the ledger has given `task` to another device, or has yet to answer."""
+        if not self._transfers.logs.should_ask_ledger():
+            return True
+        return await self._running.reserver.reserve(task)
 
     async def _await_turn(self, task: str, claim: str, *, joins: bool) -> tuple[Snapshot, bool]:
         """Publish a claim, and return a later snapshot and whether this worker may go ahead."""

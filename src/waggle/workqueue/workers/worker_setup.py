@@ -112,6 +112,10 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     """Reserves a task in the ledger, if there is one. Returns False if another device has it."""
     unreserve: Callable[[str], None] = lambda _task: None
     """Releases that reservation."""
+    knows_ledger: Callable[[], bool] = lambda: False
+    """Returns whether there is a ledger as far as this device has seen, without contacting it."""
+    look_for_ledger: Callable[[], None] = lambda: None
+    """Asks the remote whether another device has created one."""
     get_failed_fetch: Callable[[], str] = lambda: ""
     """Returns why the last `sync` could not read a remote, or "" if it read them all."""
     companion: Companion | None = None
