@@ -327,6 +327,8 @@ class PlannedRun(Struct, frozen=True):
     until: int | None
     cost_microusd: int | None
     prompt_too_long: int = 0
+    phase: str | None = None
+    """Its latest phase apart from setup, which a resumed run repeats. None once it has ended."""
 
 
 def list_finished_work(db: sqlite3.Connection, task: str) -> list[tuple[str, str, FinishedWork]]:
@@ -336,9 +338,8 @@ def list_finished_work(db: sqlite3.Connection, task: str) -> list[tuple[str, str
         " WHERE task = ? AND finished IS NOT NULL ORDER BY e.at",
         (task,),
     )
-    return [
-        (*row[:2], msgspec.json.decode(row[2], type=prepare_type(FinishedWork))) for row in rows
-    ]
+    work_type = prepare_type(FinishedWork)
+    return [(*row[:2], msgspec.json.decode(row[2], type=work_type)) for row in rows]
 
 
 def filter_unjudged_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
@@ -368,7 +369,9 @@ def _select_planned_runs(
         f"""SELECT p.task, p.replica, p.slot, p.name, p.command, p.vendor, p.at,
           coalesce(p.based_on, '[]'), p.rebases, e.status, coalesce(e.at, 0),
           coalesce(e.duration_ms, 0), e.candidate, coalesce(e.note, ''), e.until, e.cost_microusd,
-          coalesce(e.prompt_too_long, 0)
+          coalesce(e.prompt_too_long, 0), (SELECT phase FROM run_phase WHERE e.status IS NULL AND
+            (task, replica, slot) = (p.task, p.replica, p.slot) AND phase <> 'setup'
+            ORDER BY at DESC LIMIT 1)
         FROM run_plan p LEFT JOIN run_end e USING (task, replica, slot) {clauses}""",
         values,
     )

@@ -532,6 +532,7 @@ def _load_attempts(
                 command=intern(run.command),
                 based_on=frozenset(run.based_on) or _NO_CANDIDATES,
                 outcome=outcome,
+                is_delivering=run.phase not in {None, "agent"},
                 ended_ms=run.ended_at >> 16,
                 ended_early=_ended_early_without_change(run) and question is None,
                 prompt_too_long=bool(run.prompt_too_long),

@@ -261,6 +261,8 @@ class Attempt(Struct, frozen=True, kw_only=True, gc=False):
     based_on: frozenset[str] = frozenset()
     """The candidates of its task's dependencies that its base contained."""
     outcome: AttemptOutcome = "running"
+    is_delivering: bool = False
+    """Whether it is running although its agent has finished: its change is being judged."""
     ended_ms: int = 0
     ended_early: bool = False
     """Whether it ended within a minute without changes, as clients do at a usage limit."""
