@@ -55,6 +55,9 @@ def _choose_stdout_path(command: command_lines.AgentCommand, log_dir: str, run: 
 class AgentRun:
     """Supervises an agent. Anything that blocks for long runs in a thread or a process."""
 
+    on_finished: Callable[[], None] | None = None
+    """Called when the agent has exited and has no news to get, before its final checkpoint."""
+
     def __init__(  # noqa: PLR0913 - the arguments are independent
         self,
         space: LocalSpace,
@@ -289,7 +292,7 @@ class AgentRun:
                 return outcome  # The run is not over, so a worker that takes it over resumes it.
             if not self.is_stopped:
                 services.raise_for_failure(self.log_path, was_stopped=outcome.timed_out)
-            return self.save_process_end(outcome)
+            return self._save_and_announce_end(outcome)
         except asyncio.CancelledError:
             if process.has_succeeded_by_itself(agent_process):  # while its children were killed
                 self.save_process_end()
@@ -301,6 +304,12 @@ class AgentRun:
             # A scheduler's signal can reach the agent first, so the stop may arrive only now.
             followers = (watch_task, checkpoint_task, output_task)
             await finish_despite_cancellation(self._save_work_and_login(tree, followers))
+
+    def _save_and_announce_end(self, process_end: ProcessEnd) -> ProcessEnd:
+        self.save_process_end(process_end)
+        if self.on_finished and not self.steering.has_news():
+            self.on_finished()
+        return process_end
 
     async def _save_work_and_login(
         self, tree: Worktree, followers: Sequence[asyncio.Task[None]]

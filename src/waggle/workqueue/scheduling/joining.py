@@ -29,7 +29,9 @@ def list_joinable_tasks(
     The first passing candidate is accepted, so this saves time when an agent would otherwise be
     idle. `until_ms` is when the second agent would have to stop.
     """
-    joinable = [task for task in states.values() if _may_join(queue_state, task, now_ms, until_ms)]
+    # Once an agent has finished, its verdict will probably come before a second agent's change.
+    unfinished = [task for task in states.values() if is_awaiting_change(queue_state, task.task)]
+    joinable = [task for task in unfinished if _may_join(queue_state, task, now_ms, until_ms)]
     top_priority = min((queue_state.tasks[task.task].priority for task in joinable), default=0)
     return [task for task in joinable if queue_state.tasks[task.task].priority == top_priority]
 
@@ -63,6 +65,20 @@ def _may_join(
     if worked_ms < JOIN_DELAY_MS or usual_ms / 2 < worked_ms < usual_ms * 2:
         return False  # it will probably finish before a second agent could
     return until_ms is None or now_ms + (usual_ms or worked_ms) < until_ms
+
+
+def is_awaiting_change(queue_state: QueueState, task: str) -> bool:
+    """Return whether agents work under the claim on `task`, and none of them has finished."""
+    running = find_running_attempt(queue_state, task)
+    if running is None or running.is_delivering:
+        return False
+    # A race has several attempts. One from before the claim was killed, and never gets a verdict.
+    claimed_ms = queue_state.holders[task].since_ms
+    return not any(
+        other.is_delivering and timestamp_to_millis(other.at) >= claimed_ms
+        for other in queue_state.attempts
+        if other.task == task
+    )
 
 
 def find_running_attempt(queue_state: QueueState, task: str) -> Attempt | None:

@@ -31,9 +31,11 @@ from waggle.agents.runs.run_context import build_agent_identity
 from waggle.agents.runs.submission import DeliveryResult, Submission
 from waggle.agents.runs.task_text import list_answer_files
 from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.events import Event, EventName
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.claims import list_active_claims
 from waggle.core.state.task_lists import is_forge_task
 from waggle.core.state.tasks import Task
 from waggle.core.sync.trial_push import try_push
@@ -59,6 +61,7 @@ from waggle.workqueue.integration.model import (
 )
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.landing.commit_hooks import run_commit_hooks
+from waggle.workqueue.scheduling import joining
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.workers.reviewers import Reviewers
@@ -170,6 +173,17 @@ class Delivery:
         self._has_several_targets = bool(task.body.onto) or len(targets) > 1
         self.verdict: Verdict | None = None
         """Set once the candidate is published."""
+
+    def announce_finished_agent(self) -> None:
+        """Log that the agent has finished, if an idle one could otherwise still join it.
+
+        The final checkpoint wakes other workers, and the tests can begin seconds later.
+        """
+        now_ms = self.space.runtime.now_ms()
+        active = list_active_claims(self.space.refresh_view(), self.task.id, now_ms)
+        claimed_ms = min((timestamp_to_millis(claim.at) for claim in active), default=now_ms)
+        if now_ms - claimed_ms >= joining.JOIN_DELAY_MS:
+            self._emit("waiting", message="for its work to be saved")
 
     async def publish(self, submission: Submission) -> DeliveryResult:
         """Publish `submission` with its verdict, after the commit hooks and the reviewer."""

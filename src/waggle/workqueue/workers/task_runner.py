@@ -212,6 +212,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         )
         attempt.submits_when_stopped = False
         attempt.other_tasks = plan.other_tasks
+        if not task.body.wants_answer:  # nobody joins a question
+            attempt.on_finished = delivery.announce_finished_agent
         if plan.rebases or start_commit:
             attempt.continued_candidate = plan.rebases or plan.continues
             attempt.is_rebase = bool(plan.rebases)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from waggle.base.utils.clock import make_timestamp
 from waggle.isolation.merge.tree_merge import NewCommit
 from waggle.workqueue.integration.bisection import (
     Culprit,
@@ -180,6 +181,21 @@ def test_task_is_joined_at_most_once() -> None:
     assert not may_join(JOIN_DELAY_MS, gone)
     before = replace(FIRST, replica="b", outcome="paused")
     assert may_join(JOIN_DELAY_MS, before)
+
+
+def test_task_whose_change_is_being_judged_is_not_joined() -> None:
+    delivering = replace(FIRST, is_delivering=True)
+    assert not may_join(first=delivering)
+    same_race = replace(FIRST, slot=2, at=2)
+    assert not may_join(JOIN_DELAY_MS, delivering, first=same_race)
+
+
+def test_attempt_that_was_killed_during_its_tests_counts_only_if_it_is_resumed() -> None:
+    killed = replace(FIRST, is_delivering=True)
+    holder = replace(HOLDER, since_ms=1000)
+    assert not may_join(2 * JOIN_DELAY_MS, first=killed, holder=holder)
+    successor = replace(FIRST, slot=2, at=make_timestamp(1001))
+    assert may_join(2 * JOIN_DELAY_MS, killed, first=successor, holder=holder)
 
 
 def test_assigned_or_manually_claimed_task_is_not_joined() -> None:
