@@ -13,6 +13,7 @@ from waggle.core.state import claims
 from waggle.core.state.claim_rules import list_replaceable_claims
 from waggle.workqueue.integration.model import LEASE_S, ClaimHolder, QueuedTask
 from waggle.workqueue.scheduling.contention import Turn, build_bid, decide_turn
+from waggle.workqueue.scheduling.joining import is_awaiting_change
 from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_order import has_started_since_claim
@@ -67,7 +68,9 @@ class ClaimOrder(Struct, frozen=True):
             return False
         if [other.id for other in active_claims[position : position + 1]] != [claim]:
             return False
-        return position > 0 or not self._has_other_worker_started(snapshot, task)
+        if position > 0:  # the agent to be joined may have finished while the claim was synced
+            return is_awaiting_change(snapshot.queue, task)
+        return not self._has_other_worker_started(snapshot, task)
 
     def _has_other_worker_started(self, snapshot: Snapshot, task: str) -> bool:
         others = {
