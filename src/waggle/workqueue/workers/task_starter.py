@@ -415,12 +415,7 @@ class TaskStarter:
             joinable_tasks = joining.list_joinable_tasks(
                 queue_state, states, self._now_ms(), self._worker.options.until_ms
             )
-            judged = {item.plan.task for item in self._running if not item.progress.working}
-            joinable_tasks = [
-                task
-                for task in joinable_tasks
-                if task.task not in judged and find_start_point(snapshot, task)
-            ]
+            joinable_tasks = [task for task in joinable_tasks if find_start_point(snapshot, task)]
             if not joinable_tasks:
                 return
             scheduled = self._planner.choose_random_element(joinable_tasks)
