@@ -322,6 +322,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """The candidate that this change comes from, if that is known."""
     continues_unfinished: bool = False
     """Whether that change is what an agent left when it crashed or ran out of time."""
+    continues_rejected: bool = False
+    """Whether that change is a candidate that has failed."""
     extra_prompt: str = ""
     """Text that is appended to the task in the agent's prompt."""
     other_tasks: str = ""
