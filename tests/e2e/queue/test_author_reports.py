@@ -119,3 +119,15 @@ def test_reports_of_a_race_survive_publishing_combining_and_revising(project):
 
     assert "\n> By Ben." in project.read_prompt("ben")
     assert project.read_last_report() == ("Renamed.\n\nAbout an earlier version: By Ben.", ["Two"])
+
+
+def test_revision_of_a_rejected_candidate_has_only_its_own_follow_ups(project):
+    project.json("task", "add", "Write the notes")
+    project.work(project.write_author("ann", "First.\nFOLLOW-UP: Old"))
+    rejected = project.json("next")["results"][0]["result"]
+    project.json("reject", rejected, "--reason", "too long")
+
+    project.write_author("ann", "Second.\nFOLLOW-UP: New")
+    project.waggle("remark", rejected, "Shorten it")
+
+    assert project.read_last_report() == ("Second.\n\nAbout an earlier version: First.", ["New"])

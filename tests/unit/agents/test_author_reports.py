@@ -12,6 +12,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.votes.candidate_entries import REPORT_CHARS_MAX
 from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.verdicts import Verdict, VerdictKind, VerdictRecord
 from waggle.core.winners.publishing import Claims
 
 SECRET = "ghp_" + "aB3dE6gH9jK2mN5pQ8sT1vW4yZ7cF0iL3oR6"
@@ -51,6 +52,20 @@ def test_long_revision_keeps_a_short_original(space: LocalSpace) -> None:
     report = inherit_report(space, Claims(report="word " * 800), original, is_rebase=False).report
     assert len(report) <= REPORT_CHARS_MAX
     assert report.endswith("About an earlier version: Keys can see it.")
+
+
+@pytest.mark.parametrize(
+    ("kind", "expected"),
+    [("failed", ("New",)), ("needs_input", ("Old", "New")), ("verified", ("Old", "New"))],
+)
+def test_follow_ups_are_inherited_unless_their_change_failed(
+    space: LocalSpace, kind: VerdictKind, expected: tuple[str, ...]
+) -> None:
+    original = publish(space, Claims(follow_ups=("Old",)))
+    record = VerdictRecord(candidate=original, verdict=Verdict(kind=kind))
+    space.append(Draft(body=record), Agent(name="waggle"))
+    claims = inherit_report(space, Claims(follow_ups=("New",)), original, is_rebase=False)
+    assert claims.follow_ups == expected
 
 
 def test_quoted_reports_are_bounded_and_stay_quoted(space: LocalSpace) -> None:

@@ -12,13 +12,15 @@ from waggle.agents.runs.prompt_parts import format_blockquote
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import format_count, remove_invisible, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.votes import candidates
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.votes import candidates, rulings
 from waggle.core.votes.briefings import Briefing, read_briefings
 from waggle.core.votes.candidate_entries import (
     FOLLOW_UP_CHARS_MAX,
     FOLLOW_UPS_MAX,
     REPORT_CHARS_MAX,
 )
+from waggle.core.votes.verdicts import read_verdicts
 from waggle.core.winners.publishing import Claims
 from waggle.isolation.clients.output.final_message import truncate_middle
 
@@ -68,14 +70,27 @@ def _make_storable(space: LocalSpace, text: str, chars_max: int, withheld: str) 
 def inherit_report(space: LocalSpace, claims: Claims, original: str, *, is_rebase: bool) -> Claims:
     """Return `claims` with the report and follow-ups of the candidate `original` as well.
 
-    After a rebase the original report still leads. A revision may have made it untrue.
+    After a rebase the original report still leads. A revision may have made it untrue. A rejected
+    candidate keeps its follow-ups to itself, because its replacement may have no need for them.
     """
     earlier = _read_trusted_briefing(space, original)
     if is_rebase:
         text = _join_reports({"": earlier.report, "After a rebase: ": claims.report})
     else:
         text = _join_reports({"": claims.report, "About an earlier version: ": earlier.report})
-    return add_report(space, claims, text, earlier.follow_ups + claims.follow_ups)
+    follow_ups = claims.follow_ups
+    if not _is_rejected(space.read_snapshot(), original):
+        follow_ups = earlier.follow_ups + follow_ups
+    return add_report(space, claims, text, follow_ups)
+
+
+def _is_rejected(view: ViewSnapshot, candidate: str) -> bool:
+    """Return whether `candidate` has failed its tests or review, or the operator rejected it."""
+    verdict = read_verdicts(view, [candidate]).get(candidate)
+    if verdict and verdict.kind == "failed":
+        return True
+    tasks = candidates.list_tasks_of(view.db, [candidate])
+    return candidate in rulings.get_rejection_times(view.db, tasks)
 
 
 def combine_reports(space: LocalSpace, claims: Claims, merged: Sequence[str]) -> Claims:
