@@ -319,3 +319,19 @@ def test_companion_runs_before_the_worker_exits_and_after_a_candidate(
     )
     assert project.work().result["started"] == 1
     assert (candidate_counts[0], candidate_counts[-1]) == (0, 1)
+
+
+def test_only_a_task_from_an_issue_is_told_about_its_pull_request(project: ForgeProject) -> None:
+    # Without a template, a plain command would not be told in either case.
+    project.commit({".github/pull_request_template.md": "## Why\n"})
+    project.add_issue(1, "write('issue.txt', prompt)")
+    project.task("DO write('local.txt', prompt)")
+
+    project.work()
+
+    from_issue = project.content("waggle/next", "issue.txt")
+    assert "description of a pull request" in from_issue
+    assert "> ## Why" in from_issue
+    local = project.content("waggle/next", "local.txt")
+    assert "pull request" not in local
+    assert "## Why" not in local
