@@ -76,3 +76,15 @@ def test_no_entry_of_a_delivery_makes_its_task_joinable_or_ready(team, work, mon
         delivery = list(takewhile(lambda step: step[0] != "task.release", steps[final_checkpoint:]))
         assert {"candidate.publish", "vote.cast", "run.end"} <= {kind for kind, _ in delivery}
         assert [step for step in delivery if step[1] in {"joinable", "ready"}] == []
+
+
+def test_retry_is_told_what_its_files_hold_and_has_only_its_own_follow_ups(team, work):
+    work("run-1", "run-2")
+
+    assert (team.marks / "seen").read_text().splitlines() == [
+        "run-1 files=False told=False",
+        "run-2 files=True told=True",
+        "run-3 files=False told=False",
+    ]
+    follow_ups = [entry["follow_ups"] for entry in team.entries("candidate.publish")]
+    assert follow_ups == [["Idea of run-1"], ["Idea of run-2"], ["Idea of run-3"]]

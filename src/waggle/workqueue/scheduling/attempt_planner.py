@@ -120,6 +120,7 @@ class AttemptPlanner:
         if initial_change and last and last.is_interrupted:
             extra_prompt += _INTERRUPTED_PROMPT
         continued = _find_candidate_with_change(snapshot, task.id, initial_change)
+        is_rejected = continued is not None and _has_failed(queue_state.candidates[continued])
         outdated = _find_outdated_candidate(queue_state.candidates.values(), task.id)
         if outdated and not joined_attempt and scheduled.failures < FRESH_START_FAILURES:
             initial_change = initial_change or (outdated.base, outdated.commit)
@@ -131,6 +132,7 @@ class AttemptPlanner:
             plan,
             initial_change=initial_change,
             continues=continued,
+            continues_rejected=is_rejected,
             continues_unfinished=last is not None and last.is_unfinished,
             extra_prompt=extra_prompt,
         )
@@ -269,7 +271,9 @@ class AttemptPlanner:
             else:
                 prompt = prompt.replace(_INTERRUPTED_PROMPT, "")
             change = self._find_change_to_continue(snapshot, usable[:1], failures=0)
-            divided.append(replace(plan, initial_change=change, extra_prompt=prompt))
+            divided.append(
+                replace(plan, initial_change=change, continues_rejected=False, extra_prompt=prompt)
+            )
         return divided
 
     def _choose_agent(
@@ -349,6 +353,13 @@ def _find_candidate_with_change(
     candidates = snapshot.queue.candidates.values()
     same = [item for item in candidates if item.task == task and (item.base, item.commit) == change]
     return max(same, key=lambda item: item.at).id if same else None
+
+
+def _has_failed(candidate: QueuedCandidate) -> bool:
+    """Return whether `candidate` has failed, as opposed to passing or waiting for an answer."""
+    if candidate.verdict is None:  # older versions recorded only whether it passed
+        return not (candidate.accepted or candidate.awaits_choice)
+    return candidate.verdict.kind == "failed"
 
 
 def _find_outdated_candidate(

@@ -23,7 +23,6 @@ from waggle.agents.reviews.comparison import compare_candidates, release_compari
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.endpoint_attempt import EndpointAttempt, get_attempt_class
 from waggle.agents.runs.instructions import build_instructions, describe_pull_request
-from waggle.agents.runs.rebases import apply_change
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions, prepare_for_agents
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
@@ -46,7 +45,6 @@ from waggle.workqueue.integration.model import LEASE_S, AttemptPlan, QueueState
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.records.forge import read_issue_links, read_revision_runs
 from waggle.workqueue.records.forge_entries import ForgeRevision
-from waggle.workqueue.scheduling.other_work import describe_rebase_start
 from waggle.workqueue.scheduling.rivals import (
     group_rivals_by_task,
     is_lead_substantial,
@@ -57,6 +55,7 @@ from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, run_owed_review
 from waggle.workqueue.workers.revision_prompts import build_revision_prompt_and_work
+from waggle.workqueue.workers.start_files import prepare_start_commit
 from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
 
 TASK_DIR_CHARS = 16
@@ -149,8 +148,10 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             )
             if run is None:
                 run = self._plan_new_run(task, plan)
-            elif run.command != command_lines.abbreviate_home(plan.agent):
-                plan = replace(plan, agent=run.command)
+            else:
+                plan = replace(plan, continues_rejected=False)  # a resumed run has its own files
+                if run.command != command_lines.abbreviate_home(plan.agent):
+                    plan = replace(plan, agent=run.command)
             progress.authors.add(f"{self.space.replica}/{run.name}")
             self.listen(Event(event="planned", task=task.id, slot=run.slot, agent=run.name))
             test_env = await self._hold_environment(run.base or plan.base, stack, [plan.agent])
@@ -186,7 +187,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             silence_s=self.options.silence_s,
             session=self.options.session,
         )
-        start_commit, plan = await asyncio.to_thread(self._prepare_start, base, plan)
+        start_commit, plan = await asyncio.to_thread(
+            prepare_start_commit, self.space.repository, base, plan
+        )
         prompt, earlier = self._build_prompt(task, run, plan)  # threads cannot share the view
         delivery = Delivery(self.delivery, task, run, plan, progress.hold_test_slot)
         submitted: list[Submission] = []
@@ -514,21 +517,6 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         self.space.append_all([Draft(body=entry) for entry in entries if entry], self.by)
         local_runs = list_runs(self.space.refresh_view(), task.id, self.space.replica)
         return next(run for run in local_runs if run.slot == body.slot)
-
-    def _prepare_start(self, base: str, plan: AttemptPlan) -> tuple[str | None, AttemptPlan]:
-        """Return the commit with earlier work to start from, if any, and `plan` adjusted to it."""
-        repository, rebased = self.space.repository, None
-        if plan.rebased_change:
-            if command_lines.is_client(plan.agent):  # a plain command may just repeat its change
-                rebased = apply_change(repository, plan.rebased_change, base)
-            request = describe_rebase_start(repository, plan.rebased_change, rebased)
-            plan = replace(plan, extra_prompt=plan.extra_prompt + request)
-        progress = plan.initial_change and apply_change(repository, plan.initial_change, base)
-        if progress and progress.commit != base and not (progress.marked or progress.unmarked):
-            return progress.commit, plan
-        if rebased:
-            return rebased.commit, replace(plan, initial_change=None)
-        return None, plan
 
 
 def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:
