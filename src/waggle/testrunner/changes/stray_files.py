@@ -85,6 +85,8 @@ def find_stray_files(
         for edit in edits
         if edit.is_new and edit.after not in moved and (kind := layout.classify(edit.path))
     }
+    if not suspects:  # splitting a large change into words is costly
+        return {}
     added = b"\n".join(
         line
         for edit in edits
