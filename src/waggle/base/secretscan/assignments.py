@@ -43,6 +43,8 @@ _QUOTED_PATTERNS = (
     rf"{_VALUE_PATTERN}\1\s{{0,50}}+[!=]==?\s{{0,50}}+\w{{0,50}}?{_KEYWORD_PATTERN}",
 )
 """A keyword that is assigned a value, precedes one or is compared with one."""
+_QUOTE = re.compile(r"[\"'`]")
+_DIGIT = re.compile(r"\d")
 _CALL = re.compile(r"[=:]\s*[\w.]+[\[(]")
 _AWS = re.compile(r"(?i)aws.{0,20}(?:key|pwd?|pass|token).{0,20}[\"'][\da-z/+]{40}[\"']")
 _ASSIGNMENT = re.compile(
@@ -79,9 +81,9 @@ def find_assigned_secrets(
 
     `text` is the joined lines. `starts` has the offset of each line in it, followed by the end.
     """
-    lowered = text.replace("İ", "I").lower()  # the only letter whose lower case has two characters
+    lowered = _to_lower_ascii(text)
     suspect_indexes = set()
-    for word in _TRIGGER_KEYWORDS:
+    for word in map(str.encode, _TRIGGER_KEYWORDS):
         offset = lowered.find(word)
         while offset >= 0:
             index = bisect_right(starts, offset) - 1
@@ -91,6 +93,14 @@ def find_assigned_secrets(
         for chunk in split_into_chunks(lines[index]):
             if rule := _find_matching_rule(chunk, chunk.lower()):
                 yield index, rule
+
+
+def _to_lower_ascii(text: str) -> bytes:
+    """Return one byte for each character, which is far cheaper to search than decoded binary."""
+    # No other character has an ASCII letter in its lower case.
+    text = text.replace("\N{LATIN CAPITAL LETTER I WITH DOT ABOVE}", "I")
+    text = text.replace("\N{KELVIN SIGN}", "K")
+    return text.encode("ascii", errors="replace").lower()
 
 
 def _find_matching_rule(line: str, lowered: str) -> str | None:
@@ -112,7 +122,10 @@ def _find_matching_rule(line: str, lowered: str) -> str | None:
 
 def _has_quoted_secret(line: str) -> bool:
     """Return whether a quoted value next to a keyword is more than a name, word or template."""
-    if len(line) > QUOTED_LINE_CHARS_MAX or _CALL.search(line):
+    if len(line) > QUOTED_LINE_CHARS_MAX:
+        return False
+    # The patterns are slow, and few lines of code have the quote and the digit that a value needs.
+    if not (_QUOTE.search(line) and _DIGIT.search(line)) or _CALL.search(line):
         return False
     values = (
         match[2]
@@ -120,7 +133,7 @@ def _has_quoted_secret(line: str) -> bool:
         for match in re.finditer(pattern, line, re.IGNORECASE)
     )
     return any(
-        re.search(r"\d", value)
+        _DIGIT.search(value)
         and re.search(r"[^\W\d_]", value)
         and "://" not in value
         and not _KEYWORD.search(value)
@@ -148,12 +161,26 @@ def _is_secret_assignment(match: re.Match[str]) -> bool:
 
 # --- tokens wrapped across lines -----------------------------------------------------------------
 
-TOKEN_AT_LINE_END = re.compile(
-    r"(?<!\w)(?:gh[pousr]_|github_pat_|glpat-|sk-|[rs]k_live_|A[KS]IA|eyJ|xox[abposr]-|npm_|hf_"
-    r"|AIza|pypi-Ag|SG\.|waggle_invite_)[\w+/=.-]{0,120}\\?\r?\n"
-)
-"""Matches a token that extends to the end of its line."""
+_TOKEN_STARTS = (
+    ("gh", "[pousr]_"), ("github_pat_", ""), ("glpat-", ""), ("sk", "(?:-|_live_)"),
+    ("rk_live_", ""), ("AKIA", ""), ("ASIA", ""), ("eyJ", ""), ("xox", "[abposr]-"), ("npm_", ""),
+    ("hf_", ""), ("AIza", ""), ("pypi-Ag", ""), ("SG.", ""), ("waggle_invite_", ""),
+)  # fmt: skip
+"""`(literal, pattern for the rest of the prefix)` for each token that may be wrapped."""
+_REST_OF_LINE = r"[\w+/=.-]{0,120}\\?\r?\n"
 _CONTINUATION = re.compile(r"[\s>|\"']*([\w+/=.-]+)")
+
+
+def find_tokens_at_line_ends(text: str) -> Iterator[int]:
+    """Yield the offsets of the tokens that extend to the end of their line, in any order."""
+    # One search for each literal is many times faster than one search for all of them, which
+    # would try every alternative at every character.
+    for literal, rest_of_prefix in _TOKEN_STARTS:
+        if literal in text:
+            start = re.escape(literal)
+            pattern = rf"{start}(?<!\w{start}){rest_of_prefix}{_REST_OF_LINE}"
+            for match in re.finditer(pattern, text):
+                yield match.start()
 
 
 def join_wrapped_token(lines: Sequence[str], index: int) -> str:

@@ -101,8 +101,7 @@ _TOKEN_RULES = (
 """`(rule name, literal that every match contains, pattern)` for each token format."""
 _PLACEHOLDERS = frozenset({"pass", "passwd", "password", "pwd", "pw", "secret", "token"})
 _HUNK = re.compile(r"@@ -\d+(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")
-_GIT_DIFF_HEADER = re.compile(r"^diff --git ", re.MULTILINE)
-_COMBINED_DIFF_HEADER = re.compile(r"^(?:diff --(?:cc|combined) |@@@ )", re.MULTILINE)
+_COMBINED_DIFF_HEADERS = ("diff --cc ", "diff --combined ", "@@@ ")
 _HUNK_LINE_COUNTS = {"+": (0, 1), "-": (1, 0), " ": (1, 1), "": (1, 1), "\\": (0, 0)}
 """The number of old and new lines that a hunk line represents, by its first character."""
 _ESCAPE = re.compile(rb'\\([abtnvfr"\\]|[0-7]{3})')
@@ -155,9 +154,9 @@ def scan_diff(diff: str, *, local_secrets: Mapping[str, str] = {}) -> tuple[Secr
 
     Raise DiffFormatError if the diff is truncated, combined, colored or not from git.
     """
-    if _COMBINED_DIFF_HEADER.search(diff):
+    if any(_has_line_starting_with(diff, header) for header in _COMBINED_DIFF_HEADERS):
         raise DiffFormatError("A combined diff cannot be scanned. Diff against a single parent.")
-    if diff.strip() and not _GIT_DIFF_HEADER.search(diff):
+    if diff.strip() and not _has_line_starting_with(diff, "diff --git "):
         raise DiffFormatError("This is not a git diff. Create it with git diff --no-color.")
     added = list(_iter_added_lines(diff))
     return _scan_lines(
@@ -165,6 +164,10 @@ def scan_diff(diff: str, *, local_secrets: Mapping[str, str] = {}) -> tuple[Secr
         [(location, line) for location, line, _ in added],
         local_secrets,
     )
+
+
+def _has_line_starting_with(text: str, prefix: str) -> bool:
+    return text.startswith(prefix) or f"\n{prefix}" in text
 
 
 def _scan_lines(
@@ -175,8 +178,9 @@ def _scan_lines(
     # Invariant: `starts` has one more item than `lines`, so every line has a next start.
     matches = {(bisect_right(starts, offset) - 1, rule) for offset, rule in _find_tokens(text)}
     matches.update(assignments.find_assigned_secrets(lines, text, starts))
-    for number, token_match in enumerate(assignments.TOKEN_AT_LINE_END.finditer(text)):
-        index = bisect_right(starts, token_match.start()) - 1
+    token_offsets = assignments.find_tokens_at_line_ends(text)
+    wrapped_indexes = {bisect_right(starts, offset) - 1 for offset in token_offsets}
+    for number, index in enumerate(sorted(wrapped_indexes)):
         if number == WRAPPED_TOKENS_MAX:
             matches.add((index, UNSCANNED_RULE))
             break

@@ -6,6 +6,7 @@ import hashlib
 import http
 import json
 import random
+import re
 import subprocess
 import sys
 import uuid
@@ -17,9 +18,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import waggle
+from waggle.base.secretscan import assignments, scanner
 from waggle.base.secretscan.assignments import CHUNK_CHARS_MAX, OVERLAP_CHARS
 from waggle.base.secretscan.scanner import (
     FINDINGS_MAX,
+    UNSCANNED_RULE,
+    WRAPPED_TOKENS_MAX,
     DiffFormatError,
     SecretFinding,
     scan_diff,
@@ -253,6 +257,74 @@ def test_a_secret_is_found_at_the_end_of_a_megabyte() -> None:
     assert len(diff) > 1_000_000
     # Random text occasionally looks like a key too, so check only the last finding.
     assert scan_diff(diff)[-1] == SecretFinding(place="x", line=12_001, rule="AWS Access Key")
+
+
+# --- binary files, against an oracle --------------------------------------------------------------
+
+TOKEN_AT_LINE_END = re.compile(
+    r"(?<!\w)(?:gh[pousr]_|github_pat_|glpat-|sk-|[rs]k_live_|A[KS]IA|eyJ|xox[abposr]-|npm_|hf_"
+    r"|AIza|pypi-Ag|SG\.|waggle_invite_)[\w+/=.-]{0,120}\\?\r?$"
+)
+PLANTED = [
+    *(secret for _, secret in SECRETS),
+    "AS" + "IA" + make_random_string(16, ALNUM[:26]),
+    "rk_" + "live_" + make_random_string(24),
+    "waggle_" + "invite_" + make_random_string(40),
+    "api_\N{KELVIN SIGN}ey" + " = 'a1b2c3d4e5f6a7b8'",
+    "contrase\N{LATIN SMALL LETTER N WITH TILDE}a" + " = `hunter2xyz`",
+]
+NEIGHBORS = [b"", b"\0", b"\xff", b" ", b"\n", b"x", "\N{LATIN SMALL LETTER E WITH ACUTE}".encode()]
+
+
+def scan_naively(lines: list[str]) -> set[tuple[int, str]]:
+    """Try every rule on every line, with no search that first narrows down either."""
+    found = set()
+    for index, line in enumerate(lines):
+        texts = [line]
+        if TOKEN_AT_LINE_END.search(line):
+            texts.append(assignments.join_wrapped_token(lines, index))
+        for rule, _, pattern in scanner._TOKEN_RULES:  # noqa: SLF001 - the rules are shared
+            for match in re.finditer(pattern, "\n".join(texts), re.ASCII):
+                if not match.re.groups or scanner._is_non_placeholder_value(match[1] or ""):  # noqa: SLF001
+                    found.add((index + 1, rule))
+        for chunk in assignments.split_into_chunks(line):
+            if rule := assignments._find_matching_rule(chunk, chunk.lower()):  # noqa: SLF001
+                found.add((index + 1, rule))
+    return found
+
+
+def make_binary_file(rng: random.Random) -> bytes:
+    """Return noise that contains each secret twice: once whole, and once wrapped."""
+    parts = []
+    for secret in PLANTED:
+        cut = rng.randrange(len(secret) // 3, len(secret))
+        line_end = rng.choice(["\n", "\r\n", "\\\n"])
+        for text in (secret, secret[:cut] + line_end + secret[cut:]):
+            before, after = rng.choices(NEIGHBORS, k=2)
+            parts.append(rng.randbytes(rng.randrange(300)) + before + text.encode() + after)
+    rng.shuffle(parts)
+    # Its lower case has two characters, which must not shift the lines that follow.
+    return "\N{LATIN CAPITAL LETTER I WITH DOT ABOVE}".encode() * 500 + b"".join(parts) + b"\n"
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_binary_file_has_the_findings_of_a_naive_scan(seed: int) -> None:
+    text = make_binary_file(random.Random(seed)).decode(errors="replace")
+    lines = text.split("\n")
+    expected = scan_naively(lines)
+    assert len(expected) > len(PLANTED) // 2
+    diff = f"{DIFF_HEADER}@@ -0,0 +1,{len(lines)} @@\n" + "".join(f"+{line}\n" for line in lines)
+
+    for findings in (scan_text(text, location="x"), scan_diff(diff)):
+        assert {(finding.line, finding.rule) for finding in findings} == expected
+
+
+def test_first_wrapped_token_beyond_the_limit_is_reported_as_unscanned() -> None:
+    text = "npm_a\n\n" * WRAPPED_TOKENS_MAX + "ghp_a\n\nsk-a\n"
+    line = 2 * WRAPPED_TOKENS_MAX + 1
+    assert scan_text(text, location="x") == (
+        SecretFinding(place="x", line=line, rule=UNSCANNED_RULE),
+    )
 
 
 def test_findings_are_limited() -> None:
