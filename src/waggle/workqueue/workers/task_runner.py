@@ -177,16 +177,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
     ) -> None:
         base = run.base or plan.base
         brokers = self.open_brokers(task.id)
-        limit = REBASE_TIMEOUT_S if plan.rebases else self.options.timeout_s
-        directory = os.path.join(self.options.directory, task.id[:TASK_DIR_CHARS])
-        options = RunOptions(
-            directory=directory,
-            jobs=1,
-            checkpoint_s=self.options.checkpoint_s,
-            timeout_s=limit,
-            silence_s=self.options.silence_s,
-            session=self.options.session,
-        )
+        options = self._build_run_options(plan)
         start_commit, plan = await asyncio.to_thread(
             prepare_start_commit, self.space.repository, base, plan
         )
@@ -240,6 +231,18 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         finally:
             progress.has_unsaved_work |= attempt.checkpointer.has_unsaved_work
             await asyncio.to_thread(brokers.close)
+
+    def _build_run_options(self, plan: AttemptPlan) -> RunOptions:
+        limit = REBASE_TIMEOUT_S if plan.rebases else self.options.timeout_s
+        directory = os.path.join(self.options.directory, plan.task[:TASK_DIR_CHARS])
+        return RunOptions(
+            directory=directory,
+            jobs=1,
+            checkpoint_s=self.options.checkpoint_s,
+            timeout_s=limit,
+            silence_s=self.options.silence_s,
+            session=self.options.session,
+        )
 
     async def _deliver(self, delivery: Delivery, submission: Submission) -> DeliveryResult:
         """Judge and publish `submission`. Raise NotJudgedError if that keeps raising an error."""
