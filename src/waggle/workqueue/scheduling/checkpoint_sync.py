@@ -59,6 +59,7 @@ class CheckpointUpdate(Struct):
     warnings: list[str] = []
     needs_retry: bool = False
     """Whether a remote may still have checkpoints that it should not have."""
+    pushes: int = 0
 
 
 def find_unfinished_checkpoints(queue: QueueState, replica: str) -> dict[str, str]:
@@ -266,6 +267,7 @@ class _RefUpdater:
         )
 
     def _set_remote_ref(self, ref: CheckpointRef, value: str) -> RemoteProblem | None:
+        self._outcome.pushes += 1
         result = self._transport.push(ref.remote, {ref.name: value})
         return result.failure or result.refs[ref.name].failure
 

@@ -30,40 +30,44 @@ class Reserver:
         self._wakeup = wakeup
         self._reserved: set[str] = set()
         self._refused: set[str] = set()
-        self._late_calls: dict[str, asyncio.Task[bool]] = {}
-        """The calls to the ledger that a claim has stopped waiting for, by task."""
+        self._late: tuple[str, asyncio.Task[bool]] | None = None
+        """The last task whose claim stopped waiting for the ledger, and that call."""
+        self._late_releases: set[asyncio.Task[None]] = set()
 
-    def may_reserve(self, task: str) -> bool:
-        """Return False while the ledger is stalled, or has only just refused `task`."""
-        return task not in self._refused and all(call.done() for call in self._late_calls.values())
+    def was_just_refused(self, task: str) -> bool:
+        return task in self._refused
 
     async def reserve(self, task: str) -> bool:
-        """Reserve `task`. Return False if another device has it.
+        """Reserve `task`, and return False if another device has it.
 
-        Also return False if the ledger stalls. The next call for `task` then gets its answer.
+        If the ledger stalls, rely on the claim alone, as when the ledger is unreachable.
         """
-        loop = asyncio.get_running_loop()
+        if self._late and not self._late[1].done():
+            return True
         self._reserved.add(task)  # first, because the call may outlive a cancellation
-        call = self._late_calls.pop(task, None)
-        if call is None:
-            call = asyncio.create_task(asyncio.to_thread(self._context.reserve, task))
+        call = asyncio.create_task(asyncio.to_thread(self._context.reserve, task))
         await asyncio.wait([call], timeout=STALL_S)
         if not call.done():
-            self._late_calls[task] = call
-            call.add_done_callback(lambda _call: self._wakeup.set())
-            # An answer must not outlive the lease that it grants.
-            loop.call_later(LEASE_S / 2, self._late_calls.pop, task, None)
-            self._context.notify("waiting", "the ledger has yet to confirm its claim", task)
-            return False
+            self._late = task, call
+            return True
         if not call.result():
             self._refused.add(task)
-            loop.call_later(REFUSAL_PAUSE_S, self._forget_refusal, task)
+            asyncio.get_running_loop().call_later(REFUSAL_PAUSE_S, self._forget_refusal, task)
         return call.result()
 
     async def release(self, task: str) -> None:
         """Release `task`, even if this coroutine is canceled."""
+        if self._late and self._late[0] == task and not self._late[1].done():
+            release = asyncio.create_task(self._release_after(task, self._late[1]))
+            self._late_releases.add(release)  # the event loop keeps only a weak reference
+            release.add_done_callback(self._late_releases.discard)
+            return
         await asyncio.shield(asyncio.to_thread(self._context.unreserve, task))
         self._reserved.discard(task)
+
+    async def _release_after(self, task: str, call: asyncio.Task[bool]) -> None:
+        await asyncio.wait([call])  # it may yet succeed
+        await self.release(task)
 
     def release_all(self) -> None:
         """Release the reservations that stopped attempts have left."""
@@ -125,11 +129,13 @@ def build_reservation_callbacks(
 
 
 def _knows_ledger(space: LocalSpace) -> bool:
-    """Return False only for a ledger that a remote may have, but that this device has not seen."""
+    """Return whether there is a ledger, as far as this device has seen."""
     try:
         ledger = factory.open_ledger(space)
     except WaggleError:
         return False
-    if not isinstance(ledger, GitLedger) or ledger.address == LOCAL_ADDRESS:
+    if not isinstance(ledger, GitLedger):
         return True
+    if ledger.address == LOCAL_ADDRESS:
+        return ledger.exists_locally()
     return ledger.get_verified_tip() is not None

@@ -304,7 +304,7 @@ class TaskStarter:
     def _can_start(self, snapshot: Snapshot, scheduled: ScheduledTask) -> bool:
         if scheduled.round is None:
             is_running = scheduled.task in self._running.list_tasks()
-            has_place = not is_running and self._running.reserver.may_reserve(scheduled.task)
+            has_place = not (is_running or self._running.reserver.was_just_refused(scheduled.task))
         else:
             has_place = self._claims.has_place(scheduled.round)
         if not (has_place and self._list_agents_for(snapshot, scheduled)):
@@ -415,7 +415,12 @@ class TaskStarter:
             joinable_tasks = joining.list_joinable_tasks(
                 queue_state, states, self._now_ms(), self._worker.options.until_ms
             )
-            joinable_tasks = [task for task in joinable_tasks if find_start_point(snapshot, task)]
+            joinable_tasks = [
+                task
+                for task in joinable_tasks
+                if find_start_point(snapshot, task)
+                and self._can_claim_now(queue_state.tasks[task.task])
+            ]
             if not joinable_tasks:
                 return
             scheduled = self._planner.choose_random_element(joinable_tasks)
@@ -484,7 +489,7 @@ class TaskStarter:
         return snapshot
 
     async def _reserve(self, task: str) -> bool:
-        """Return False if the ledger has given `task` to another device, or has yet to answer."""
+        """Return False if the ledger has given `task` to another device."""
         if not self._transfers.logs.should_ask_ledger():
             return True
         return await self._running.reserver.reserve(task)

@@ -73,7 +73,7 @@ class Worker:
         )
         self._starter = TaskStarter(self, planner)
         self._cleaner = DiskCleaner(context, attempts.space, attempts.options.directory)
-        self._checkpoints = CheckpointPusher(context)
+        self._checkpoints = CheckpointPusher(context, self.transfers.logs.record_pushes)
         self._started_ms = context.now_ms()
         self._policy_commit = onto.commit
         """The target commit whose policy was last loaded."""

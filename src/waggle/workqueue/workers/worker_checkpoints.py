@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 
 from waggle.base.git.transport import REMOTE_JOBS, Transport
 from waggle.workqueue.integration.remote_branches import STALL_S, TRANSFER_TIMEOUT_S
@@ -14,8 +15,13 @@ from waggle.workqueue.workers.worker_setup import WorkerContext
 class CheckpointPusher:
     """Keeps the remotes up to date with the checkpoints of this device's unfinished attempts."""
 
-    def __init__(self, context: WorkerContext) -> None:
+    def __init__(
+        self, context: WorkerContext, on_pushed: Callable[[int], None] = lambda _count: None
+    ) -> None:
+        """Store the dependencies. `on_pushed` gets the number of pushes of each regular update."""
         self._context = context
+        self._on_pushed = on_pushed
+        self._last_pushes = 0
         self._job: asyncio.Task[None] | None = None
         self._due_ms = 0
         self._spent: set[str] | None = None
@@ -64,6 +70,7 @@ class CheckpointPusher:
         if unfinished:
             self._due_ms = now_ms + checkpoint_sync.PUSH_INTERVAL_MS
         self.warn(await asyncio.to_thread(self.push_latest))
+        self._on_pushed(self._last_pushes)
 
     def push_latest(self) -> str | None:
         """Update the remotes from the log, and return why checkpoints were not pushed, or None."""
@@ -73,6 +80,7 @@ class CheckpointPusher:
             update = checkpoint_sync.update_checkpoint_refs(space, transport)
         for warning in update.warnings:
             context.notify("warning", warning, "")
+        self._last_pushes = update.pushes
         self._retry_ms = None
         if update.needs_retry:
             self._retry_ms = context.now_ms() + checkpoint_sync.PUSH_INTERVAL_MS

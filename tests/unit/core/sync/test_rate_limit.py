@@ -15,10 +15,14 @@ from waggle.core.sync.rate_limit import (
     JITTER,
     LOCAL_INTERVAL_S,
     OFFLINE_INTERVAL_S_MAX,
+    PUSH_BURST,
+    PUSH_DEBT_MAX,
     SELF_HOSTED_INTERVAL_S,
+    Allowance,
     Backoff,
     compute_sync_interval_s,
     compute_worker_delay_s,
+    spend_pushes,
 )
 
 PUSHES_A_MINUTE_MAX = 6
@@ -141,3 +145,26 @@ def test_all_devices_together_stay_within_the_recommended_push_rate(
 def test_worker_waits_as_long_as_a_throttling_host_asks() -> None:
     throttled = make_remote_failure("limited", "too many requests", wait_s=60)
     assert compute_worker_delay_s("git@git.example:p.git", 1, throttled, 0) >= 60
+
+
+@given(st.lists(st.tuples(st.floats(0, 40), st.integers(1, 3), st.booleans()), max_size=60))
+def test_pushes_that_wait_for_their_allowance_keep_to_the_hosts_rate(steps) -> None:
+    allowance, now_s, total = Allowance(burst_s=0, debt_s_max=0), 0.0, 0
+    for pause_s, pushes, is_urgent in steps:
+        now_s += pause_s
+        wait_s = allowance.compute_wait_s(now_s, is_urgent=is_urgent)
+        assert wait_s <= PUSH_DEBT_MAX * HOSTED_INTERVAL_S + 1e-6
+        now_s += wait_s
+        allowance = spend_pushes(allowance, HOSTED_INTERVAL_S, now_s, pushes)
+        total += pushes
+        assert total <= PUSHES_A_MINUTE_MAX * now_s / 60 + PUSH_DEBT_MAX + 1e-6
+
+
+def test_only_a_host_makes_an_urgent_push_wait_and_only_after_a_burst() -> None:
+    def compute_wait_s(interval_s: float, pushes: int) -> float:
+        allowance = spend_pushes(Allowance(burst_s=0, debt_s_max=0), interval_s, 0, pushes)
+        return allowance.compute_wait_s(0, is_urgent=True)
+
+    assert compute_wait_s(HOSTED_INTERVAL_S, PUSH_BURST) == 0
+    assert compute_wait_s(HOSTED_INTERVAL_S, PUSH_BURST + 1) == HOSTED_INTERVAL_S
+    assert compute_wait_s(LOCAL_INTERVAL_S, 1000) == 0

@@ -20,7 +20,9 @@ from waggle.core.log.journal.wakeup import (
     WakeupListener,
     hold_daemon_lock,
     is_daemon_running,
+    read_watcher_notes,
     wake_daemon,
+    watch_store,
 )
 
 TIMEOUT_S = 90
@@ -204,3 +206,21 @@ def test_child_process_does_not_inherit_daemon_lock(tmp_path: Path) -> None:
     with hold_daemon_lock(str(tmp_path)):
         assert child.poll() is None
     child.communicate()
+
+
+def test_append_wakes_every_watcher_but_the_one_that_made_it(world, space) -> None:
+    with watch_store(space.store_dir, "a") as own, watch_store(space.store_dir, "b") as other:
+        space.journal.own_watcher = "a"
+        world.add_task(space)
+        assert wait_for_wakeup(other)
+        assert not own.drain()
+
+
+def test_only_running_watchers_have_notes(tmp_path: Path) -> None:
+    path = tmp_path / wakeup.WATCHERS_DIR / "killed"
+    with watch_store(str(tmp_path), "killed") as watcher:
+        watcher.publish_note("two words")
+        assert read_watcher_notes(str(tmp_path)) == [b"two words"]
+        leftover = path.read_bytes()
+    path.write_bytes(leftover)
+    assert read_watcher_notes(str(tmp_path)) == []

@@ -1,0 +1,161 @@
+"""Workers react to news from a command or a daemon, and go on while their remote does not."""
+
+from __future__ import annotations
+
+import tempfile
+from contextlib import ExitStack
+
+import pytest
+from tests.support.gossip.daemons import run_daemon
+from tests.support.queue.effect_tasks import list_deployed_files, offer
+from tests.support.queue.paced_remote import PacedRemote
+from tests.support.race.workspace import wait_until
+
+from waggle.core.state.tasks import find_task
+from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+
+pytestmark = pytest.mark.long
+
+ANSWER = "print(len(os.environ['WAGGLE_PROMPT']))"
+
+
+def start_worker(team, device, *options):
+    command = ("work", "--agent", team.agent, "--no-join", "--until", "stopped", *options)
+    return team.start(*command, cwd=device)
+
+
+def wait_for(worker, event, task="", message=""):
+    def is_match(row):
+        is_for_task = task in {"", row.get("task")}
+        return row.get("event") == event and is_for_task and message in row.get("message", "")
+
+    if not any(map(is_match, worker.seen)):
+        assert any(map(is_match, worker.iter_events())), worker.seen
+
+
+def stop(worker):
+    worker.process.terminate()
+    outcome = worker.finish()
+    assert "saved and pushed" in outcome.result["error"]["message"], outcome
+
+
+def read_answer(team, task):
+    with team.space() as space:
+        chosen = AnswerReader(space).read_decision(find_task(space.refresh_view(), task)).chosen
+        return chosen and read_answer_text(space, chosen)
+
+
+def list_landed_titles(team):
+    subjects = team.git("log", "--format=%s", f"{team.start_commit}..main", cwd=team.hub)
+    return sorted(subjects.splitlines())
+
+
+def test_work_goes_on_while_the_remote_stalls_and_refuses_and_is_sent_once_it_returns(team):
+    laptop, server = team.repo_root, team.add_device()
+    remote = PacedRemote(team, "localhost")
+    offer(team, cwd=server)
+    team.sync_all()
+    workers = {
+        device: start_worker(team, device, "--land", "--label", device.name)
+        for device in (laptop, server)
+    }
+
+    def add_task(device, title, *options):
+        return team.add_task(title, "--label", device.name, *options, cwd=device)
+
+    add_task(laptop, "before")
+    wait_for(workers[laptop], "landed")
+
+    remote.set_mode("stalls")
+    question = add_task(laptop, f"question: {ANSWER}", "--answer")
+    stalled = add_task(server, "stalled")
+    team.add_task(
+        "publish", "--assignee=deploy", f"--depends={stalled}", f"--label={server.name}", cwd=server
+    )
+    wait_for(workers[laptop], "ended", question)
+    wait_for(workers[server], "ended", stalled)
+    wait_until(lambda: read_answer(team, question) is not None, "the answer is chosen")
+    wait_for(workers[laptop], "remote", message="has not responded")
+    assert "a remote has been slow or silent" in team.waggle("status").out
+
+    remote.set_mode("refuses")
+    refused = add_task(laptop, "refused")
+    wait_for(workers[laptop], "ended", refused)
+    wait_for(workers[laptop], "warning", message="nothing landed")
+    assert (list_landed_titles(team), list_deployed_files(team)) == (["before"], [])
+
+    remote.set_mode("works")
+    wait_until(lambda: len(team.list_changes()) == 3, "the changes have landed")
+    wait_until(lambda: bool(list_deployed_files(team)), "the effect has run")
+    assert team.json("status")["remote_stalled_ms"] is None
+    for worker in workers.values():
+        stop(worker)
+
+    assert list_landed_titles(team) == ["before", "refused", "stalled"]
+    runs = [team.count_marks(name) for name in ("before", "question", "stalled", "refused")]
+    assert (runs, len(list_deployed_files(team))) == ([1, 1, 1, 1], 1)
+    written = {team.devices[item]: team.json("status", cwd=item)["entries"] for item in workers}
+    reader = team.add_device()
+    team.json("sync", cwd=reader)
+    assert written.items() <= team.json("status", cwd=reader)["admitted"].items()
+
+
+@pytest.fixture
+def live_team(team):
+    """Yield two devices with connected daemons, and their remote."""
+    devices = (team.repo_root, team.add_device())
+    remote = PacedRemote(team, "hub.invalid")
+    team.sync_all()
+    # Unix socket paths must be short.
+    with tempfile.TemporaryDirectory(prefix="wg") as runtime, ExitStack() as stack:
+        for device in devices:
+            stack.enter_context(run_daemon(device, env={"XDG_RUNTIME_DIR": runtime}))
+        wait_until(lambda: bool(team.json("status")["replicas"]), "the daemons are connected")
+        yield devices, remote
+        remote.set_mode("works")
+
+
+def test_with_daemons_workers_need_no_remote_to_share_tasks_and_wait_for_files(team, live_team):
+    (laptop, server), remote = live_team
+    workers = {item: start_worker(team, item, "--label", item.name) for item in (laptop, server)}
+    everywhere = [f"--label={device.name}" for device in workers]
+    first = team.add_task(f"first: {ANSWER}", "--answer", "--attempts=2", *everywhere)
+    for worker in workers.values():
+        wait_for(worker, "ended", first)
+    # The first change makes a worker look at the remote's branches.
+    team.add_task("warmup", *everywhere)
+    wait_until(lambda: team.count_marks("warmup") > 0, "a change is made")
+    for device in workers:
+        wait_until(
+            lambda here=device: "warmup.txt" in team.git("ls-tree", "waggle/next", cwd=here),
+            "each device has the change",
+        )
+
+    remote.set_mode("stalls")
+    prompt = f"long: {ANSWER}\n{'words ' * 10_000}end"
+    on_server = f"--label={server.name}"
+    long = team.add_task("long", "--answer", "--prompt", prompt, on_server)
+    wait_for(workers[server], "waiting", long, "still on their way")
+    change = team.add_task("change", *everywhere)
+    question = team.add_task(f"question: {ANSWER}", "--answer", on_server)
+    wait_for(workers[server], "ended", question)
+    wait_until(lambda: team.count_marks("change") > 0, "the second change is made")
+    started = [row for row in team.json("log", "--limit=0")["entries"] if row["kind"] == "run.plan"]
+    (author,) = {row["replica"] for row in started if change in row["line"]}
+    (other,) = (device for device in workers if team.devices[device] != author)
+    wait_for(workers[other], "waiting", change, "still on their way")
+    events = [row.get("event") for worker in workers.values() for row in worker.seen]
+    assert "remote" not in events, "a worker has waited for the remote"
+
+    remote.set_mode("works")
+    wait_for(workers[server], "ended", long)
+    wait_until(lambda: read_answer(team, long) is not None, "the answer has come back")
+    assert int(read_answer(team, long)) >= len(prompt)
+    team.push_as_colleague("commit -q --allow-empty -m Outside")
+    for device in workers:
+        wait_until(
+            lambda here=device: "Outside" in team.git("log", "waggle/next", cwd=here),
+            "the daemon has fetched the target",
+        )
+    runs = [team.count_marks(name) for name in ("first", "warmup", "long", "change", "question")]
+    assert runs == [2, 1, 1, 1, 1]
