@@ -13,6 +13,7 @@ import random
 import pytest
 from tests.support.queue.effect_tasks import add_effect, list_deployed_files, offer
 from tests.support.queue.reviewers import FAULTS, Critic, skip_waits
+from tests.support.soak import IS_SOAK
 
 from waggle.interfaces import system
 
@@ -37,6 +38,7 @@ class Night:
         self.laptop = team.add_device()
         self.critic = Critic(team)
         self.critic.find_flaw_in("flawed")
+        self.faults = self.random.sample(sorted(FAULTS), len(FAULTS))
         script = AGENT.format(marks=str(team.marks))
         self.agents = [f"--agent={team.write_agent(name, script)}" for name in ("ann", "bob")]
         offer(team)
@@ -71,7 +73,7 @@ class Night:
 
     @contextlib.contextmanager
     def break_critic(self, kind):
-        self.critic.fail(kind, self.random.choice(sorted(FAULTS)))
+        self.critic.fail(kind, *self.faults)
         yield
         self.critic.recover(kind)
 
@@ -130,7 +132,7 @@ class Night:
         self.run_trial(self.reject_on_laptop("timed"), break_clock(), owed="clock")
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", range(1, 11 if IS_SOAK else 2))
 def test_nothing_happens_without_its_evidence_and_the_work_continues(team, monkeypatch, seed):
     night = Night(team, monkeypatch, seed)
     trials = [
@@ -144,3 +146,4 @@ def test_nothing_happens_without_its_evidence_and_the_work_continues(team, monke
     night.random.shuffle(trials)
     for trial in trials:
         trial()
+    assert team.count_marks("faults") >= len(FAULTS), "the critic has failed in every way"

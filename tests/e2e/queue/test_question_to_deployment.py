@@ -31,6 +31,9 @@ echo "$WAGGLE_COMMIT $(git -C {hub} rev-parse main) $(cat ./*.txt | xargs)" >> {
 KILL_POINTS = ("started", "ended", "asking", "landed", "effect", "in the deployment")
 STEPS = 7
 FINAL_ROUNDS_MAX = 4
+ALL_RUNS = [(seed, engine) for seed in range(20) for engine in ("git", "etcd")]
+SAMPLE_RUNS = [(0, "git"), (0, "etcd"), (1, "etcd")]
+"""The first two kill workers at different points, and the third has the import that comes late."""
 
 
 class Chain:
@@ -109,8 +112,7 @@ class Chain:
         return self.team.json("task", "list", "--all", cwd=device)["tasks"]
 
 
-@pytest.mark.parametrize("engine", ["git", "etcd"])
-@pytest.mark.parametrize("seed", range(20 if IS_SOAK else 2))
+@pytest.mark.parametrize(("seed", "engine"), ALL_RUNS if IS_SOAK else SAMPLE_RUNS)
 def test_devices_agree_lose_no_answer_and_deploy_the_landed_change_once(
     team, request, engine, seed
 ):

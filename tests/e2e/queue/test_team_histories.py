@@ -14,6 +14,8 @@ from waggle.base.errors import EXIT_FAILED
 BRANCHES = ("main", RELEASE)
 ROUNDS = 5
 DEVICES_MAX = 3
+SAMPLE_SEEDS = (12, 16)
+"""Together they reach each delivery, each edit, and a lander's death before and after its push."""
 
 
 class TeamHistory:
@@ -121,7 +123,7 @@ class TeamHistory:
         self.team.push_as_colleague(rebase, branch=self.branch)
 
 
-@pytest.mark.parametrize("seed", range(40 if IS_SOAK else 4))
+@pytest.mark.parametrize("seed", range(40) if IS_SOAK else SAMPLE_SEEDS)
 def test_no_change_lands_twice_or_elsewhere_or_vanishes_unnoticed(team, seed):
     history = TeamHistory(team, seed)
     for _ in range(ROUNDS):

@@ -31,7 +31,11 @@ elif kind == "compare":
     reply = "1"
 else:
     reply = "VOTE 1: UP - fine\\nVOTE 2: UP - fine"
-exec(read(kind + ".fault"))
+if faults := read(kind + ".fault").splitlines():
+    turn = read("faults").count("call")
+    with open(marks + "faults", "a") as calls:
+        calls.write("call\\n")
+    exec(faults[turn % len(faults)])
 flawed = [read("flaw") in section for section in sections or [prompt]]
 if kind == "review" and read("flaw") and flawed[0]:
     reply = "It is flawed.\\nREJECT"
@@ -86,8 +90,9 @@ class Critic:
         script = _CRITIC.format(marks=f"{team.marks}/")
         self.option = f"--reviewer={team.write_agent('critic', script)}"
 
-    def fail(self, kind, fault):
-        (self._marks / f"{kind}.fault").write_text(FAULTS[fault])
+    def fail(self, kind, *faults):
+        """Make the calls of `kind` fail with `faults` in turn. Each leaves the mark `faults`."""
+        (self._marks / f"{kind}.fault").write_text("\n".join(FAULTS[fault] for fault in faults))
 
     def recover(self, kind):
         (self._marks / f"{kind}.fault").unlink()
