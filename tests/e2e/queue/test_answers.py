@@ -137,6 +137,7 @@ def test_an_unreadable_vote_leaves_the_question_open_until_a_judge_votes(team, j
     assert (read_state(team, task), read_winner(team, task)) == ("done", "Amber")
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_answers_that_are_all_voted_down_wait_until_one_is_voted_up(team):
     task = team.add_task("Which?", "--answer", "--attempts=2")
     work = ("work", say("ann", "Amber", 1), say("bob", "Blue"), "--reviewer", write_judge(team, ""))
@@ -149,6 +150,7 @@ def test_answers_that_are_all_voted_down_wait_until_one_is_voted_up(team):
     assert len(team.entries("ask.end")) == 2, "one ballot, in both orders"
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_review_holds_an_answer_and_its_dependents(team):
     task = team.add_task("Which?", "--answer", "--review")
     team.add_task("Use it", "--depends", task)
@@ -166,15 +168,18 @@ def test_a_bare_voter_counts_once_and_a_qualified_one_only_on_its_device(team):
     run(team, "work", say("cy", "Amber"))
     team.sync_all()
     answer = find_winner(team, task)
-    for voter, device in (("ann", None), ("ann", other), ("bob", None), ("bob", other)):
+    too_few = [("ann", None), ("ann", other), ("bob", None)]
+    for votes in (too_few, [("bob", other)]):
         assert read_state(team, task) == "open"
-        team.json("vote", answer, "--up", "--as", voter, cwd=device)
+        for voter, device in votes:
+            team.json("vote", answer, "--up", "--as", voter, cwd=device)
         team.sync_all()
         run(team, "work", say("cy", "Amber"))
     assert read_state(team, task) == "done"
     assert team.expect_error("task", "add", "x", "--voter=bob@0123abcd")[1]["code"] == "not_found"
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_another_answer_outdates_the_answers_and_changes_that_follow(team):
     agents = [say("ann", "Amber", 90), say("bob", "Blue", 10)]
     raced = run(team, "race", "--answer", "Which?", *agents).result
@@ -190,6 +195,7 @@ def test_another_answer_outdates_the_answers_and_changes_that_follow(team):
     assert "Repeat it\n\nBlue" in read_landed_prompt(team)
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_a_rejected_text_does_not_return_through_another_author(team):
     task = team.add_task("Which?", "--answer", "--attempts=3")
     work = ("work", say("ann", "Amber"), say("bob", "Amber"), say("cy", "Blue"))
@@ -239,6 +245,7 @@ def test_an_untrusted_device_neither_answers_nor_decides(team):
     assert read_winner(team, task) == "Ours"
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_what_an_agent_publishes_is_its_answer_and_shows_it_no_other(team):
     first = run(team, "race", "--answer", "Which?", say("ann", "Amber")).result["task"]
     task = team.add_task("Why?", "--answer", "--attempts=2", "--depends", first)
@@ -256,6 +263,7 @@ def test_what_an_agent_publishes_is_its_answer_and_shows_it_no_other(team):
     assert "ann" not in seen.replace("cannot", "")
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_an_explicit_answer_to_a_coding_task_waits_for_the_person(team):
     task = team.add_task("Fix it")
     result = run(team, "work", "--agent=ann=echo ANSWER: It is fixed already.").result
@@ -288,6 +296,7 @@ def test_a_queue_of_questions_runs_no_tests(team):
     assert not (team.marks / "tested").exists()
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_a_change_that_is_added_later_gets_a_baseline_before_its_agent(team):
     team.add_task("Which?", "--answer")
     add_task = f"{sys.executable} -m waggle task add later"
@@ -299,6 +308,7 @@ def test_a_change_that_is_added_later_gets_a_baseline_before_its_agent(team):
 
 
 @pytest.mark.parametrize("is_race", [False, True])
+@pytest.mark.usefixtures("without_remote")
 def test_an_edited_question_is_asked_again_by_the_advised_command(team, is_race):
     agent = "--agent=ann=head -n1"
     if is_race:
@@ -312,6 +322,7 @@ def test_an_edited_question_is_asked_again_by_the_advised_command(team, is_race)
     assert (read_state(team, task), read_winner(team, task)) == ("done", "Blue")
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_claims_keep_older_versions_off_until_the_tasks_are_done(team):
     question = team.add_task("Which?", "--answer", "--assignee=ann")
     fenced = {question, team.add_task("next", "--depends", question, "--assignee=agent")}

@@ -93,6 +93,7 @@ def test_a_step_resumes_on_another_device_and_a_conflict_is_reported(team):
     assert (step.value, bool(step.conflict)) == ("first", True)
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_workers_take_a_step_only_if_it_is_shared(team):
     def fail(_prompt):
         raise ConnectionError
@@ -105,6 +106,7 @@ def test_workers_take_a_step_only_if_it_is_shared(team):
     assert decide(team.repo_root, fail, key="True", shared=True).value == "42"
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_a_named_judge_is_heard_although_another_agent_answers_last_and_it_abstains(team):
     def build_judge(name, pattern):
         script = f"""

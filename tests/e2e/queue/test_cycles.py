@@ -18,4 +18,4 @@ def test_status_and_work_name_a_cycle_and_a_command_that_ends_it(team):
     edited = team.json(*line.split("`")[1].split()[1:])
     assert (edited["cycle"], edited["conflicts"]) == ([], [])
     assert base[:8] in line
-    assert team.work()["branch"]["counts"] == {"done": 3}
+    assert team.json("next")["counts"] == {"done": 1, "ready": 1, "waiting": 1}

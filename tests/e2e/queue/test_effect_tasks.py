@@ -8,6 +8,7 @@ import signal
 
 import pytest
 from tests.support.queue.effect_tasks import add_effect, list_deployed_files, offer
+from tests.support.queue.finished_tasks import record_finished_task
 from tests.support.queue.team import RELEASE
 from tests.support.race.workspace import is_alive, wait_until
 
@@ -66,7 +67,8 @@ def test_other_devices_see_what_it_waits_for_and_leave_it_alone(team):
 
 @pytest.mark.parametrize("command", ["revert --no-edit HEAD", "reset -q --hard HEAD~"])
 def test_a_change_that_a_person_took_out_holds_the_effect(team, command):
-    build = land_task(team)
+    build, _ = record_finished_task(team, "build")
+    team.json("land")
     landed = team.git("rev-parse", "main", cwd=team.hub).strip()
     middle = team.add_task("check", "--depends", build)
     team.json("task", "done", middle)
@@ -81,6 +83,7 @@ def test_a_change_that_a_person_took_out_holds_the_effect(team, command):
 
 
 @pytest.mark.parametrize("code", ["open('build.txt', 'w').write('2')", "os.remove('build.txt')"])
+@pytest.mark.usefixtures("without_remote")
 def test_a_later_dependency_may_replace_an_earlier_change(team, code):
     offer(team)
     add_effect(team, team.add_task(f"polish: {code}", "--depends", team.add_task("build")))
@@ -88,6 +91,7 @@ def test_a_later_dependency_may_replace_an_earlier_change(team, code):
     assert team.count_marks("deployed") == 1
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_a_pending_revert_and_a_pause_hold_it(team):
     bad = land_task(team, "bad")
     assert team.json("reject", bad, "--reason", "no")["deployed"] == []
@@ -103,6 +107,7 @@ def test_a_pending_revert_and_a_pause_hold_it(team):
 
 
 @pytest.mark.parametrize("names_result", [True, False])
+@pytest.mark.usefixtures("without_remote")
 def test_a_change_that_is_only_marked_done_has_not_landed(team, names_result):
     offer(team)
     build = team.add_task("build")
@@ -112,11 +117,11 @@ def test_a_change_that_is_only_marked_done_has_not_landed(team, names_result):
     add_effect(team, build)
     assert "to land" in serve(team)[0]["why"]
     team.commit({"build.txt": "by hand"})
-    team.git("push", "-q")
     serve(team)
     assert list_deployed_files(team) == [["build.txt"]]
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_it_runs_on_the_target_of_its_dependencies(team):
     offer(team)
     add_effect(team, team.add_task("fix", "--onto", RELEASE))
@@ -126,6 +131,7 @@ def test_it_runs_on_the_target_of_its_dependencies(team):
     assert list_deployed_files(team) == [["fix.txt"]]
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_an_approval_covers_one_commit_and_lapses_after_another_run(team):
     offer(team, settings="")
     first, second = add_effect(team), add_effect(team)
@@ -150,6 +156,7 @@ def test_an_approval_covers_one_commit_and_lapses_after_another_run(team):
     assert list_deployed_files(team) == [[], ["later.txt"]]
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_an_approval_lapses_when_a_result_is_replaced(team):
     offer(team, settings="")
     build = land_task(team, UNIQUE_BUILD)
@@ -160,6 +167,7 @@ def test_an_approval_lapses_when_a_result_is_replaced(team):
     assert list_deployed_files(team) == []
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_an_agent_cannot_order_or_release_an_effect(team):
     offer(team)
     check = team.add_task("check")
@@ -232,6 +240,7 @@ def test_unclear_dependencies_hold_it_until_a_person_or_an_import_settles_them(t
     assert ["migrate.txt" in files for files in list_deployed_files(team)] == [True]
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_a_line_runs_again_only_for_new_work(team):
     offer(team)
     reworded = QUEUE.replace("publish the site", "go live")
@@ -259,6 +268,7 @@ def test_a_rendered_file_deploys_once_on_a_device_that_has_not_synced(team):
 
 
 @pytest.mark.parametrize(("resolution", "runs"), [("--done", 1), ("--not-done", 2)])
+@pytest.mark.usefixtures("without_remote")
 def test_a_failure_is_in_doubt_and_holds_the_dependents(team, resolution, runs):
     offer(team, "raise SystemExit(3 if os.environ['WAGGLE_ATTEMPT'] == '1' else 0)")
     team.add_task("announce", "--depends", add_effect(team))
@@ -306,6 +316,7 @@ def test_tasks_run_one_at_a_time_even_if_the_first_worker_is_killed(team):
     assert team.count_marks("deployed") == 2
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_an_effect_that_was_killed_with_its_runner_is_in_doubt(team):
     offer(team, "os.kill(os.getppid(), 9)\n" + team.pid_script("pid") + team.wait_script("go"))
     add_effect(team)
@@ -321,6 +332,7 @@ def test_an_effect_that_was_killed_with_its_runner_is_in_doubt(team):
     assert team.count_marks("deployed") == 1
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_work_does_not_serve_ask(team):
     offer(team)
     team.json("ask", "deploy")
@@ -329,6 +341,7 @@ def test_work_does_not_serve_ask(team):
     assert team.expect_error("ask", "task:deploy")[1]["code"] == "usage"
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_a_change_for_an_answer_that_is_no_longer_chosen_holds_it(team):
     question = team.add_task("Which database?", "--answer")
     first, second = (
@@ -376,6 +389,7 @@ def test_a_pause_from_a_clock_that_is_ahead_holds_it(team, monkeypatch):
     assert serve(team, cwd=other) == []
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_a_running_agent_cannot_edit_an_order_that_bears_its_name(team):
     offer(team)
     options = ("--assignee", "deploy", "--depends", team.add_task("never"), "--as", "builder")

@@ -116,6 +116,7 @@ def test_worker_answers_questions_and_leaves_changes_to_others(team, server):
     assert "cannot make a change" in team.waggle("work", "--json").result["not_started"]
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_worker_names_the_cause_of_a_pause_and_its_successor_does_not_wait(team, server):
     server.provider = OpenAI()
     team.env["OPENAI_API_KEY"] = "sk-wrong-for-tests"
@@ -133,6 +134,7 @@ def test_worker_names_the_cause_of_a_pause_and_its_successor_does_not_wait(team,
     assert team.json("choose", question)["answers"]["chosen"]["text"] == "42"
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_reviewer_sees_the_whole_change(team, server):
     server.provider = Ollama(context_length=100_000)
     team.add_task("good")

@@ -23,6 +23,7 @@ def list_unreviewed(team):
     return [(change["title"], change["landed"]) for change in changes]
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_another_model_reviews_and_works_while_one_is_at_its_limit(team):
     install_claude(team)
     exhaust_model(team, "opus", seconds=7200)
@@ -41,7 +42,7 @@ def test_another_model_reviews_and_works_while_one_is_at_its_limit(team):
     assert team.json("status")["work"]["resting"] == []
 
 
-@pytest.mark.usefixtures("critic")
+@pytest.mark.usefixtures("critic", "without_remote")
 def test_worker_waits_for_the_limit_of_its_only_reviewer(team):
     install_claude(team)
     exhaust_model(team, "opus", seconds=0)
@@ -96,6 +97,7 @@ def test_accepted_rivals_wait_from_before_the_reviewer_is_asked(team, critic, mo
     assert team.git("show", "main:first.txt", cwd=team.hub) == ("flawed" if waives else "sound")
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_grade_holds_a_change_only_if_the_project_says_so(team, critic):
     team.add_task("risky")
     assert [item["title"] for item in team.work(critic.option, "--land")["high_risk"]] == ["risky"]
@@ -103,13 +105,7 @@ def test_grade_holds_a_change_only_if_the_project_says_so(team, critic):
     for title in ("risky2", "safe"):
         team.add_task(title)
     team.work(critic.option)
-    (team.colleague / "held.toml").write_text(HOLD_RISK)
-    team.push_as_colleague(
-        "mv -f .waggle.toml old.toml",
-        "add held.toml",
-        "mv held.toml .waggle.toml",
-        "commit -qm Hold",
-    )
+    team.commit({".waggle.toml": HOLD_RISK})
     team.add_task("ungraded")
     held = team.work("--no-reviewer", "--land")["branch"]["in_review"]
     assert team.list_changes() == {"risky", "safe"}

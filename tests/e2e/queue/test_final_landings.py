@@ -1,6 +1,7 @@
 """A landing is recorded in the log, and only a person makes a change land a second time."""
 
 import pytest
+from tests.support.queue.finished_tasks import record_finished_task
 
 from waggle.base.errors import EXIT_FAILED
 from waggle.core.log.space import Draft
@@ -10,8 +11,8 @@ DROP = "reset -q --hard HEAD^"
 
 
 def test_a_removed_change_holds_its_dependents_until_it_is_offered_again(team):
-    first = team.add_task("first")
-    team.work("--land")
+    first, _ = record_finished_task(team, "first")
+    team.json("land")
     team.push_as_colleague(DROP)
     team.git("fetch", "-q")
     assert team.read_notices().keys() == {"first"}
@@ -64,8 +65,7 @@ def test_a_partial_clone_fetches_what_it_needs_to_recognize_a_squash(team):
 
 @pytest.mark.parametrize("was_pushed", [False, True])
 def test_a_landing_without_an_outcome_waits_for_a_person_and_the_rest_lands(team, was_pushed):
-    team.add_task("first")
-    team.work()
+    record_finished_task(team, "first")
     assert team.kill_during_push("land", after=was_pushed)
     if was_pushed:
         team.push_as_colleague(DROP)
@@ -79,8 +79,7 @@ def test_a_landing_without_an_outcome_waits_for_a_person_and_the_rest_lands(team
 
 @pytest.mark.parametrize("refused_refs", ["refs/heads/", "refs/waggle/"])
 def test_a_refused_push_leaves_no_doubt(team, refused_refs):
-    team.add_task("first")
-    team.work()
+    record_finished_task(team, "first")
     hook = team.hub / "hooks/pre-receive"
     hook.parent.mkdir(exist_ok=True)
     hook.write_text(f"#!/bin/sh\n! grep -q {refused_refs}\n")
@@ -94,8 +93,8 @@ def test_a_refused_push_leaves_no_doubt(team, refused_refs):
 
 def test_a_device_that_cannot_fetch_a_landing_reports_no_loss(team):
     other = team.add_device()
-    team.add_task("first")
-    team.work("--land")
+    record_finished_task(team, "first")
+    team.json("land")
     team.git("remote", "set-url", "origin", str(team.directory / "offline"), cwd=other)
     team.json("sync", str(team.hub), cwd=other)
     branch = team.json("next", cwd=other)
@@ -103,22 +102,21 @@ def test_a_device_that_cannot_fetch_a_landing_reports_no_loss(team):
 
 
 def test_an_untrusted_device_cannot_record_a_landing_or_move_a_task(team):
-    task = team.add_task("first")
-    (row,) = team.work()["branch"]["results"]
+    task, candidate = record_finished_task(team, "first")
+    team.json("sync")
     owner, team.repo_root = team.repo_root, team.colleague
     team.json("init")
     team.json("sync")
     team.json("task", "edit", task, "--onto", "release/1")
     with team.space() as space:
-        body = ResultLanded(candidates=(row["result"],), commit=team.start_commit, onto="main")
+        body = ResultLanded(candidates=(candidate,), commit=team.start_commit, onto="main")
         space.append(Draft(body=body), RECORDING_AGENT)
     team.json("sync")
-    assert team.json("land", cwd=owner)["results"] == [row["result"]]
+    assert team.json("land", cwd=owner)["results"] == [candidate]
 
 
 def test_a_shallow_clone_that_cannot_be_deepened_stops(team):
-    team.add_task("first")
-    team.work()
+    record_finished_task(team, "first")
     team.squash_proposal()
     team.push_as_colleague("revert --no-edit HEAD")
     shallow = team.add_device("--depth=1")
@@ -130,8 +128,7 @@ def test_a_shallow_clone_that_cannot_be_deepened_stops(team):
 def test_the_git_calls_of_next_do_not_grow_with_squash_merges(team):
     calls = []
     for name in ("first", "second", "third"):
-        team.add_task(name)
-        team.work()
+        record_finished_task(team, name)
         team.squash_proposal()
         team.json("next")
         trace = team.directory / f"{name}.trace"

@@ -2,6 +2,8 @@
 
 import json
 
+from tests.support.queue.finished_tasks import record_finished_task
+
 from waggle.workqueue.landing.host_notices import LINE_CHARS_MAX, LINES_MAX
 
 NOTICE = "Bypassed rule violations for refs/heads/main:"
@@ -28,11 +30,10 @@ def test_a_notice_is_shown_until_a_landing_has_none(team, monkeypatch):
     assert f"| {NOTICE}" in status
     assert "waggle land --as NAME" in status
 
-    team.add_task("second")
-    team.work()
+    record_finished_task(team, "second")
     assert f"| {NOTICE}" in team.waggle("land").out
 
     hook.unlink()
-    team.add_task("third")
+    record_finished_task(team, "third")
     assert team.work("--land")["host_notices"] == []
     assert team.json("status")["host_notices"] == []

@@ -20,6 +20,7 @@ def work(team, *args, status=0, cwd=None):
     return outcome.result["started"]
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_an_agent_attempts_once_and_a_person_can_decide_early(team):
     team.add_task("greet", "--attempts=2")
     agent = write_author(team, "ann")
@@ -31,6 +32,7 @@ def test_an_agent_attempts_once_and_a_person_can_decide_early(team):
     assert team.list_changes() == {"ann"}
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_a_failure_counts_and_the_next_agent_learns_nothing_of_it(team):
     team.add_task("greet", "--attempts=2")
     work(team, "--agent=loser=sh -c 'echo > loser.txt; exit 1'")
@@ -40,6 +42,7 @@ def test_a_failure_counts_and_the_next_agent_learns_nothing_of_it(team):
 
 
 @pytest.mark.parametrize("kind", [(), ("--answer",)])
+@pytest.mark.usefixtures("without_remote")
 def test_one_worker_makes_several_attempts_at_once(team, kind):
     team.add_task("greet", "--attempts=2", *kind)
     pairs = (("ann", "bob"), ("bob", "ann"), ("cy", "cy"))
@@ -86,6 +89,7 @@ def test_the_surplus_of_an_offline_worker_is_kept_and_lands_nothing_more(team):
     assert (team.list_changes(), len(landed)) == (landed, 1)
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_only_the_assignee_works_on_a_task_also_in_a_race(team):
     team.add_task("greet", "--assignee=bob")
     assert work(team, write_author(team, "ann")) == 0

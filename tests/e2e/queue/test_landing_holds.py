@@ -4,6 +4,7 @@ import os
 import time
 
 import pytest
+from tests.support.queue.finished_tasks import record_finished_task
 
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.git.locate import find_repository
@@ -20,8 +21,7 @@ def test_nothing_lands_while_only_the_fetch_of_the_log_fails(team):
     team.git("init", "-q", "--bare", str(log))
     team.git("remote", "add", "log", log.as_uri())
     team.json("init", "--remote", "log")
-    team.add_task("first")
-    team.work()
+    record_finished_task(team, "first")
     team.git("config", "remote.log.uploadpack", "false")
 
     refusal = "the log could not be fetched from log"
@@ -37,8 +37,7 @@ def test_nothing_lands_while_only_the_fetch_of_the_log_fails(team):
 
 def test_nothing_lands_while_a_trusted_devices_entries_are_in_the_future(team):
     other = team.add_device()
-    team.add_task("first")
-    team.work()
+    record_finished_task(team, "first")
     fast = Runtime(now_ms=lambda: int(time.time() * 1000) + 3_600_000, entropy=os.urandom)
     with LocalSpace(find_repository(str(other), {}), "main", REGISTRY, fast) as space:
         space.append(Draft(body=TaskAdd(title="later")), Agent(name="ann"))
@@ -50,8 +49,7 @@ def test_nothing_lands_while_a_trusted_devices_entries_are_in_the_future(team):
 
 
 def test_a_pause_stops_a_workers_landing_but_not_a_persons(team):
-    team.add_task("first")
-    team.work()
+    record_finished_task(team, "first")
     team.json("pause", "--reason", "release day")
     refusal = team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
     assert "release day" in refusal
@@ -61,8 +59,8 @@ def test_a_pause_stops_a_workers_landing_but_not_a_persons(team):
 
 
 def test_a_worker_fails_while_a_rejected_change_cannot_be_reverted(team):
-    team.add_task("first")
-    (landed,) = team.work("--land")["landed"]
+    _, landed = record_finished_task(team, "first")
+    team.json("land")
     team.git("pull", "-q", "origin", "main")
     team.commit({"first.txt": "a person's version"})
     team.git("push", "-q", "origin", "main")
@@ -72,10 +70,9 @@ def test_a_worker_fails_while_a_rejected_change_cannot_be_reverted(team):
 
 @pytest.mark.parametrize("command", ["reject", "remove"])
 def test_a_decision_that_arrives_during_the_hooks_stops_the_landing(team, monkeypatch, command):
-    task = team.add_task("first")
-    (result,) = team.work()["branch"]["results"]
+    task, candidate = record_finished_task(team, "first")
     decisions = {
-        "reject": ("reject", result["result"], "--reason", "wrong"),
+        "reject": ("reject", candidate, "--reason", "wrong"),
         "remove": ("task", "remove", task),
     }
 

@@ -3,7 +3,6 @@
 import json
 
 import pytest
-from tests.support.race.workspace import wait_until
 
 LONG = "print('word ' * 70_000 + 'end')"
 READ = """
@@ -23,6 +22,7 @@ REVIEWER = f"{READ}\nprint('APPROVE: I read it all')"
 
 
 @pytest.mark.parametrize("sandbox", ["bubblewrap", "container", "none"])
+@pytest.mark.usefixtures("without_remote")
 def test_an_author_and_a_reviewer_read_a_long_answer_from_its_file(team, sandbox):
     question = team.add_task("Which?", "--answer")
     work = ("work", "--max-tasks=1", "--sandbox", sandbox)
@@ -40,6 +40,7 @@ def test_an_author_and_a_reviewer_read_a_long_answer_from_its_file(team, sandbox
 
 
 @pytest.mark.parametrize("cause", ["argument", "context"])
+@pytest.mark.usefixtures("without_remote")
 def test_a_task_that_is_too_large_does_not_hold_up_the_others(team, cause):
     content = [{"type": "text", "text": "Prompt is too long"}]
     event = {"type": "assistant", "error": "invalid_request", "message": {"content": content}}
@@ -56,10 +57,11 @@ def test_a_task_that_is_too_large_does_not_hold_up_the_others(team, cause):
     team.add_task("Small")
     worker = team.start("work", "--jobs=1", "--no-reviewer", "--agent", agent)
     try:
-        wait_until(lambda: bool(team.entries("candidate.publish")), "the small task is done")
+        assert any(event.get("candidate") for event in worker.iter_events())
     finally:
         worker.process.terminate()  # it would wait for the next attempts at the large tasks
         worker.finish()
     failures = [end for end in team.entries("run.end") if end["status"] == "crashed"]
     assert len(failures) == 2
     assert all(end["prompt_too_long"] and "has 16" in end["note"] for end in failures)
+    assert len(team.entries("candidate.publish")) == 1

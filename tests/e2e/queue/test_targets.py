@@ -34,6 +34,7 @@ def test_a_single_target_has_the_usual_refs_whatever_its_name(team):
     assert team.json("land")["branch"] == RELEASE
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_a_task_can_be_moved_and_decided_until_it_lands(team):
     feature, task = team.add_task("feature"), team.add_task("fix", "--review")
     team.work()
@@ -47,13 +48,14 @@ def test_a_task_can_be_moved_and_decided_until_it_lands(team):
     assert not team.list_changes(RELEASE)
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_a_dependency_on_another_target_counts_once_its_change_is_here(team):
     fix = team.add_task("fix", "--base", RELEASE)
     team.add_task("feature", "--depends", fix, "--onto", "main")
     team.work("--onto", RELEASE, "--land")
     (waiting,) = team.work("--land")["branch"]["tasks"]
     assert RELEASE in waiting["why"]
-    team.push_as_colleague(f"merge -q origin/{RELEASE}")
+    team.git("merge", "-q", RELEASE)
     team.work("--land")
     assert (team.list_changes(), team.list_changes(RELEASE)) == ({"fix", "feature"}, {"fix"})
 
