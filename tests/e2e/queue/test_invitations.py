@@ -132,14 +132,14 @@ def test_worker_cannot_finish_a_task_without_a_candidate(fleet: Fleet) -> None:
     assert fleet.json("next")["counts"] == {"ready": 1}
 
 
-@pytest.mark.parametrize("route", ["direct", "policy", "rename", "pull request"])
+@pytest.mark.parametrize("route", ["rename", "pull request"])
 def test_review_is_decided_by_the_change_and_not_by_the_workers_report(
     fleet: Fleet, monkeypatch: pytest.MonkeyPatch, route: str
 ) -> None:
     text = "".join(f"line {number}\n" for number in range(20))
     fleet.commit({".waggle.toml": 'review = ["deploy/**"]\n', "deploy/a": "", "steps": text})
     fleet.git("push", "-q", "origin", "main")
-    path = {"policy": ".waggle.toml", "rename": "steps"}.get(route, "deploy/a")
+    path = "steps" if route == "rename" else "deploy/a"
     secret, worker = fleet.invite(), fleet.clone("worker")
     fleet.add_task(f"open('{path}', 'a').write('# changed')")
     with monkeypatch.context() as patch:
@@ -154,7 +154,8 @@ def test_review_is_decided_by_the_change_and_not_by_the_workers_report(
         fleet.git("mv", "steps", path)
         fleet.git("commit", "-qm", "Move the steps")
         fleet.git("push", "-q", "origin", "main")
-    elif route == "pull request":
+    else:
+        assert fleet.json("land")["awaiting_review"] == 1, "also before it reports a merge"
         pull = ForgePull(task=entry["task"], candidate=candidate, number=2, branch="b")
         fleet.forge_entry(worker, ForgeTask(title="issue", forge="gitea", repository="a", number=1))
         fleet.forge_entry(worker, replace(pull, state="merged", merge_commit="1" * 40))

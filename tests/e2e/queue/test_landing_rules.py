@@ -1,6 +1,7 @@
 """Races, workers and `land` obey the same rules, and a person's word beats a worker's."""
 
 import pytest
+from tests.support.queue.finished_tasks import record_finished_task
 from tests.support.queue.team import RELEASE
 
 from waggle.base.errors import EXIT_FAILED
@@ -16,7 +17,6 @@ def race(team, *args):
     ("task", "reason"),
     [
         (["guarded"], "it changes guarded.txt"),
-        (["tidy: open('.waggle.toml', 'a').write('# tidy')"], "it changes .waggle.toml"),
         (["plain", "--review"], "the task requires approval"),
         (["plain", "--onto", RELEASE], f"the task is for {RELEASE}"),
     ],
@@ -30,17 +30,19 @@ def test_a_race_does_not_land_what_the_queue_would_hold(team, task, reason):
 
 
 def test_a_race_lands_as_the_user_and_names_the_settings_that_it_ignores(team):
-    team.commit({".waggle.toml": f'{SETTINGS}agents = ["claude"]\n[budget]\ntask = 1\n'})
+    before = team.commit({".waggle.toml": f'{SETTINGS}agents = ["claude"]\n[budget]\ntask = 1\n'})
     team.git("config", "user.email", "ann@example.org")
     ran = race(team, "first")
+    assert team.git("rev-parse", "main", "main^").split() == [ran.result["landed"], before]
+    assert (team.repo_root / "first.txt").read_text() == "first"
+    assert team.git("status", "--porcelain") == ""
     assert team.git("log", "-1", "--format=%s %ae") == "first ann@example.org"
     assert all(f"does not apply `{name}`" in ran.out for name in ("agents", "budget"))
     assert team.json("next")["notices"] == [], "it is not lost, only unpushed"
 
 
 def test_a_review_rule_applies_to_candidates_that_were_accepted_before_it(team):
-    task = team.add_task("guarded")
-    team.work()
+    task, _ = record_finished_task(team, "guarded")
     team.commit({".waggle.toml": f'{SETTINGS}review = ["guarded.txt"]\n'})
     team.git("push", "-q")
     assert (team.json("land")["awaiting_review"], team.list_changes()) == (1, set())
@@ -65,6 +67,7 @@ def test_a_workers_bookkeeping_does_not_compete_with_a_person(team, has_seen_wor
     assert team.json("status")["tasks"]["conflicts"] == 0
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_the_follow_up_of_a_follow_up_waits_for_a_person(team):
     add_next = 'os.system(\'waggle task add "x$(echo "$WAGGLE_PROMPT" | head -1)"\')'
     team.add_task(f"x: {add_next}")
@@ -80,7 +83,6 @@ def test_every_push_of_a_branch_says_that_it_skips_the_pre_push_hook(team):
     (team.repo_root / ".git/hooks/pre-push").chmod(0o755)
     team.add_task("first")
     outcomes = [team.waggle("work", "--agent", team.agent, "--land")]
-    team.add_task("second")
-    team.work()
+    record_finished_task(team, "second")
     outcomes += [team.waggle("land", "--as", "topic"), team.waggle("land", "--json")]
     assert all("pre-push hook is skipped" in ran.out + ran.err for ran in outcomes), outcomes

@@ -70,14 +70,12 @@ def use_lfs(clones: Clones) -> None:
     clones.git("push", "-q", "origin", "main")
 
 
-@pytest.mark.parametrize("is_named", [True, False])
-def test_origin_gets_only_landed_work_and_pull_requests(clones: Clones, *, is_named: bool) -> None:
+def test_origin_gets_only_landed_work_and_pull_requests(clones: Clones) -> None:
     use_lfs(clones)
     private, backup = create_remote(clones, "private"), create_remote(clones, "backup")
-    chosen = "private" if is_named else str(private)
-    if is_named:
-        clones.git("remote", "add", chosen, str(private))
-    clones.json("init", "--remote", chosen, "--remote", backup.as_uri())
+    chosen = str(private)
+    clones.git("remote", "add", "backup", backup.as_uri())
+    clones.json("init", "--remote", chosen, "--remote", "backup")
     untouched = read_files(clones.hub)
 
     clones.json("ledger", "init")
@@ -87,7 +85,8 @@ def test_origin_gets_only_landed_work_and_pull_requests(clones: Clones, *, is_na
     clones.race("--agent", f"sh -c '{workflow}'", "--test", "true")
     clones.json("sync", "--send")
     clones.json("sync", "--unpushed", "--skip-refused")
-    assert b"big\n" in read_files(private / "lfs").values()
+    for remote in (private, backup):
+        assert b"big\n" in read_files(remote / "lfs").values()
     assert clones.waggle("once", "deploy", "--", "true").status == 0
     assert clones.waggle("lock", "staging", "--", "true").status == 0
     clones.waggle("doctor", "--remote", chosen, "--minutes", "0.01")
@@ -117,6 +116,18 @@ def test_origin_gets_only_landed_work_and_pull_requests(clones: Clones, *, is_na
     assert not clones.git("fsck", "--unreachable", cwd=clones.hub)
     assert not list_drafts(clones, clones.hub)
     assert not read_files(clones.hub / "lfs/objects")
+
+
+def test_the_ledger_stays_on_a_remote_that_is_chosen_by_its_name(clones: Clones) -> None:
+    clones.git("remote", "add", "private", str(create_remote(clones, "private")))
+    clones.json("init", "--remote", "private")
+    untouched = read_files(clones.hub)
+    clones.json("ledger", "init")
+    assert clones.waggle("once", "deploy", "--", "true").status == 0
+    assert clones.waggle("lock", "staging", "--", "true").status == 0
+    clones.waggle("doctor", "--remote", "private", "--minutes", "0.01")
+    assert "waggle-ledger" in clones.git("ls-remote", "private")
+    assert read_files(clones.hub) == untouched
 
 
 def test_local_only_pushes_no_checkpoint(clones: Clones) -> None:

@@ -12,7 +12,7 @@ from waggle.base.errors import EXIT_FAILED
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.workqueue.records.branch import TreeCheck, TreeClaim, list_open_tree_claims
-from waggle.workqueue.scheduling import joining
+from waggle.workqueue.scheduling import joining, retries
 
 __all__ = ["queue_project"]
 
@@ -79,14 +79,22 @@ def test_retry_continues_from_the_failed_change_and_is_told_why(
     assert "broken.txt" not in queue_project.files()
 
 
-def test_task_note_resets_attempts_and_reaches_the_agent(queue_project: QueueProject) -> None:
+def test_failed_task_holds_its_dependents_until_a_note_resets_its_attempts(
+    queue_project: QueueProject,
+) -> None:
     has_note = "'by hand' in os.environ['WAGGLE_PROMPT'].partition('Note: ')[2]"
     task = queue_project.task(
         f"import os; open('a.txt' if {has_note} else 'broken.txt', 'w').write('x')"
     )
-    assert queue_project.work(*TEST, status=EXIT_FAILED).result["branch"]["counts"] == {"failed": 1}
+    queue_project.task("open('later.txt', 'w').write('x')", "--depends", task)
+    queue_project.task("open('other.txt', 'w').write('x')")
+    outcome = queue_project.work(*TEST, status=EXIT_FAILED).result["branch"]
+    assert outcome["counts"] == {"failed": 1, "waiting": 1, "done": 1}
+    assert queue_project.files() - queue_project.files("main") == {"other.txt"}
+    assert "failed" in queue_project.waggle("status").out
+
     queue_project.json("task", "edit", task, "--note", "do it by hand")
-    assert queue_project.work(*TEST).result["branch"]["counts"] == {"done": 1}
+    assert queue_project.work(*TEST).result["branch"]["counts"] == {"done": 3}
 
 
 REVIEWER = """
@@ -110,24 +118,16 @@ def test_candidate_rejected_by_a_reviewer_is_retried(queue_project: QueueProject
     assert votes == [(0, "it lacks notes"), (100, "all is there")]
 
 
-def test_candidate_rejected_by_a_reviewer_cannot_win_a_race(queue_project: QueueProject) -> None:
+def test_candidate_rejected_by_a_reviewer_cannot_win_a_race(
+    queue_project: QueueProject, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(retries, "ATTEMPTS_MAX", 1)
     queue_project.task("import uuid; open('a.txt', 'w').write(str(uuid.uuid4()))")
     refuses = queue_project.write_agent("reviewer", "print('no')\nprint('refuse it')")
     outcome = queue_project.work(
         *TEST, "--race", "2", "--reviewer", refuses, status=EXIT_FAILED
     ).result["branch"]
     assert outcome["counts"] == {"failed": 1}
-
-
-def test_dependents_of_a_failed_task_wait(queue_project: QueueProject) -> None:
-    bad = queue_project.task("open('broken.txt', 'a').write('x')")
-    queue_project.task("open('later.txt', 'w').write('x')", "--depends", bad)
-    queue_project.task("open('other.txt', 'w').write('x')")
-    outcome = queue_project.work(*TEST, status=10).result["branch"]
-    assert outcome["counts"] == {"failed": 1, "waiting": 1, "done": 1}
-    assert {"other.txt"} <= queue_project.files()
-    assert not {"later.txt", "broken.txt"} & queue_project.files()
-    assert "failed" in queue_project.waggle("status").out
 
 
 def test_manual_squash_merge_is_recognized(queue_project: QueueProject) -> None:
@@ -142,17 +142,6 @@ def test_manual_squash_merge_is_recognized(queue_project: QueueProject) -> None:
     assert outcome["unfit"] == []
     assert outcome["counts"] == {"done": 2}
     assert queue_project.git("rev-parse", "waggle/next") == queue_project.git("rev-parse", "main")
-
-
-def test_change_to_a_protected_path_waits_for_review(queue_project: QueueProject) -> None:
-    queue_project.commit(
-        {".waggle.toml": 'review = ["deploy/**"]\ntests = ["python3 -S tests/check.py"]\n'}
-    )
-    queue_project.task("import os; os.mkdir('deploy'); open('deploy/run.sh', 'w').write('x')")
-    outcome = queue_project.work().result["branch"]
-    assert outcome["counts"] == {"review": 1}
-    assert outcome["tasks"][0]["why"] == "it changes deploy/run.sh"
-    assert queue_project.files() == queue_project.files("main")
 
 
 def test_landed_candidate_is_reverted_with_its_own_tests(queue_project: QueueProject) -> None:
@@ -343,16 +332,6 @@ def test_best_candidate_of_a_queue_race_is_chosen(queue_project: QueueProject) -
     assert ran["started"] == 2
     assert ran["branch"]["counts"] == {"done": 1}
     assert len(queue_project.entries("result.chosen")) == 1
-
-
-def test_a_race_lands_its_winner(queue_project: QueueProject) -> None:
-    before = queue_project.git("rev-parse", "main")
-    agent = queue_project.write_agent("writer", "open('a.txt', 'w').write('x')")
-    ran = queue_project.race("--agent", agent, *TEST, "--land").result
-    assert queue_project.git("rev-parse", "main") == ran["landed"]
-    assert queue_project.git("rev-parse", "main^") == before
-    assert (queue_project.repo_root / "a.txt").read_text() == "x"
-    assert queue_project.git("status", "--porcelain") == ""
 
 
 def test_task_applied_from_a_race_is_not_run_again(queue_project: QueueProject) -> None:

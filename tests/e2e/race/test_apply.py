@@ -47,14 +47,6 @@ def test_winner_is_applied_once_and_without_committing(workspace: Workspace) -> 
     assert snapshot_files(workspace.repo_root) == before
 
 
-def test_apply_works_from_a_subdirectory_despite_unrelated_changes(workspace: Workspace) -> None:
-    run_race(workspace)
-    workspace.write({"sub/deep.txt": "mine\n", "untracked.txt": "mine\n"})
-    workspace.json("apply", cwd=workspace.repo_root / "sub")
-    assert (workspace.repo_root / "calc.py").read_text() == FIX
-    assert (workspace.repo_root / "sub/deep.txt").read_text() == "mine\n"
-
-
 def assert_apply_refused(workspace: Workspace, path: str) -> None:
     before = snapshot_files(workspace.repo_root)
     status, error = workspace.expect_error("apply")
@@ -68,7 +60,7 @@ def assert_apply_refused(workspace: Workspace, path: str) -> None:
     assert text.err.startswith("waggle: the change conflicts with your working tree")
 
 
-def test_apply_refuses_to_overwrite_or_delete_the_users_work(workspace: Workspace) -> None:
+def test_apply_refuses_only_to_overwrite_or_delete_the_users_work(workspace: Workspace) -> None:
     run_race(workspace)
     for path, text, shown in (
         ("calc.py", "def add(a, b):\n    return 'mine'\n", "calc.py"),
@@ -78,6 +70,12 @@ def test_apply_refuses_to_overwrite_or_delete_the_users_work(workspace: Workspac
         workspace.write({path: text})
         assert_apply_refused(workspace, shown)
         workspace.git("stash", "--include-untracked")
+
+    # Unrelated changes are no obstacle, and neither is a subdirectory.
+    workspace.write({"sub/deep.txt": "mine\n", "untracked.txt": "mine\n"})
+    workspace.json("apply", cwd=workspace.repo_root / "sub")
+    assert (workspace.repo_root / "calc.py").read_text() == FIX
+    assert (workspace.repo_root / "sub/deep.txt").read_text() == "mine\n"
 
 
 def test_apply_closes_the_task_and_undo_reopens_it(workspace: Workspace) -> None:

@@ -77,13 +77,6 @@ def test_a_race_excuses_only_listed_failures_of_slow_tests(workspace: Workspace)
     assert resumed.status == 0, resumed.out
 
 
-def test_a_race_does_not_land_a_change_to_its_settings(workspace: Workspace) -> None:
-    script = f"open('calc.py', 'w').write({FIX!r}); open({POLICY_FILE!r}, 'w').write('ports = [1]')"
-    agent = workspace.write_agent("agent", script)
-    race = workspace.race("--agent", agent, "--test", TEST, "--land", status=EXIT_FAILED)
-    assert "it changes .waggle.toml" in race.result["not_landed"]
-
-
 def test_later_commands_reuse_the_options_of_the_worker(
     workspace: Workspace, database_port: int
 ) -> None:

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -168,13 +169,13 @@ def start_round(
     )
 
 
-def check_final_outcome(world: World, devices: list[Device]) -> None:
+def check_final_outcome(world: World, devices: list[Device], outcome: Mapping[str, object]) -> None:
     """Check the outcome once Gitea has caught up with the pushed branches."""
     world.clock.advance_ms(EXPIRY_MS)
     for device in devices:
         wait_for_pull_heads(device)
         device.reconcile_cleanly()
-        assert describe_outcome(device) == OUTCOME
+        assert describe_outcome(device) == outcome
 
 
 def wait_for_pull_heads(device: Device) -> None:
@@ -206,15 +207,29 @@ def test_sigkill_after_each_kind_of_write_to_gitea(world: World, gitea_world: Gi
         wait_for_pull_heads(devices[0])
     assert process.returncode == 0, killed_after
     assert killed_after == WRITES
-    check_final_outcome(world, devices)
+    check_final_outcome(world, devices, OUTCOME)
 
 
 def test_two_devices_at_the_same_moment(world: World, gitea_world: GiteaWorld) -> None:
-    devices = prepare_devices(world, gitea_world)
+    """One lease covers every kind of write, so a pull request, a comment and a task suffice."""
+    devices = create_devices(world, gitea_world, gitea_world.clone_url, 2)
+    ready, asking = gitea_world.create_issue("Ready"), gitea_world.create_issue("Asking")
+    devices[0].reconcile_cleanly()
+    devices[0].publish(ready, {"file": "first\n"})
+    devices[0].ask(asking, "Which currency?")
+    devices[0].sync()
+    gitea_world.create_issue("New")
     with (
         start_round(world, devices[0]) as first,
         start_round(world, devices[1]) as second,
     ):
         assert (first.wait(), second.wait()) == (0, 0)
-    check_final_outcome(world, devices)
+    outcome = {
+        "Ready": ("done", True, 0, [("open", (), 0)]),
+        "Asking": ("needs_input", True, 1, []),
+        "New": ("ready", True, 0, []),
+        "tasks": 3,
+        "feedback": 0,
+    }
+    check_final_outcome(world, devices, outcome)
     assert len(devices[0].open_round().take_snapshot().tasks) == len(devices[0].read_links())

@@ -180,20 +180,18 @@ def test_comments_wait_for_a_request(device: Device, forge: MemoryForge) -> None
     ] == [("Shorter", 1, "old"), ("/waggle round up", None, "new")]
 
 
-@pytest.mark.parametrize("is_trusted", [True, False])
-def test_a_bots_review_counts_only_if_it_is_trusted(
-    world: World, forge: MemoryForge, *, is_trusted: bool
-) -> None:
-    trusted = ["critic[bot]"] if is_trusted else []
-    (device,) = create_devices(world, forge, forge.clone_url, trusted_reviewers=trusted)
+def test_a_bots_review_counts_only_if_it_is_trusted(world: World, forge: MemoryForge) -> None:
+    (device,) = create_devices(world, forge, forge.clone_url, trusted_reviewers=["critic[bot]"])
     _, pull = offer_one_change(device)
-    forge.submit_review(pull.number, "commented", "No findings", author="critic[bot]")
+    for bot in ("stranger[bot]", "critic[bot]"):
+        forge.submit_review(pull.number, "commented", "No findings", author=bot)
     settle(device)
     assert (read_feedback(device), list_comments(forge, pull.number)) == ([], [])
     comment = ReviewComment(body="A typo", path="greeting.txt", line=1)
-    forge.submit_review(pull.number, "commented", author="critic[bot]", comments=[comment])
-    settle(device)
-    assert len(read_feedback(device)) == is_trusted
+    for bot, expected in (("stranger[bot]", 0), ("critic[bot]", 1)):
+        forge.submit_review(pull.number, "commented", author=bot, comments=[comment])
+        settle(device)
+        assert len(read_feedback(device)) == expected
 
 
 def change_nothing(device: Device, issue: int, message: str) -> None:

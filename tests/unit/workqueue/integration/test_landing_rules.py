@@ -4,7 +4,7 @@ import pytest
 
 from waggle.core.votes.verdicts import Verdict
 from waggle.workqueue.integration.landing_rules import LandingRules
-from waggle.workqueue.integration.model import QueuedCandidate, QueueState
+from waggle.workqueue.integration.model import QueuedCandidate, QueuedTask, QueueState
 from waggle.workqueue.settings.policy import WorkPolicy
 
 OWN = Verdict(kind="needs_review", reason="weakens tests")
@@ -36,3 +36,24 @@ def test_a_shared_hold_is_told_from_a_changes_own(policy, in_review, accepted, e
     reason = rules.explain_shared_hold(candidates[: len(in_review)])
     assert expected in reason
     assert bool(reason) == bool(expected)
+
+
+@pytest.mark.parametrize("is_from_invited", [False, True])
+@pytest.mark.parametrize(
+    ("path", "expected"),
+    [
+        ("app.py", ""),
+        ("deploy/a", "it changes deploy/a"),
+        (".waggle.toml", "it changes .waggle.toml"),
+    ],
+)
+def test_the_changed_paths_decide_although_a_worker_reported_no_review(
+    path, expected, is_from_invited
+):
+    candidate = QueuedCandidate(
+        id="c", task="t", at=1, base="", commit="", author="", is_from_invited=is_from_invited
+    )
+    queue = QueueState(tasks={"t": QueuedTask(id="t", at=0, title="")}, candidates={"c": candidate})
+    rules = LandingRules(None, queue, "")
+    vars(rules)["_policy"] = WorkPolicy(review=("deploy/**",))
+    assert rules.explain_required_review(candidate, [path]) == expected
