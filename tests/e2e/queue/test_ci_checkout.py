@@ -5,7 +5,10 @@ from __future__ import annotations
 import json
 
 import pytest
-from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
+from tests.support.race.fixtures import workspace
+from tests.support.race.workspace import FIX, PYTHON, TEST
+
+__all__ = ["workspace"]
 
 GENERATE = "cp schema.def client_pb.py"
 TEST_SOURCE = """\
@@ -16,13 +19,6 @@ class T(unittest.TestCase):
 READS_SCHEMA = f"{TEST_SOURCE}open('schema.def').read()\n"
 RENAME = "sh -c 'echo address=1 >schema.def'"
 EXTEND = "sh -c 'echo phone=1 >>schema.def'"
-
-
-@pytest.fixture
-def workspace(tmp_path):
-    created = Workspace(tmp_path)
-    yield created
-    created.close()
 
 
 def commit_schema(workspace, setup, test_source=TEST_SOURCE):

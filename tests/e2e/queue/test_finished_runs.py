@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
 import signal
 from pathlib import Path
@@ -11,6 +10,7 @@ from unittest import mock
 
 import pytest
 from tests.support.queue.canaries import terminate_canaries
+from tests.support.race.fixtures import workspace
 from tests.support.race.workspace import TEST, InProcessWorkspace, Workspace, wait_until
 from tests.support.snapshots import force_trust
 
@@ -20,6 +20,8 @@ from waggle.core.log.space import LocalSpace
 from waggle.workqueue.integration.model import AttemptPlan
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.delivery import Delivery
+
+__all__ = ["workspace"]
 
 
 @pytest.mark.parametrize(
@@ -88,12 +90,7 @@ def test_exit_is_compared_with_the_time_of_the_stop_however_long_the_save_takes(
     assert outcome.exists() == is_kept
 
 
-def test_another_device_judges_finished_work_without_an_agent(tmp_path: Path) -> None:
-    with contextlib.closing(Workspace(tmp_path)) as workspace:
-        hand_over_finished_work(workspace)
-
-
-def hand_over_finished_work(workspace: Workspace) -> None:
+def test_another_device_judges_finished_work_without_an_agent(workspace: Workspace) -> None:
     remote, clone = workspace.directory / "hub.git", workspace.directory / "other"
     wait = workspace.mark_script("testing") + workspace.wait_script("go")
     workspace.commit({"wait.py": f"import calc, os\nif os.path.exists('note.md'): exec({wait!r})"})

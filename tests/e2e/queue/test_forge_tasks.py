@@ -289,7 +289,7 @@ def test_copilot_does_not_get_the_login_of_gh(project: ForgeProject) -> None:
     search_path = f"{project.agents}{os.pathsep}{project.env['PATH']}"
     project.env |= {"HOME": str(home), "PATH": search_path, "GH_TOKEN": TOKEN}
     project.add_issue(1, "pass")
-    project.waggle("work", "--agent", "copilot", *TEST)
+    project.waggle("work", "--agent", "copilot", "--no-reviewer", *TEST)
     (candidate,) = project.read_queue().candidates.values()
     assert project.content(candidate.commit, "seen") == 'hub"'
     assert TOKEN in (home / ".copilot/mcp-config.json").read_text()

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 
 import pytest
-from tests.support.race.workspace import Workspace
+from tests.support.race.workspace import InProcessWorkspace
 
 COMMANDS_MAX = 12
 ANSWERS = {"a": ("MySQL", 20), "b": ("Redis", 40), "c": ("SQLite", 90)}
 
 
-class Clones(Workspace):
+class Clones(InProcessWorkspace):
     """Three clones with separate operator keys. It counts the commands that run in them."""
 
     def create_clones(self):
@@ -39,8 +39,8 @@ class Clones(Workspace):
 
 
 @pytest.fixture
-def clones(tmp_path):
-    created = Clones(tmp_path)
+def clones(tmp_path, monkeypatch, capfd):
+    created = Clones(tmp_path, monkeypatch, capfd)
     created.create_clones()
     yield created
     created.close()

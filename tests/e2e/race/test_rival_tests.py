@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Mapping
 from typing import Any
@@ -11,7 +12,7 @@ import pytest
 from tests.support.race.workspace import Workspace
 from tests.support.snapshots import trusting
 from tests.support.testrunner.node_modules import MODULES
-from tests.support.testrunner.toolchains import require_program
+from tests.support.testrunner.toolchains import HOME, require_program
 
 from waggle.core.votes.ballot import read_ballot
 
@@ -129,6 +130,9 @@ def test_other_languages_name_the_failing_assertion(workspace: Workspace, progra
     require_program(program)
     command, base, public, private = LANGUAGES[program]
     workspace.commit(base)
+    go_cache = os.path.join(HOME, ".cache", "go-build")
+    if os.path.isdir(go_cache):  # without it, Go compiles its standard library first
+        workspace.env.setdefault("GOCACHE", go_cache)
     options = ("--test", command, "--readable", str(MODULES.parent))
     result = race_files(workspace, *options, public=public, private=private)
     sides = read_sides(workspace, result["task"])
