@@ -3,7 +3,11 @@
 locate          find the repository of a path without running git
 repo            the interface for objects and refs
 libgit2         its on-disk implementation
-subprocess_git  run the git executable
+subprocess_git  run the git executable, unless one of the next three has the answer
+ref_files       read refs from their files
+object_files    read small objects from their files
+config_cache    keep git's configuration until its files change
+lookups         look up objects, paths and submodules
 private_refs    refs that are never pushed
 removed_commits commits that a history filter has removed
 permissions     apply core.sharedRepository

@@ -8,6 +8,7 @@ import re
 from collections.abc import Collection
 
 from waggle.base.git.libgit2 import Objects
+from waggle.base.git.lookups import filter_present_blobs
 from waggle.base.git.pack import Pack
 from waggle.base.git.scratch import open_scratch_repository
 from waggle.base.git.subprocess_git import TooLargeError
@@ -60,6 +61,4 @@ def find_missing_blobs(objects: Objects, oids: Collection[str]) -> set[str]:
     packs = os.path.join(objects.common_dir, "objects", "pack")
     if not oids or glob.glob("*.promisor", root_dir=packs):
         return set()
-    query = "".join(f"{oid}\n" for oid in oids).encode()
-    rows = objects.git.run("cat-file", "--batch-check", "--buffer", data=query).decode()
-    return set(oids) - {row[:40] for row in rows.splitlines() if row[41:].startswith("blob ")}
+    return set(oids) - filter_present_blobs(objects.git, oids)

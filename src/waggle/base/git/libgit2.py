@@ -16,13 +16,18 @@ from __future__ import annotations
 
 import os
 import re
-import zlib
 from collections.abc import Mapping, Sequence
 from functools import cached_property
-from hashlib import sha1
 from typing import TYPE_CHECKING, cast
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.object_files import (
+    LOOSE_START_BYTES,
+    OBJECT_TYPES,
+    OID_CHARS,
+    inflate_loose_object,
+    parse_loose_size,
+)
 from waggle.base.git.pack import compute_object_id
 from waggle.base.git.permissions import (
     SharedMode,
@@ -59,22 +64,17 @@ class LibgitRefs:
         Names can come from untrusted devices and are displayed, so invalid UTF-8 is
         backslash-escaped. That is unambiguous because ref names cannot contain a backslash.
         """
-        stdout = self._git.run("for-each-ref", "--format=%(objectname) %(refname)", *prefixes)
-        rows = stdout.decode(errors="backslashreplace").split(
-            "\n"
-        )  # names may contain other line breaks
-        pairs = (row.split(" ", 1) for row in rows if row)
-        return {name: oid for oid, name in pairs}
+        return {
+            name.encode(errors="surrogateescape").decode(errors="backslashreplace"): oid
+            for name, oid in self._git.list_refs(*prefixes).items()
+        }
 
     def get(self, name: str) -> str | None:
         """Return the object id of a ref, or None if it is missing or its file is corrupt."""
         match = REF_FILE_PATTERN.fullmatch(read_file_start(self._get_ref_path(name)))
-        if match and match[1]:
+        if match and match[1]:  # every commit of the journal takes this shortest path
             return match[1].decode()
-        status, stdout = self._git.run_with_status(
-            "rev-parse", "--verify", "--quiet", name, ok_statuses=(0, 1, 128)
-        )
-        return None if status else stdout.decode().strip()
+        return self._git.read_ref(name)
 
     def compare_and_swap(self, name: str, new: str, old: str | None) -> None:
         """Durably compare and swap a ref. If `old` is None, the ref must not exist.
@@ -126,7 +126,8 @@ class LibgitRefs:
             self._git.run("update-ref", "--no-deref", "--stdin", data=script.encode())
 
     def delete_refs(self, names: Sequence[str]) -> None:
-        self.set_refs(dict.fromkeys(names, ZERO_OID))
+        if not self._git.lacks_refs(names):
+            self.set_refs(dict.fromkeys(names, ZERO_OID))
 
     def _get_ref_path(self, name: str) -> str:
         return os.path.join(self._common_dir, *name.split("/"))
@@ -139,13 +140,8 @@ class LibgitRefs:
         fsync_paths(paths)
 
 
-OID_CHARS = 40
 _WRITE_ATTEMPTS = 5
 """Writes are retried: `git gc --prune=now` deletes empty directories and temporary files."""
-_KINDS: tuple[ObjectType, ...] = ("commit", "tree", "blob", "tag")
-"""In the order of libgit2's type codes, which start at 1."""
-_HEADER_BYTES = 64
-"""An upper bound for the header of a loose object (`blob 123` and a NUL)."""
 _KEEP_MARKER = "waggle-carries"
 """The first word in the `.keep` file of waggle's packs, followed by the pinned commit ids."""
 
@@ -228,7 +224,7 @@ class Objects(Repo):
         from pygit2 import GitError
 
         try:
-            self.library.write(_KINDS.index(kind) + 1, data)
+            self.library.write(OBJECT_TYPES.index(kind) + 1, data)
         except GitError as error:
             raise OSError(str(error)) from error
 
@@ -276,7 +272,7 @@ class Objects(Repo):
             if bytes_max is not None:
                 _require_size_within_limit(oid, odb.read_header(name)[1], bytes_max)
             type_code, data = odb.read(name)
-            return _KINDS[type_code - 1], data
+            return OBJECT_TYPES[type_code - 1], data
         except TooLargeError:
             raise
         except (KeyError, pygit2.GitError, ValueError) as error:
@@ -295,20 +291,14 @@ class Objects(Repo):
             with open(path, "rb") as file:
                 if bytes_max is not None:
                     _require_size_within_limit(
-                        oid, _parse_loose_size(file.read(_HEADER_BYTES)), bytes_max
+                        oid, parse_loose_size(file.read(LOOSE_START_BYTES)), bytes_max
                     )
                     file.seek(0)
                 compressed = file.read()
         except FileNotFoundError:
             return None
-        try:
-            decompressed = zlib.decompress(compressed)
-        except zlib.error:
-            return self._read_with_git(oid, bytes_max)  # truncated, but a pack may have a copy
-        if sha1(decompressed, usedforsecurity=False).hexdigest() != oid:
-            return self._read_with_git(oid, bytes_max)
-        header, _, data = decompressed.partition(b"\0")
-        return cast("ObjectType", header.partition(b" ")[0].decode()), data
+        # If the file is damaged, a pack may have a copy.
+        return inflate_loose_object(oid, compressed) or self._read_with_git(oid, bytes_max)
 
     def _read_with_git(self, oid: str, bytes_max: int | None) -> tuple[ObjectType, bytes]:
         """Read an object with `git cat-file`, checking its size first if there is a limit."""
@@ -350,15 +340,14 @@ class Objects(Repo):
         self, commits: Sequence[str], *prefixes: str, older: Sequence[str] = ()
     ) -> bytes:
         """Return `git rev-list --stdin` input for `commits`, excluding refs under `prefixes`."""
-        tips = self.git.run("for-each-ref", "--format=%(objectname) %(refname)", *prefixes)
-        rows = [row.split(b" ", 1) for row in tips.splitlines()]
-        waggle_tips = [oid.decode() for oid, name in rows if name.startswith(b"refs/waggle")]
+        tips = self.git.list_refs(*prefixes)
+        waggle_tips = [oid for name, oid in tips.items() if name.startswith("refs/waggle")]
         # A ref whose segment is missing excludes nothing; the next journal commit repairs it.
         excluded = [
             oid for oid in dict.fromkeys([*waggle_tips, *older]) if self.is_object_readable(oid)
         ]
         excluded += self.git.filter_present_objects(
-            {oid.decode() for oid, name in rows if not name.startswith(b"refs/waggle")}
+            {oid for name, oid in tips.items() if not name.startswith("refs/waggle")}
         )
         return "\n".join((*commits, *(f"^{oid}" for oid in excluded))).encode()
 
@@ -449,16 +438,6 @@ class Objects(Repo):
             return _get_file_age_s(self.common_dir, os.stat(path).st_mtime) < GC_PID_AGE_S_MAX
         except FileNotFoundError:
             return False
-
-
-def _parse_loose_size(deflated: bytes) -> int:
-    """Return the size in a loose object's header, or 0 if the header is corrupt."""
-    try:
-        header = zlib.decompressobj().decompress(deflated, _HEADER_BYTES)
-    except zlib.error:
-        return 0  # reading the whole object detects the corruption
-    size = header.partition(b"\0")[0].partition(b" ")[2]
-    return int(size) if size.isdigit() else 0
 
 
 def _require_size_within_limit(oid: str, size: int, bytes_max: int) -> None:

@@ -18,6 +18,10 @@ LOG_REF_PREFIX = "refs/waggle"
 """The ref prefix for logs, both locally and on remotes that are not configured otherwise."""
 
 
+class NeedsGitError(Exception):
+    """The repository's files give no certain answer, so the caller must ask git."""
+
+
 class Repository:
     """The absolute paths of a repository. `work_tree` is None if the repository is bare."""
 
@@ -25,7 +29,7 @@ class Repository:
 
     def __init__(self, git_dir: str, work_tree: str | None) -> None:
         self.git_dir = os.path.abspath(git_dir)
-        self.common_dir = _resolve_common_dir(self.git_dir)
+        self.common_dir = resolve_common_dir(self.git_dir)
         self.work_tree = work_tree
 
     @property
@@ -47,13 +51,14 @@ def _read_first_line(path: str) -> str | None:
         return None
 
 
-def _resolve_common_dir(git_dir: str) -> str:
+def resolve_common_dir(git_dir: str) -> str:
+    """Return the directory with the objects and refs, which linked worktrees share."""
     line = _read_first_line(os.path.join(git_dir, "commondir"))
     return git_dir if line is None else os.path.normpath(os.path.join(git_dir, line))
 
 
 def _is_git_dir(path: str) -> bool:
-    common_dir = _resolve_common_dir(path)
+    common_dir = resolve_common_dir(path)
     return os.path.exists(os.path.join(path, "HEAD")) and os.path.isdir(
         os.path.join(common_dir, "objects")
     )
@@ -62,7 +67,7 @@ def _is_git_dir(path: str) -> bool:
 def _is_bare(git_dir: str) -> bool:
     """Return whether the repository is configured as bare."""
     try:
-        with open(os.path.join(_resolve_common_dir(git_dir), "config"), encoding="utf-8") as file:
+        with open(os.path.join(resolve_common_dir(git_dir), "config"), encoding="utf-8") as file:
             rows = [row.replace(" ", "").strip().lower() for row in file]
     except (OSError, UnicodeDecodeError):
         # Without a readable config, git also decides by the directory name.
@@ -83,7 +88,7 @@ def _resolve_explicit_git_dir(
         )
     if work_tree:
         return Repository(git_dir, os.path.normpath(os.path.join(directory, work_tree)))
-    is_linked_worktree = _resolve_common_dir(os.path.abspath(git_dir)) != os.path.abspath(git_dir)
+    is_linked_worktree = resolve_common_dir(os.path.abspath(git_dir)) != os.path.abspath(git_dir)
     return Repository(git_dir, directory if is_linked_worktree or not _is_bare(git_dir) else None)
 
 

@@ -33,5 +33,5 @@ def pack_loose_objects(git: Git, written_before_s: float) -> None:
 
 def _read_user_setting(git: Git, name: str, value_type: str) -> str:
     """Return the user's value of a setting that waggle overrides in each call, or ""."""
-    *values, _override = git.run_text("config", f"--type={value_type}", "--get-all", name).split()
+    *values, _override = git.read_config_values(name, value_type)
     return values[-1] if values else ""

@@ -34,15 +34,16 @@ class SharedMode(NamedTuple):
 
 def read_shared_mode(git: Git) -> SharedMode | None:
     """Return the repository's shared mode, or None if only the umask applies."""
-    rows = git.run_text("config", "--get-regexp", r"^core\.sharedrepository$", ok_statuses=(0, 1))
-    if not rows:
+    entries = [entry for entry in git.list_config() if entry.name == "core.sharedrepository"]
+    if not entries:
         return None
-    _, separator, value = rows.rpartition("\n")[2].lower().partition(" ")
+    setting = entries[-1].value
+    value = "true" if setting is None else setting.lower()
     if re.fullmatch(r"[0-7]+", value):
         if (number := int(value, 8)) > 2:
             return SharedMode(number & 0o666, is_exact=True)
         value = str(number)
-    if value in _GROUP_VALUES or not separator:  # a key without a value is true
+    if value in _GROUP_VALUES:
         return SharedMode(0o660, is_exact=False)
     return SharedMode(0o664, is_exact=False) if value in _EVERYBODY_VALUES else None
 

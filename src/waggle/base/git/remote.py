@@ -24,7 +24,7 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import ARCHIVE_DIR
 from waggle.base.git.remote_errors import RemoteProblem
-from waggle.base.git.subprocess_git import Git
+from waggle.base.git.subprocess_git import Git, RemoteUrls
 from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.ids import is_replica_id
 
@@ -79,7 +79,7 @@ def find_remotes(
     Relative paths are resolved against `cwd`. Raise `environment` if there is no remote, and
     `invalid` if the choice is ambiguous or a name is not a remote, URL or path.
     """
-    configured = _list_configured_remotes(git)
+    configured = git.list_remotes()
     names = list(dict.fromkeys(requested or defaults or _choose_default_remotes([*configured])))
     if configured and not names:
         raise WaggleError(
@@ -111,7 +111,7 @@ def find_remotes(
 
 def list_project_remotes(git: Git, prefix: str) -> list[Remote]:
     """Return `origin` or the only remote, with its push URLs, wherever the log goes."""
-    names = _choose_default_remotes([*_list_configured_remotes(git)])
+    names = _choose_default_remotes([*git.list_remotes()])
     return find_remotes(git, names, prefix, os.curdir) if names else []
 
 
@@ -124,27 +124,6 @@ def is_among_remotes(git: Git, remote: Remote, others: Collection[Remote]) -> bo
     return remote in others or get_address(remote) in map(get_address, others)
 
 
-class _RemoteUrls(Struct):
-    """The fetch URL and the push URLs of a configured remote."""
-
-    fetch: str = ""
-    push: tuple[str, ...] = ()
-
-
-def _list_configured_remotes(git: Git) -> dict[str, _RemoteUrls]:
-    """Return the remotes in git's configuration, by name."""
-    configured: dict[str, _RemoteUrls] = {}
-    for row in filter(None, git.run_text("remote", "-v").split("\n")):
-        name, _, rest = row.partition("\t")
-        urls = configured.setdefault(name, _RemoteUrls())
-        url, _, direction = rest.partition(" (")
-        if direction.startswith("fetch)"):
-            urls.fetch = url
-        elif direction.startswith("push)"):
-            urls.push = (*urls.push, url)
-    return configured
-
-
 def _choose_default_remotes(configured: Sequence[str]) -> list[str]:
     """Return `origin` or the only remote. Other remotes may be public or belong to others."""
     if "origin" in configured:
@@ -153,7 +132,7 @@ def _choose_default_remotes(configured: Sequence[str]) -> list[str]:
 
 
 def _iter_fetch_and_push_remotes(
-    name: str, configured: Mapping[str, _RemoteUrls], prefix: str, cwd: str
+    name: str, configured: Mapping[str, RemoteUrls], prefix: str, cwd: str
 ) -> Iterator[Remote]:
     """Yield the remote called `name`, followed by one for each of its separate push URLs.
 
@@ -188,10 +167,7 @@ def normalize_url(url: str) -> str:
 
 def get_remote_url(git: Git, remote: Remote) -> str:
     """Return the URL of `remote`."""
-    status, stdout = git.run_with_status(
-        "remote", "get-url", remote.location, ok_statuses=(0, 2, 128)
-    )
-    return remote.location if status else stdout.decode(errors="replace").strip()
+    return git.find_remote_url(remote.location) or remote.location
 
 
 def _make_remote_from_url(name: str, configured: Collection[str], prefix: str, cwd: str) -> Remote:

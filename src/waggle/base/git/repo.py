@@ -11,8 +11,9 @@ import os
 import re
 from abc import abstractmethod
 from collections.abc import Mapping, Sequence
-from typing import Literal, Protocol
+from typing import Protocol
 
+from waggle.base.git.object_files import ObjectType as ObjectType  # noqa: PLC0414 - part of this interface
 from waggle.base.git.subprocess_git import (
     SEGMENT_OBJECT_BYTES_MAX,
     MissingObjectError,
@@ -22,7 +23,6 @@ from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX
 
 PUBLISHED_REF_PREFIXES = ("refs/remotes/", "refs/waggle/")
 """The refs whose commits other devices have: remote-tracking branches and logs."""
-ObjectType = Literal["commit", "tree", "blob", "tag"]
 RefUpdate = tuple[str, str, str | None]
 """`(name, new, old)` for a compare-and-swap. `old` is None if the ref must not exist."""
 TreeEntries = dict[bytes, tuple[bytes, str]]

@@ -3,6 +3,9 @@
 The user's hooks never run for waggle's commands. Everything that git writes is fsynced, with one
 disk flush for many new files (`core.fsync` needs git 2.36; older versions ignore it). A ref that
 `git gc` has locked is retried for two seconds.
+
+Read refs and settings with the named methods of `Git`, and objects with lookups.py. They give git's
+answer, and usually start no process.
 """
 
 from __future__ import annotations
@@ -12,9 +15,14 @@ import errno
 import os
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from waggle.base.errors import DamagedError, EnvironmentError, WaggleError  # noqa: A004
-from waggle.base.git.locate import find_repository
+from waggle.base.git.config_cache import LIST_ARGS, ConfigEntry, ConfigSnapshot, load_config
+from waggle.base.git.locate import NeedsGitError, find_repository, resolve_common_dir
+from waggle.base.git.object_files import OID_CHARS, ObjectFiles
+from waggle.base.git.ref_files import RefFiles
+from waggle.base.utils.ids import is_hex
 from waggle.base.utils.process import defer_forks
 
 _CONFIG_ARGS = (
@@ -119,11 +127,10 @@ def build_git_environment(environ: Mapping[str, str]) -> dict[str, str]:
     Certificates, proxies, ssh settings and credentials are kept, so a sync works wherever `git
     push` does.
     """
-    env = {
-        name: value
-        for name, value in environ.items()
-        if name not in REPOSITORY_ENV_VARS and not re.fullmatch(_BEHAVIOR_ENV_PATTERN, name)
-    }
+    env = dict(environ)
+    for name in [name for name in env if name.startswith("GIT_")]:
+        if name in REPOSITORY_ENV_VARS or re.fullmatch(_BEHAVIOR_ENV_PATTERN, name):
+            del env[name]
     allowed_protocols = env.pop("GIT_ALLOW_PROTOCOL", None)
     if allowed_protocols is not None:
         env.update(
@@ -205,6 +212,18 @@ def _is_in_repository(directory: str | None, common_dir: str) -> bool:
         )
     except WaggleError:
         return False  # not in any repository
+
+
+class RemoteUrls(NamedTuple):
+    """The fetch URL and the push URLs of a configured remote."""
+
+    fetch: str = ""
+    push: tuple[str, ...] = ()
+
+
+_REMOTE_ROW_PATTERN = r"(.*) \((fetch|push)\)(?: \[.*\])?"
+"""A URL in `git remote -v`. For a partial clone, the filter follows in brackets."""
+_OLD_REMOTE_DIRS = ("remotes", "branches")
 
 
 class Git:
@@ -307,9 +326,10 @@ class Git:
         )
 
     def filter_present_objects(self, oids: Collection[str]) -> set[str]:
-        """Return those of `oids` that exist in this repository, using one process for all."""
-        if not oids:
-            return set()
+        """Return those of `oids` that exist in this repository."""
+        with contextlib.suppress(NeedsGitError):  # git finds out which are missing
+            self.open_object_files().read_all(list(oids))
+            return set(oids)
         query = "".join(f"{oid}\n" for oid in oids).encode()
         # A corrupt object may make git exit early, and in a partial clone git would try to fetch.
         stdout = self.run(
@@ -318,6 +338,13 @@ class Git:
         )  # fmt: skip
         return {row[:40].decode() for row in stdout.splitlines() if not row.endswith(b" missing")}
 
+    def has_object(self, oid: str) -> bool:
+        """Return whether an object exists. A partial clone fetches it if it can."""
+        with contextlib.suppress(NeedsGitError):  # git looks for it below
+            self.open_object_files().read(oid)
+            return True
+        return self.run_with_status("cat-file", "-e", oid, ok_statuses=(0, 1, 128))[0] == 0
+
     def is_ancestor(self, older: str, newer: str) -> bool:
         """Return whether `older` is `newer` or one of its ancestors in this repository."""
         args = ("merge-base", "--is-ancestor", older, newer)
@@ -325,6 +352,10 @@ class Git:
 
     def find_commit(self, revision: str) -> str:
         """Return the id of the commit that `revision` names, or "" if there is none."""
+        with contextlib.suppress(NeedsGitError):  # git resolves it below
+            oid = self.resolve_without_git(revision)
+            if self.open_object_files().read(oid)[0] == "commit":
+                return oid
         status, stdout = self.run_with_status(
             "rev-parse", "--verify", "--quiet", "--end-of-options", f"{revision}^{{commit}}",
             ok_statuses=(0, 1, 128),
@@ -356,3 +387,122 @@ class Git:
             f"git cannot find the commit {revision[:200]!r}",
             "Use a branch, tag or commit id that `git log` shows.",
         )
+
+    # --- the repository's files ------------------------------------------------------------------
+
+    @property
+    def common_dir(self) -> str:
+        """The directory with the repository's objects and refs."""
+        return resolve_common_dir(self.git_dir)
+
+    def open_object_files(self) -> ObjectFiles:
+        return ObjectFiles(self.common_dir)
+
+    def _open_ref_files(self) -> RefFiles:
+        return RefFiles(self.git_dir, self.common_dir, self.environ)
+
+    def resolve_without_git(self, revision: str) -> str:
+        """Return the id for an id, HEAD or an existing ref's full name, or raise NeedsGitError."""
+        if is_hex(revision, OID_CHARS):
+            return revision
+        oid = self._open_ref_files().resolve(revision)[1]
+        if oid is None:
+            raise NeedsGitError
+        return oid
+
+    # --- refs ------------------------------------------------------------------------------------
+
+    def read_ref(self, name: str) -> str | None:
+        """Return the object id of the ref with this full name; None if it is missing or corrupt."""
+        with contextlib.suppress(NeedsGitError):  # git reads it below
+            return self._open_ref_files().resolve(name)[1]
+        status, stdout = self.run_with_status(
+            "rev-parse", "--verify", "--quiet", name, ok_statuses=(0, 1, 128)
+        )
+        return None if status else stdout.decode().strip()
+
+    def lacks_refs(self, names: Sequence[str]) -> bool:
+        """Return whether it is known, without starting git, that none of these refs exists."""
+        try:
+            files = self._open_ref_files()
+            return all(files.resolve(name) == (name, None) for name in names)
+        except NeedsGitError:  # one of them may exist
+            return False
+
+    def read_symbolic_ref(self, name: str) -> str:
+        """Return the full name of the ref that `name` leads to, or "" if it is not symbolic."""
+        with contextlib.suppress(NeedsGitError):  # git reads it below
+            last_name = self._open_ref_files().resolve(name)[0]
+            return "" if last_name == name else last_name
+        return self.run_text("symbolic-ref", "--quiet", name, ok_statuses=(0, 1, 128))
+
+    def list_refs(self, *patterns: str) -> dict[str, str]:
+        """Return the object id of each ref that `git for-each-ref` lists for `patterns`."""
+        return {name: oid for name, (oid, _) in self.list_refs_with_targets(*patterns).items()}
+
+    def list_refs_with_targets(self, *patterns: str) -> dict[str, tuple[str, str]]:
+        """Return each ref's id and, if it is symbolic, its target. Names keep invalid UTF-8."""
+        with contextlib.suppress(NeedsGitError):  # git lists them below
+            return self._open_ref_files().list_refs(patterns)
+        stdout = self.run_text(
+            "for-each-ref", "--format=%(refname) %(objectname) %(symref)", *patterns
+        )
+        # Names may contain other line breaks and spaces than those of ASCII.
+        rows = [row.split(" ") for row in stdout.split("\n") if row]
+        return {name: (oid, target) for name, oid, target in rows}
+
+    # --- configuration ---------------------------------------------------------------------------
+
+    def _load_config(self) -> ConfigSnapshot:
+        return load_config(self.git_dir, self.build_command(LIST_ARGS), self.environ, self.run)
+
+    def _ask_about_config(self, *args: str, ok_statuses: Sequence[int] = (0,)) -> tuple[int, str]:
+        """Run a command whose answer depends only on the configuration, once for each state."""
+        answers = self._load_config().answers
+        if args not in answers:
+            answers[args] = self.run_with_status(*args, ok_statuses=ok_statuses)
+        status, stdout = answers[args]
+        return status, stdout.decode(errors="surrogateescape")
+
+    def list_config(self) -> Sequence[ConfigEntry]:
+        """Return all settings in git's order, which ends with waggle's overrides."""
+        return self._load_config().entries
+
+    def read_config_values(self, name: str, value_type: str = "") -> list[str]:
+        """Return the values of a setting without a subsection, as `git config --type` has them."""
+        values = [entry.value or "" for entry in self.list_config() if entry.name == name.lower()]
+        if not (values and value_type):
+            return values
+        _, stdout = self._ask_about_config(
+            "config", "-z", f"--type={value_type}", "--get-all", name
+        )
+        return stdout.split("\0")[:-1]
+
+    def read_config_value(self, name: str, value_type: str = "", default: str = "") -> str:
+        """Return the last of `read_config_values`, which is the one that counts, or `default`."""
+        values = self.read_config_values(name, value_type)
+        return values[-1] if values else default
+
+    def list_remotes(self) -> dict[str, RemoteUrls]:
+        """Return the configured remotes by name, with `insteadOf` applied to their URLs."""
+        if not any(entry.name.startswith("remote.") for entry in self.list_config()):
+            return {}
+        remotes: dict[str, RemoteUrls] = {}
+        for row in filter(None, self._ask_about_config("remote", "-v")[1].split("\n")):
+            name, _, rest = row.partition("\t")
+            urls = remotes.setdefault(name, RemoteUrls())
+            match = re.fullmatch(_REMOTE_ROW_PATTERN, rest)
+            if match and match[2] == "fetch":
+                remotes[name] = urls._replace(fetch=match[1])
+            elif match:
+                remotes[name] = urls._replace(push=(*urls.push, match[1]))
+        return remotes
+
+    def find_remote_url(self, name: str) -> str | None:
+        """Return the URL that the remote `name` is fetched from, or None if there is no such."""
+        args, ok_statuses = ("remote", "get-url", name), (0, 2, 128)
+        # Early versions of git defined remotes in these directories, and git still reads them.
+        if any(os.path.exists(f"{self.common_dir}/{old}/{name}") for old in _OLD_REMOTE_DIRS):
+            return self.run_text(*args, ok_statuses=ok_statuses) or None
+        status, stdout = self._ask_about_config(*args, ok_statuses=ok_statuses)
+        return None if status else stdout.strip()

@@ -13,7 +13,7 @@ from itertools import product
 from typing import NamedTuple
 
 from waggle.base.errors import DamagedError
-from waggle.base.git.libgit2 import OID_CHARS
+from waggle.base.git.object_files import OID_CHARS
 from waggle.base.git.repo import TREE_MODE, ObjectType, Repo, parse_tree_row, split_tree_rows
 from waggle.base.git.subprocess_git import EMPTY_TREE, Git
 from waggle.base.utils.ids import is_hex

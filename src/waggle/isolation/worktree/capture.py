@@ -15,6 +15,7 @@ import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 
 from waggle.base.git.locate import Repository, find_repository
+from waggle.base.git.lookups import list_submodules
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import write_file
 from waggle.isolation.clients import CLIENTS
@@ -151,13 +152,6 @@ def _flatten_nested_repos(git: Git, root: str, project_copies: list[str]) -> boo
         rows = [b"100644 %s 0\t%s%s\0" % (empty_blob, path, _PLACEHOLDER) for path in nested]
         git.run("update-index", "-z", "--index-info", data=b"".join(rows))
         flattened |= nested
-
-
-def list_submodules(git: Git) -> list[str]:
-    """Return the paths of the submodules in the index."""
-    rows = git.run("ls-files", "--stage", "-z").split(b"\0")
-    gitlinks = (row for row in rows if row.startswith(b"160000 "))
-    return [os.fsdecode(row.partition(b"\t")[2]) for row in gitlinks]
 
 
 def find_changed_submodules(repository: Repository, tree: Worktree) -> list[str]:

@@ -82,10 +82,8 @@ def _scan_work_tree(repository: Repository) -> tuple[str, dict[str, str]]:
 
 
 def take_snapshot(repository: Repository) -> RepositorySnapshot:
-    git = Git(repository.git_dir)
-    rows = git.run_text("for-each-ref", "--format=%(objectname) %(refname)").splitlines()
-    pairs = (row.split(" ", 1) for row in rows)
-    refs = {name: oid for oid, name in pairs if not name.startswith("refs/waggle")}
+    all_refs = Git(repository.git_dir).list_refs("refs/")
+    refs = {name: oid for name, oid in all_refs.items() if not name.startswith("refs/waggle")}
     index, files = _scan_work_tree(repository)
     settings = [
         *(os.path.join(repository.common_dir, name) for name in _CONFIG_FILES),

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.git import lookups
 from waggle.base.git.commit_objects import NEUTRAL_AUTHOR
 from waggle.base.git.locate import Repository
 from waggle.base.git.repo import TREE_MODE, parse_tree
@@ -114,11 +115,11 @@ def enforce_changed_file_limit(repository: Repository, base: str | None, commit:
     if cache_key in _SIZE_CHECKED:
         return
     limit, is_complete = FILES_MAX if base is None else CHANGED_MAX, True
-    with open_common_git(repository).open_batch_reader() as git:
+    with lookups.open_tree_reader(open_common_git(repository)) as read_object:
 
         def read_tree(name: str) -> bytes:
             nonlocal is_complete
-            tree = git(name)
+            tree = read_object(name)
             is_complete = is_complete and bool(tree or not name)
             return tree
 
@@ -217,10 +218,7 @@ def format_paths(paths: Iterable[str], max_items: int = 5) -> str:
 
 def find_merge_base(repository: Repository, first: str, second: str) -> str | None:
     """Return the newest common ancestor of two commits, or None if they have none."""
-    return (
-        open_common_git(repository).run_text("merge-base", first, second, ok_statuses=(0, 1))
-        or None
-    )
+    return lookups.find_merge_base(open_common_git(repository), first, second)
 
 
 def get_tree_id(repository: Repository, commit: str) -> str:
@@ -229,7 +227,7 @@ def get_tree_id(repository: Repository, commit: str) -> str:
 
 @functools.lru_cache
 def _get_cached_tree_id(common_dir: str, commit: str) -> str:
-    return Git(common_dir).run_text("rev-parse", f"{commit}^{{tree}}")
+    return lookups.resolve_tree_id(Git(common_dir), commit)
 
 
 def commit_tree(repository: Repository, tree: str, base: str | None, message: str) -> str:
@@ -353,24 +351,12 @@ def _list_file_changes(repository: Repository, base: str | None, commit: str) ->
 
 def read_blobs(repository: Repository, ids: Sequence[str]) -> Mapping[str, bytes]:
     """Return the content of each blob by ID. All are held in memory, so they should be small."""
-    if not ids:
-        return {}
-    query = "".join(f"{blob_id}\n" for blob_id in ids).encode()
-    raw = open_common_git(repository).run("cat-file", "--batch", data=query)
-    contents, offset = {}, 0
-    for blob_id in ids:
-        end = raw.index(b"\n", offset)
-        size = int(raw[offset:end].split(b" ")[2])
-        contents[blob_id] = raw[end + 1 : end + 1 + size]
-        offset = end + size + 2
-    return contents
+    return lookups.read_objects(open_common_git(repository), ids)
 
 
 def get_object_sizes(repository: Repository, ids: Iterable[str]) -> list[int]:
     """Return the size of each object in bytes."""
-    query = "".join(f"{object_id}\n" for object_id in ids).encode()
-    output = open_common_git(repository).run("cat-file", "--batch-check=%(objectsize)", data=query)
-    return [int(size) for size in output.split()]
+    return lookups.read_object_sizes(open_common_git(repository), ids)
 
 
 def find_oversized_files(repository: Repository, base: str, commit: str, limit: int) -> list[str]:

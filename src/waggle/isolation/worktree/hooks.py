@@ -42,9 +42,7 @@ def find_commit_hooks(
     """Find the hooks that git would run for a commit on `base`, or else in the user's checkout."""
     git = Git(repository.git_dir, environ=environ)
     # The last value is waggle's own, which turns hooks off for its git commands.
-    values = git.run_text("config", "-z", "--type=path", "--get-all", "core.hooksPath").split("\0")[
-        :-2
-    ]
+    values = git.read_config_values("core.hooksPath", "path")[:-1]
     root = repository.work_tree or repository.git_dir
     configured_dir = os.path.join(root, values[-1]) if values else f"{repository.common_dir}/hooks"
     directory = os.path.realpath(configured_dir)

@@ -73,7 +73,7 @@ def _stage_renames(
         for name, spellings in group_spellings(paths, fold).items()
         if len(spellings) > 1
     }
-    setting = git.run_text("config", "--type=bool", "core.precomposeUnicode", ok_statuses=(0, 1))
+    setting = git.read_config_value("core.precomposeUnicode", "bool")
     rows = []
     for path, stored in respelled.items():
         new_path = "/".join(

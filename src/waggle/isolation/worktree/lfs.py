@@ -49,9 +49,7 @@ def parse_pointer_oid(pointer: bytes) -> str | None:
 
 def get_store_dir(repository: Repository) -> str:
     """Return the directory in which this device stores LFS objects."""
-    directory = open_common_git(repository).run_text(
-        "config", "--type=path", "--default=lfs", "lfs.storage"
-    )
+    directory = open_common_git(repository).read_config_value("lfs.storage", "path", default="lfs")
     return os.path.join(repository.common_dir, directory, "objects")
 
 

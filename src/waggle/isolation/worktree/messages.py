@@ -13,6 +13,7 @@ import tempfile
 import zlib
 from collections.abc import Iterator
 
+from waggle.base.git import lookups
 from waggle.base.git.commit_objects import NEUTRAL_AUTHOR
 from waggle.base.git.locate import Repository
 from waggle.base.utils.files import write_file
@@ -37,7 +38,7 @@ def read_agent_message(repository: Repository, tree: Worktree, base: str) -> str
     """
     git = open_common_git(repository)
     # `git commit --amend --no-edit` copies the message of `base`, which describes another change.
-    _, base_message = _split_commit(git.run("cat-file", "commit", base, ok_statuses=(0, 128)))
+    _, base_message = _split_commit(lookups.read_commit(git, base))
     messages = [
         message
         for headers, message in _walk_agent_commits(repository, tree, base)

@@ -228,9 +228,8 @@ def reset_index(tree: Worktree) -> None:
 
 def read_git_config(repository: Repository) -> dict[str, str]:
     """Return the git configuration that is in effect in `repository`."""
-    output = Git(repository.git_dir).run("config", "--list", "-z").decode(errors="surrogateescape")
-    pairs = (row.partition("\n") for row in output.split("\0") if row)
-    return {name: value if equals else "true" for name, equals, value in pairs}
+    entries = Git(repository.git_dir).list_config()
+    return {entry.name: "true" if entry.value is None else entry.value for entry in entries}
 
 
 def read_global_excludes(settings: dict[str, str]) -> bytes:

@@ -39,17 +39,17 @@ def write_refs(repository: Repository, git_dir: str, commit: str, target: RunTar
     Without a `target`, HEAD is on the user's current branch. The target's refs are the only ones
     whose commit is in a file of its own, so that reading them can be observed.
     """
-    listing = ("for-each-ref", "--format=%(HEAD):%(refname):%(objectname):%(symref)")
-    rows = Git(repository.git_dir).run_text(*listing, "refs/heads", "refs/remotes", "refs/tags")
-    packed, files, head = {}, {}, ""
-    for row in rows.splitlines():
-        marker, ref, oid, destination = row.split(":")
+    git = Git(repository.git_dir)
+    user_refs = git.list_refs_with_targets("refs/heads", "refs/remotes", "refs/tags")
+    packed, files = {}, {}
+    for ref, (oid, destination) in user_refs.items():
         if destination:
             files[ref] = f"ref: {destination}"
         else:
             packed[ref] = oid
-        if marker == "*":
-            head = ref
+    head = git.read_symbolic_ref("HEAD")
+    if head not in user_refs:  # the branch has no commits yet
+        head = ""
     if target is not None:
         if branch := target.branch or head.removeprefix("refs/heads/"):
             remotes = {ref.split("/")[2] for ref in packed if ref.startswith("refs/remotes/")}

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World, rebind_key_to_journal
+from tests.support.fast_tier import limit_processes
 
 import waggle
 from waggle.base.git.remote import Remote
@@ -294,3 +295,19 @@ def test_api_send_contacts_the_remote_once_and_follows_the_configuration(
         assert [name for name in commands if name in {"push", "fetch", "ls-remote"}] == ["push"]
         world.git(clone, "remote", "rename", "origin", "upstream")
         assert opened.sync(send=True).spaces[0].report.remotes[0].remote == "upstream"
+
+
+def test_a_sync_with_nothing_to_exchange_starts_only_the_listing_of_the_remote(
+    world: World, hub: Path
+) -> None:
+    world.create_repository("api")
+    clone = world.directory / "api"
+    world.git(clone, "remote", "add", "origin", str(hub))
+    other = world.open_space("other")
+    world.add_task(other)
+    exchange(other, hub, send=False)
+    with waggle.open(clone, init=True) as opened:
+        opened.fact.add("service", "port", "8080")
+        opened.sync()
+        with limit_processes(1):
+            assert opened.sync().spaces[0].report.remotes[0].fetched
