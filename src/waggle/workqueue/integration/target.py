@@ -143,20 +143,18 @@ def _fetch_branch(
 
 def choose_remote(git: Git) -> str | None:
     """Return the remote that has the target branch: `origin`, or else the only one."""
-    remotes = git.run_text("remote").split()
+    remotes = list(git.list_remotes())
     return "origin" if "origin" in remotes else remotes[0] if len(remotes) == 1 else None
 
 
 def _read_remote_default(git: Git, remote: str) -> str:
     """Return the remote's default branch as git last recorded it, or ""."""
     prefix = f"refs/remotes/{remote}/"
-    head = git.run_text("symbolic-ref", "--quiet", f"{prefix}HEAD", ok_statuses=(0, 1, 128))
-    return head.removeprefix(prefix)
+    return git.read_symbolic_ref(f"{prefix}HEAD").removeprefix(prefix)
 
 
 def _read_current_branch(repository: Repository, default: str = "main") -> str:
-    arguments = ("symbolic-ref", "--quiet", "--short", "HEAD")
-    return Git(repository.git_dir).run_text(*arguments, ok_statuses=(0, 1, 128)) or default
+    return Git(repository.git_dir).read_symbolic_ref("HEAD").removeprefix("refs/heads/") or default
 
 
 def _follow_renamed_branch(
@@ -264,7 +262,9 @@ def move_target(
     if result.status != 0:
         failure = classify_push_failure(result)
         raise _make_push_error(repository, target.remote, target, tip, failure)
-    open_common_git(repository).run("update-ref", "--no-deref", target.ref, tip)
+    git = open_common_git(repository)
+    if git.read_ref(target.ref) != tip:  # usually the push has moved it
+        git.run("update-ref", "--no-deref", target.ref, tip)
     return extract_host_message(result.stderr)
 
 
