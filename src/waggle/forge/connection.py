@@ -30,7 +30,7 @@ def read_remote_url(repository: Repository) -> str:
             "the forge was not contacted, because this repository has no remote named origin",
             "Add the forge's repository with `git remote add origin URL`, and push your branch.",
         )
-    return git.run_text("remote", "get-url", remote)
+    return git.find_remote_url(remote) or remote
 
 
 def build_http_options(

@@ -54,8 +54,11 @@ def apply_git_settings(git: Git, remote_url: str, environ: Mapping[str, str]) ->
     merged = dict(environ)
     is_http = remote_url.startswith(("http://", "https://"))
     url = re.sub(r"//[^/]*@", "//", remote_url, count=1)  # other users can read git's arguments
+    has_http_settings = any(entry.name.startswith("http.") for entry in git.list_config())
 
     def read_setting(name: str, *options: str) -> str | None:
+        if not has_http_settings:
+            return None
         query = ("--get-urlmatch", f"http.{name}", url) if is_http else ("--get", f"http.{name}")
         status, output = git.run_with_status("config", *options, *query, ok_statuses=(0, 1, 128))
         return os.fsdecode(output).strip() if status == 0 else None
@@ -63,7 +66,7 @@ def apply_git_settings(git: Git, remote_url: str, environ: Mapping[str, str]) ->
     for name, variable in (("sslCAInfo", "GIT_SSL_CAINFO"), ("sslCAPath", "GIT_SSL_CAPATH")):
         if path := read_setting(name, "--type=path"):
             merged.setdefault(variable, path)
-    if not is_http and (ssh := git.run_text("config", "core.sshCommand", ok_statuses=(0, 1))):
+    if not is_http and (ssh := git.read_config_value("core.sshCommand")):
         merged.setdefault("GIT_SSH_COMMAND", ssh)
     if (proxy := read_setting("proxy")) is not None:  # an empty value turns the proxy off
         merged = {name: value for name, value in merged.items() if name.lower() not in _PROXY_NAMES}

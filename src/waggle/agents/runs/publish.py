@@ -148,7 +148,7 @@ def _read_git_identity(repository: Repository) -> str | None:
     """Return the user's git identity as `Name <address>`, which a candidate lands under."""
     git = commits.open_common_git(repository)
     name, email = (
-        git.run_text("config", key, ok_statuses=(0, 1)).replace("<", "").replace(">", "").strip()
+        git.read_config_value(key).replace("<", "").replace(">", "").strip()
         for key in ("user.name", "user.email")
     )
     return f"{name or email} <{email}>"[:1024] if name or email else None

@@ -17,6 +17,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository, find_repository
+from waggle.base.git.lookups import list_submodules
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX
 from waggle.base.utils.process import run_process
@@ -122,7 +123,7 @@ def _is_user_commit(repository: Repository, side_commit: SideCommit) -> bool:
         if not os.path.exists(os.path.join(user_repo_dir, ".git")):
             return False
         git = Git(find_repository(user_repo_dir, {}).git_dir)
-    return not git.run_with_status("cat-file", "-e", side_commit.commit, ok_statuses=(0, 1, 128))[0]
+    return git.has_object(side_commit.commit)
 
 
 def find_uncaptured_commits(
@@ -168,7 +169,7 @@ def find_agent_repositories(repository: Repository, tree: Worktree) -> Iterator[
     """Yield the directories in `tree` with a repository in which the agent may have committed."""
     if _has_files(os.path.join(tree.tree, ".git", "objects"), ignoring={"info", "pack"}):
         yield os.curdir
-    submodules = capture.list_submodules(TreeGit(repository, tree))
+    submodules = list_submodules(TreeGit(repository, tree))
     if _has_files(os.path.join(tree.overlay_dir, "modules", "up")):
         yield from submodules
     for parent, subdirs, _ in os.walk(tree.tree):

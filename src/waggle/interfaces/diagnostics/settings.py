@@ -16,6 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
+from waggle.base.git import lookups
 from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.space import LocalSpace
@@ -104,7 +105,7 @@ def _apply_options(checkout: Checkout, settings: WorkPolicy, options: TestOption
 
 def _read_committed_file(checkout: Checkout, commit: str) -> bytes:
     git = commits.open_common_git(checkout.repository)
-    content = git.run("cat-file", "blob", f"{commit}:{POLICY_FILE}", ok_statuses=(0, 128))
+    content = lookups.read_committed_file(git, commit, POLICY_FILE)
     return content.replace(b"\r\n", b"\n")
 
 

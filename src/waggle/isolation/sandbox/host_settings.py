@@ -185,16 +185,13 @@ class HostSettings:
         Headers from the repository's own configuration are left out: CI systems keep the token
         that can push to the project there.
         """
-        output = Git(self.repository.git_dir).run("config", "--list", "--show-scope", "-z")
-        fields = os.fsdecode(output).split("\0")[:-1]
         settings = []
-        for scope, row in zip(fields[::2], fields[1::2], strict=True):
-            key, has_value, value = row.partition("\n")
+        for scope, _, key, value in Git(self.repository.git_dir).list_config():
             gets_headers = self.policy.registry_credentials and scope in {"system", "global"}
             if _GIT_TRANSPORT_SETTING.fullmatch(key) or (
                 gets_headers and _GIT_HEADER_SETTING.fullmatch(key)
             ):
-                settings.append((key, value if has_value else "true"))
+                settings.append((key, "true" if value is None else value))
         return settings
 
     def _build_git_transport_env(self) -> dict[str, str]:

@@ -16,6 +16,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from waggle.base.git.locate import Repository
+from waggle.base.git.lookups import list_submodules
 from waggle.base.utils.files import iter_parent_dirs, read_cache_file, write_private_file
 from waggle.isolation.sandbox import mounts
 from waggle.isolation.sandbox.file_trees import list_available_names
@@ -94,7 +95,7 @@ def _iter_changed_ignored_files(repository: Repository, tree: Worktree) -> Itera
     rows = {os.fsdecode(row).rstrip("/") for row in git.run(*args).split(b"\0") if row}
     ignored_paths = [row for row in rows if not any(map(is_generated, iter_parent_dirs(row)))]
     mounted = set((mounts.read_provisions(tree) or mounts.Provisions()).mounts) - set(
-        capture.list_submodules(git)
+        list_submodules(git)
     )
     user_root = repository.work_tree or os.devnull
     for root, paths in (

@@ -17,13 +17,14 @@ from msgspec import Struct, field
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.git.lookups import list_submodules
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_file, write_file
 from waggle.base.utils.parsing import decode_json
 from waggle.isolation.sandbox import file_trees, host_tools
 from waggle.isolation.sandbox.cloning import copy_path
 from waggle.isolation.sandbox.symlinks import is_package_environment, resolve_provisioned_link
-from waggle.isolation.worktree import capture, run_dirs
+from waggle.isolation.worktree import run_dirs
 from waggle.isolation.worktree.run_dirs import TreeGit, Worktree, is_path_free, remove_run_dir
 
 MOUNT_OVERLAYS_SCRIPT = (
@@ -319,7 +320,7 @@ def list_provisionable_paths(repository: Repository) -> list[str]:
         if is_package_environment(os.path.join(repo_root, path))
         or resolve_provisioned_link(repository, path)
     ]
-    return [*_list_untracked(git, "--ignored"), *environments, *capture.list_submodules(git)]
+    return [*_list_untracked(git, "--ignored"), *environments, *list_submodules(git)]
 
 
 def _list_untracked(git: Git, *extra_args: str) -> list[str]:

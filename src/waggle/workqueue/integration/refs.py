@@ -52,10 +52,7 @@ def delete_queue_refs(repository: Repository, selector: str) -> None:
 
 def read_queue_refs(repository: Repository, selector: str = "") -> dict[str, str]:
     """Return the commit of each of the two branches that exists."""
-    listed = open_common_git(repository).run_text(
-        "for-each-ref", "--format=%(refname) %(objectname)", *list_queue_refs(selector)
-    )
-    return dict(line.split() for line in listed.splitlines())
+    return open_common_git(repository).list_refs(*list_queue_refs(selector))
 
 
 def read_pull_request_commits(repository: Repository) -> dict[str, list[str]]:

@@ -42,7 +42,7 @@ def find_named_branch(repository: Repository, revision: str) -> tuple[str, str]:
     remote = target.choose_remote(git)
     prefix = f"refs/remotes/{remote}/" if remote else "refs/heads/"
     name = revision.removeprefix("refs/heads/").removeprefix(prefix).removeprefix(f"{remote}/")
-    branches = git.run_text("for-each-ref", "--format=%(refname)", prefix).split()
+    branches = git.list_refs(prefix)
     if name == "HEAD" or prefix + name not in branches:
         return "", revision
     return name, revision if git.find_commit(revision) else prefix + name

@@ -82,9 +82,7 @@ def plan_race_landing(
 
 
 def _find_current_branch(repository: Repository) -> Target:
-    ref = Git(repository.git_dir).run_text(
-        "symbolic-ref", "--quiet", "HEAD", ok_statuses=(0, 1, 128)
-    )
+    ref = Git(repository.git_dir).read_symbolic_ref("HEAD")
     if not ref:
         raise WaggleError(
             "environment",

@@ -6,6 +6,7 @@ import os
 import re
 
 from waggle.base.errors import WaggleError
+from waggle.base.git import lookups
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_file
 from waggle.workqueue.project.checkout import Checkout
@@ -32,8 +33,8 @@ def is_forge_configured(checkout: Checkout, policy_commit: str | None) -> bool:
     repository = checkout.cwd_repository
     texts = [read_checkout_file(checkout)]
     if policy_commit is not None:
-        blob = f"{policy_commit}:{policy.POLICY_FILE}"
-        texts.append(Git(repository.git_dir).run("cat-file", "blob", blob, ok_statuses=(0, 128)))
+        git = Git(repository.git_dir)
+        texts.append(lookups.read_committed_file(git, policy_commit, policy.POLICY_FILE))
     return any(_FORGE_TABLE.search(text) for text in texts)
 
 

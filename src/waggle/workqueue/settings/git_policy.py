@@ -37,4 +37,4 @@ def find_required_signoff_trailer(
 
 def _read_git_config_bool(repository: Repository, name: str, environ: Mapping[str, str]) -> bool:
     git = Git(repository.git_dir, environ=environ)
-    return git.run_text("config", "--type=bool", "--get", name, ok_statuses=(0, 1)) == "true"
+    return git.read_config_value(name, "bool") == "true"

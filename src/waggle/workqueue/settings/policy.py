@@ -18,6 +18,7 @@ from msgspec import Meta, Struct
 
 from waggle.agents import acp, command_lines
 from waggle.base.errors import WaggleError
+from waggle.base.git import lookups
 from waggle.base.git.locate import Repository
 from waggle.base.shared_types import SECONDS_MAX
 from waggle.base.utils.files import decode_text
@@ -242,10 +243,10 @@ def parse_allowed_hosts(data: bytes, commit: str = "") -> tuple[str, ...] | None
 
 def _read_regular_file(repository: Repository, commit: str, path: str) -> bytes | None:
     """Return the file's content, which is empty if it is missing. Return None for a symlink."""
-    row = open_common_git(repository).run("ls-tree", "-z", "--full-tree", commit, "--", path)
-    if not row:
+    entry = lookups.find_tree_entry(open_common_git(repository), commit, path)
+    if entry is None:
         return b""
-    mode, _, blob = row.partition(b"\t")[0].decode().split(" ")
+    mode, blob = entry
     return read_blobs(repository, [blob])[blob] if mode.startswith("100") else None
 
 

@@ -141,7 +141,7 @@ def _set_up_device(
         return Initialised(store=repository.store_dir, files=files, notes=agent_plan.notes)
     owner, created, public_key = create_store(context)
     remotes = _add_remotes(context, remote)
-    has_remote = bool(remotes) or "origin" in Git(repository.git_dir).run_text("remote").split()
+    has_remote = bool(remotes) or "origin" in Git(repository.git_dir).list_remotes()
     # The first push is announced too, but by then it is too late to change the setting.
     will_push = created and has_remote
     result = Initialised(
