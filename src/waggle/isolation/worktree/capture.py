@@ -17,10 +17,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from waggle.base.git.locate import Repository, find_repository
 from waggle.base.git.lookups import list_submodules
 from waggle.base.git.subprocess_git import Git
-from waggle.base.utils.files import write_file
+from waggle.base.utils.files import read_file, write_file
 from waggle.isolation.clients import CLIENTS
 from waggle.isolation.worktree import lfs, nested_repos
-from waggle.isolation.worktree.commits import list_file_changes, to_display_path
+from waggle.isolation.worktree.commits import get_tree_id, list_file_changes, to_display_path
 from waggle.isolation.worktree.index_spelling import stage_spelling_changes
 from waggle.isolation.worktree.run_dirs import (
     TreeGit,
@@ -43,6 +43,8 @@ EXCLUDE_TOOL_ARTIFACTS = tuple(f":(exclude,glob){glob}" for glob in TOOL_ARTIFAC
 _ADDED_LINES = dict(item for client in CLIENTS for item in client.files.added_lines.items())
 """Files that a client modifies without being asked, with a pattern for the line that it adds."""
 _PLACEHOLDER = b".waggle-placeholder"
+_CACHED_ROOT_PATTERN = rb"TREE(?s:.{4})\0\d+ \d+\n"
+"""What precedes the id that `git write-tree` would print in an index (gitformat-index(5))."""
 
 
 def snapshot_work_tree(repository: Repository, base: str, run: Worktree | None = None) -> str:
@@ -99,7 +101,21 @@ def capture_tree(
     if project_copies:  # an earlier capture may have seen one while it was being created
         args = ("rm", "-r", "--quiet", "--cached", "--sparse", "--ignore-unmatch")
         git.run(*args, "--", *(f":(literal){path}" for path in project_copies))
+    if _is_index_at_base(repository, tree):
+        return get_tree_id(repository, tree.base)
     return git.run_text("write-tree")
+
+
+def _is_index_at_base(repository: Repository, tree: Worktree) -> bool:
+    """Return whether the index is still the one from the checkout, and that was of the base."""
+    try:
+        index = read_file(tree.index)
+        if index != read_file(tree.initial_index_path):
+            return False
+    except FileNotFoundError:  # this is not the tree of a run
+        return False
+    base_tree = bytes.fromhex(get_tree_id(repository, tree.base))
+    return re.search(_CACHED_ROOT_PATTERN + re.escape(base_tree), index) is not None
 
 
 def is_only_client_line_added(path: str, before: bytes, after: bytes) -> bool:

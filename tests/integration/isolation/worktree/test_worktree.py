@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.support.fast_tier import limit_processes
 from tests.support.sandbox.host import AS_USER, Host
 
 from waggle.base.errors import WaggleError
@@ -335,3 +336,10 @@ def test_many_new_files_need_few_disk_flushes(
     events = [json.loads(row) for row in trace.read_text().splitlines()]
     counts = [int(event["value"]) for event in events if event.get("key") == "fsync/hardware-flush"]
     assert 0 < sum(counts) < 20
+
+
+def test_an_untouched_tree_is_captured_with_one_git_process(host: Host) -> None:
+    repository, tree = find_repository(str(host.repo_root), {}), create_run(host)
+    base_tree = host.git("rev-parse", f"{host.base}^{{tree}}")
+    with limit_processes(1):
+        assert capture.capture_tree(repository, tree) == base_tree
