@@ -193,11 +193,23 @@ def _has_files(directory: str, ignoring: Collection[str] = ()) -> bool:
     return False
 
 
+def _lacks_own_objects(tree: Worktree) -> bool:
+    """Return whether the agent's repository still has only the objects that it borrows."""
+    directory = os.path.join(tree.tree, ".git", "objects")
+    with contextlib.suppress(OSError):  # the agent has replaced the repository
+        return set(os.listdir(directory)) == {"info", "pack"} and not os.listdir(
+            f"{directory}/pack"
+        )
+    return False
+
+
 def restore_newest_side_commit(repository: Repository, sandbox: Sandbox, tree: Worktree) -> None:
     """Check out the agent's newest commit if its worktree is identical to the base.
 
     The final checkpoint then captures that work as if the agent had stayed on its branch.
     """
+    if _lacks_own_objects(tree):  # then every commit there is the user's
+        return
     if capture.capture_tree(repository, tree) != commits.get_tree_id(repository, tree.base):
         return
     side_commits = list_side_commits(repository, sandbox, tree, [os.curdir])

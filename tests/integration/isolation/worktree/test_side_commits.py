@@ -24,6 +24,10 @@ from waggle.isolation.worktree import capture, run_dirs
         ("git switch -qc mine", []),
         ("{work}; git stash -q", ["a.txt", "b.txt"]),
         (
+            "{work}; git stash -q; git repack -adlq; rm -rf .git/objects/??",
+            ["a.txt", "b.txt"],
+        ),
+        (
             "git switch -q --detach; {work}; git commit -qam x; git switch -q main",
             ["a.txt", "b.txt"],
         ),
