@@ -349,7 +349,7 @@ class Objects(Repo):
         excluded += self.git.filter_present_objects(
             {oid for name, oid in tips.items() if not name.startswith("refs/waggle")}
         )
-        return "\n".join((*commits, *(f"^{oid}" for oid in excluded))).encode()
+        return "\n".join([*commits, *map("^{}".format, excluded)]).encode()
 
     def list_unpublished_commits(
         self, commits: Sequence[str], excluded: Sequence[str] = ()

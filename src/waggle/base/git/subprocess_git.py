@@ -330,7 +330,7 @@ class Git:
         with contextlib.suppress(NeedsGitError):  # git finds out which are missing
             self.open_object_files().read_all(list(oids))
             return set(oids)
-        query = "".join(f"{oid}\n" for oid in oids).encode()
+        query = "\n".join([*oids, ""]).encode()
         # A corrupt object may make git exit early, and in a partial clone git would try to fetch.
         stdout = self.run(
             "cat-file", "--batch-check", "--buffer",
