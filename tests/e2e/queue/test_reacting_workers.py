@@ -11,6 +11,7 @@ from tests.support.queue.effect_tasks import list_deployed_files, offer
 from tests.support.queue.paced_remote import PacedRemote
 from tests.support.race.workspace import wait_until
 
+from waggle.base.utils.clock import ENTRY_BYTES_MAX
 from waggle.core.state.tasks import find_task
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 
@@ -132,7 +133,7 @@ def test_with_daemons_workers_need_no_remote_to_share_tasks_and_wait_for_files(t
         )
 
     remote.set_mode("stalls")
-    prompt = f"long: {ANSWER}\n{'words ' * 10_000}end"
+    prompt = f"long: {ANSWER}\n{'€' * (ENTRY_BYTES_MAX // 3)}"  # too many bytes for an entry
     on_server = f"--label={server.name}"
     long = team.add_task("long", "--answer", "--prompt", prompt, on_server)
     wait_for(workers[server], "waiting", long, "still on their way")

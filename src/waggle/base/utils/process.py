@@ -245,6 +245,10 @@ class JobGroup:
         """Remove a job that has ended."""
         self._jobs.discard(job)
 
+    @property
+    def is_suspended(self) -> bool:
+        return bool(self._suspensions)
+
     @contextmanager
     def suspend(self) -> Iterator[None]:
         """Stop the running jobs and those that start within the block, as if they timed out."""

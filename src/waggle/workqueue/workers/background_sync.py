@@ -188,6 +188,8 @@ class BackgroundSync(Struct, frozen=True):
         return report, unsent is not None
 
     def _report_changed_errors(self, report: Report) -> None:
+        if REMOTE_JOBS.is_suspended:  # this process has interrupted git, so no remote is at fault
+            return
         for remote in report.remotes:
             kind = remote.trouble.kind if remote.trouble else ""
             previous_kind = self.remote_errors.get(remote.remote, "")

@@ -35,6 +35,7 @@ from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import read_tree_test_results
 from waggle.workqueue.integration.model import GATE_VERSION, QueueState
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
+from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.workqueue.landing.landing import HookRejectedError, land_commits
 from waggle.workqueue.landing.landing_holds import (
@@ -135,6 +136,8 @@ class BranchTester:
         self.by = by
         self.tests = tests
         self.active_job: asyncio.Task[None] | None = None
+        self._landing: asyncio.Task[None] | None = None
+        """The latest landing. It is the active job too, unless its remote has stalled."""
         self.landed: list[str] = []
         self.host_notices: list[HostNotice] = []
         """What the host has said about the latest landings, with each text only once."""
@@ -164,7 +167,7 @@ class BranchTester:
     @property
     def is_idle(self) -> bool:
         """Whether no branch test or landing is running on this device."""
-        return self.active_job is None or self.active_job.done()
+        return all(job is None or job.done() for job in (self.active_job, self._landing))
 
     def has_landable_commits(self, snapshot: Snapshot) -> bool:
         """Return whether the branch has commits, and landing its tip has not already failed."""
@@ -253,6 +256,7 @@ class BranchTester:
         `waggle/review` is tested after `waggle/next`. A passing `waggle/next` lands if `environ`,
         the environment to push from, is given. Raise any error of the previous test run.
         """
+        self._set_aside_stalled_landing()
         if self.active_job is not None:
             if not self.active_job.done():
                 return
@@ -265,6 +269,17 @@ class BranchTester:
         if self.active_job is None and (due := self._find_due_baseline()):
             tests, self._pace.tested = due
             self.active_job = asyncio.create_task(self._update_baseline(tests, self._pace.tested))
+
+    def _set_aside_stalled_landing(self) -> None:
+        """Let tests go on beside a landing that waits for its remote, and raise its error."""
+        landing = self._landing
+        if landing is None:
+            return
+        if landing.done():
+            self._landing = None
+            landing.result()
+        elif landing is self.active_job and self._transfers.is_stalled:
+            self.active_job = None
 
     def _collect_finished_job(self, job: asyncio.Task[None], snapshot: Snapshot) -> None:
         self.active_job = None
@@ -289,7 +304,7 @@ class BranchTester:
 
     def _advance_landing(self, snapshot: Snapshot, environ: Mapping[str, str]) -> bool:
         """Start to land the branch or to test it for that, and return whether that has priority."""
-        if not self._is_landing_due(snapshot):
+        if self._landing is not None or not self._is_landing_due(snapshot):
             return False
         if snapshot.trees[-1] in snapshot.queue.failing:
             reason = "the local tasks' changes fail the tests without the open pull requests"
@@ -315,7 +330,11 @@ class BranchTester:
             return not self._transfers.is_stalled  # other tests go ahead only if it takes long
         if snapshot.target.remote:
             self._transfers.logs.record_pushes(LANDING_PUSHES)
-        self.active_job = asyncio.create_task(self._land_branch(snapshot, environ))
+        self._landing = self.active_job = asyncio.create_task(self._land_branch(snapshot, environ))
+        # A worker that leaves polling to the daemon would not notice that the remote has stalled.
+        probe = asyncio.get_running_loop().call_later(STALL_S, self._transfers.logs.job.request_run)
+        self._landing.add_done_callback(lambda _job: probe.cancel())
+        self._landing.add_done_callback(lambda _job: self._wakeup.set())
         return True
 
     def _is_landing_due(self, snapshot: Snapshot) -> bool:
@@ -534,7 +553,7 @@ class BranchTester:
         self.host_notices = [*others, notice][-HOST_NOTICES_MAX:]
 
     async def stop(self) -> None:
-        if self.active_job is not None:
-            self.active_job.cancel()
+        for job in filter(None, (self.active_job, self._landing)):
+            job.cancel()
             with contextlib.suppress(asyncio.CancelledError):  # the cancellation was requested
-                await self.active_job
+                await job

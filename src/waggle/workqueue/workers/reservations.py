@@ -14,7 +14,6 @@ from waggle.core.ledger.git_backend import LOCAL_ADDRESS, GitLedger
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import read_write_ids
 from waggle.workqueue.integration.model import LEASE_S
-from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.workers.worker_setup import WorkerContext
 
 REFUSAL_PAUSE_S = 2.0
@@ -37,16 +36,16 @@ class Reserver:
     def was_just_refused(self, task: str) -> bool:
         return task in self._refused
 
-    async def reserve(self, task: str) -> bool:
+    async def reserve(self, task: str, wait_s: float) -> bool:
         """Reserve `task`, and return False if another device has it.
 
-        If the ledger stalls, rely on the claim alone, as when the ledger is unreachable.
+        After `wait_s` without an answer, rely on the claim alone, as if the ledger were offline.
         """
         if self._late and not self._late[1].done():
             return True
         self._reserved.add(task)  # first, because the call may outlive a cancellation
         call = asyncio.create_task(asyncio.to_thread(self._context.reserve, task))
-        await asyncio.wait([call], timeout=STALL_S)
+        await asyncio.wait([call], timeout=wait_s)
         if not call.done():
             self._late = task, call
             return True

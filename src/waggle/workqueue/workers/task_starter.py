@@ -16,6 +16,7 @@ from waggle.core.log.space import Draft
 from waggle.core.state.tasks import find_task
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, QueuedTask
+from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.records.targets import TargetAssign
 from waggle.workqueue.scheduling import checkpoint_sync, joining
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
@@ -38,6 +39,9 @@ from waggle.workqueue.workers.worker_setup import (
     WorkerContext,
     WorkerOptions,
 )
+
+STALLED_LEDGER_WAIT_S = 1.0
+"""How long a claim waits for the ledger while a remote is known to have stalled."""
 
 
 class StarterHost(Protocol):
@@ -492,7 +496,10 @@ class TaskStarter:
         """Return False if the ledger has given `task` to another device."""
         if not self._transfers.logs.should_ask_ledger():
             return True
-        return await self._running.reserver.reserve(task)
+        wait_s = STALL_S
+        if self._transfers.is_stalled:  # the ledger is usually on that remote
+            wait_s = STALLED_LEDGER_WAIT_S
+        return await self._running.reserver.reserve(task, wait_s)
 
     async def _await_turn(self, task: str, claim: str, *, joins: bool) -> tuple[Snapshot, bool]:
         """Publish a claim, and return a later snapshot and whether this worker may go ahead."""

@@ -168,17 +168,16 @@ def test_host_that_throttles_is_not_asked_even_for_a_claim(monkeypatch):
     asyncio.run(check())
 
 
-def test_stalled_ledger_is_asked_once_and_its_late_reservation_is_released(monkeypatch):
+def test_stalled_ledger_is_asked_once_and_its_late_reservation_is_released():
     async def check():
         loop, answer, released = asyncio.get_running_loop(), asyncio.Event(), asyncio.Event()
         context = Mock(unreserve=lambda _task: loop.call_soon_threadsafe(released.set))
         context.reserve.side_effect = lambda _task: asyncio.run_coroutine_threadsafe(
             answer.wait(), loop
         ).result()
-        monkeypatch.setattr(reservations, "STALL_S", 0)
         reserver = reservations.Reserver(context, asyncio.Event())
-        assert await reserver.reserve("first")
-        assert await reserver.reserve("second")
+        assert await reserver.reserve("first", 0)
+        assert await reserver.reserve("second", 0)
         await reserver.release("first")
         assert not released.is_set()
         answer.set()
