@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import sqlite3
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
 from waggle.core.log.format.entry import Body, Entry, Id, TextHash
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.log.view.view import Tables
+from waggle.core.log.view.view import Tables, encode_json_array
 from waggle.core.state.deliveries import is_any_delivered
 from waggle.core.votes import candidates
 from waggle.core.votes.candidate_entries import CANDIDATES_PER_ENTRY_MAX
@@ -53,6 +54,12 @@ CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT,
 ANSWER_USE_FOLD = AnswerUseFold()
 
 
+def is_used(db: sqlite3.Connection, answer: str) -> bool:
+    """Return whether any device has based work on `answer`, even if that has not landed."""
+    query = "SELECT 1 FROM answer_use WHERE candidate = ?"
+    return db.execute(query, (answer,)).fetchone() is not None
+
+
 def list_relying_tasks(view: ViewSnapshot, answer: str) -> list[str]:
     """Return the tasks whose landed change or started effect is based on `answer`."""
     uses: list[tuple[str, str]] = view.db.execute(
@@ -67,6 +74,12 @@ def list_relying_tasks(view: ViewSnapshot, answer: str) -> list[str]:
         if not text_hash or is_any_delivered(view, changes):
             relying.append(task)
     return relying
+
+
+def list_answers_used_by(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return the answers that any work on `tasks` was based on, according to any device."""
+    query = "SELECT candidate FROM answer_use WHERE task IN (SELECT value FROM json_each(?))"
+    return {answer for (answer,) in db.execute(query, (encode_json_array(tasks),))}
 
 
 def list_used_answers(view: ViewSnapshot, task: str, change: str) -> list[str]:

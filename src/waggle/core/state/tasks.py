@@ -7,7 +7,7 @@ the field registers in fields.py, and lists and counts in task_lists.py.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import cast
 
 import msgspec
@@ -231,11 +231,10 @@ def list_removed_tasks(db: sqlite3.Connection) -> list[Task]:
     return [row_to_task(db, row) for row in rows]
 
 
-def list_answer_tasks(db: sqlite3.Connection, skipped: Container[str] = ()) -> list[Task]:
-    """Return the tasks whose result is a text, unless they are dropped, removed or `skipped`."""
+def read_question_states(db: sqlite3.Connection) -> dict[str, State]:
+    """Return the state of each task whose result is a text, unless it is dropped or removed."""
     condition = f"{WANTS_ANSWER} AND +visible = 1 AND +state <> 'dropped'"
-    rows = db.execute(f"SELECT {COLUMNS} FROM task WHERE {condition}")
-    return [row_to_task(db, row) for row in rows if row[0] not in skipped]
+    return dict(db.execute(f"SELECT id, state FROM task WHERE {condition}"))
 
 
 def find_default_task(

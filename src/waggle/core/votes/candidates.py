@@ -530,7 +530,7 @@ def get_ids_by_number(db: sqlite3.Connection, task: str) -> dict[int, str]:
     return dict(db.execute("SELECT n, id FROM candidate WHERE task = ?", (task,)).fetchall())
 
 
-class AuthoredCandidate(Struct, frozen=True):
+class AuthoredCandidate(Struct, frozen=True, gc=False):
     """The fields of a candidate that its author's track record depends on."""
 
     number: int

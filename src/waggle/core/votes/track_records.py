@@ -239,6 +239,8 @@ def _determine_candidate_correctness(
     solved: dict[str, int] = {}
     digests = {item.id: item.result for item in recent}
     for item in recent:
+        if item.task not in decisions and item.number not in passed:
+            continue  # as for nearly all answers to questions
         task_decisions = decisions.get(item.task, [])
         was_chosen = _replay_decisions(item, task_decisions, digests)
         right = was_chosen or passed.get(item.number, was_chosen)

@@ -3,6 +3,7 @@
 leaderboard         reads a task's ballot and ranks its candidates
 chosen_answers      reads the answers to a question, and which one is chosen
 chosen_digests      one reader's use of the digests that the view keeps for earlier questions
+finished_questions  the questions whose answers need not be read again
 text_versions       which version of its task's text a candidate was made for
 answer_states       records a choice, and the state that follows from it for older versions
 representatives     the candidate that other work is based on

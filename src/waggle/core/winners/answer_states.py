@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterable
+from collections.abc import Collection, Iterable
 
 from msgspec.structs import replace
 
@@ -13,7 +13,7 @@ from waggle.core.state.fences import update_fences
 from waggle.core.state.question_terms import is_counted
 from waggle.core.state.task_entries import TaskEdit, encode_field_value
 from waggle.core.state.task_lists import list_dependent_questions
-from waggle.core.state.tasks import Task, list_answer_tasks, list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.state.voters import parse_task_rule
 from waggle.core.votes import candidates, outcome
 from waggle.core.votes.answer_rule import RuleProposal
@@ -22,6 +22,7 @@ from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.question_records import COUNTER_NAME
 from waggle.core.votes.votes import Vote
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.finished_questions import divide_questions
 
 _COUNTER = Agent(name=COUNTER_NAME)
 _BOOKKEEPER = Agent(name=f"{fields.WORKER_NAME_PREFIX}answers")
@@ -34,6 +35,7 @@ def choose_answer(
     """Record the choice that the rule has made in `proposal`, and return the answer."""
     answer = record_choice(space, task, proposal, by)
     record_state_after_evidence(space, task.id)
+    _store_digests(space, [task.id])
     return answer
 
 
@@ -90,6 +92,19 @@ def record_states_after_write(space: LocalSpace, tasks: Collection[str]) -> None
         # The caller may have stored a state itself, so an unchanged one proves nothing.
         dependents = list_dependent_questions(space.refresh_view(), tasks)
     _record_changed_states(space, {*tasks, *dependents})
+    _store_digests(space, tasks)
+
+
+def _store_digests(space: LocalSpace, tasks: Collection[str]) -> None:
+    """Store the digests of the done questions among `tasks`.
+
+    Otherwise the next worker or `status` has to read all that were finished since the last one.
+    """
+    with space.lift_view_filter():
+        reader = AnswerReader(space)
+        for question in _list_wanted_questions(space, tasks):
+            if question.state == "done":
+                reader.read_digest(question)
 
 
 def record_state_after_evidence(
@@ -129,14 +144,11 @@ def _list_wanted_questions(space: LocalSpace, ids: Iterable[str]) -> list[Task]:
     ]
 
 
-def record_answer_states(space: LocalSpace, settled: Container[str] = ()) -> bool:
-    """Mark all questions as done or as open again, and return whether anything was written.
-
-    The `settled` tasks are known to need neither.
-    """
+def record_answer_states(space: LocalSpace) -> bool:
+    """Mark all questions as done or as open again, and return whether anything was written."""
     with space.lift_view_filter():
-        reader = AnswerReader(space)
-        edits = _build_state_edits(space, reader, list_answer_tasks(space.refresh_view(), settled))
+        questions = _list_wanted_questions(space, divide_questions(space).unfinished)
+        edits = _build_state_edits(space, AnswerReader(space), questions)
     if edits:
         space.append_all([Draft(body=edit) for edit in edits], _BOOKKEEPER)
     has_written_fences = update_fences(space)

@@ -12,7 +12,7 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.digest_cache import CachedDigest
 from waggle.core.state import prompts, question_terms, voters
-from waggle.core.state.answers import list_relying_tasks
+from waggle.core.state.answers import is_used, list_relying_tasks
 from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import answer_choice, candidates, checks, outcome, question_records, votes
@@ -59,7 +59,7 @@ class AnswerReader:
         self._decisions: dict[str, AnswerDecision] = {}
         self._versions: dict[str, TextVersion] = {}
         self._contested: set[str] = set()
-        """The questions for which different answers were chosen."""
+        """The questions with several choices, between which a landing may decide."""
         self._circular: dict[str, frozenset[str]] = {}
         """For a question, its dependencies that also depend on it."""
         self._digests: ChosenDigests | None = None
@@ -78,6 +78,16 @@ class AnswerReader:
         known = digests.find(task.id) or self._compute_digests(digests, task)
         digests.save()
         return known
+
+    def filter_finished_questions(self, questions: Collection[str]) -> set[str]:
+        """Return those of the done `questions` that are neither volatile nor misrecorded."""
+        digests = self._open_digests()
+        flags = digests.read_flags()
+        unknown = [task for task in questions if task not in flags]
+        for task in list_tasks_by_id(self._db, unknown):
+            flags[task.id] = self._compute_digests(digests, task).flags
+        digests.save()
+        return {task for task in questions if not flags[task]}
 
     def list_given_answers(self, task: Task) -> list[tuple[Task, BallotCandidate]]:
         """Return each dependency of `task` that a text has completed, with that text."""
@@ -163,7 +173,17 @@ class AnswerReader:
         )
         arrived = " ".join(item for item in depends if item not in absent)
         digest = decision.chosen.result if decision.chosen else ""
-        return CachedDigest(digest, is_volatile, arrived)
+        return CachedDigest(digest, is_volatile, arrived, self._is_misrecorded(question, decision))
+
+    def _is_misrecorded(self, question: Task, decision: AnswerDecision) -> bool:
+        """Return whether the stored state of `question` names an answer that is not chosen."""
+        fields = read_task_fields(self._db, question.id, "state")
+        stored = get_task_state_candidate(fields)
+        if stored is None:
+            return False
+        if decision.chosen is None or fields["state"].has_conflict:
+            return True
+        return stored != decision.chosen.id
 
     def _build_text_version(self, digests: ChosenDigests, task: Task) -> TextVersion:
         # If answers were passed around a cycle, the result would depend on where reading starts.
@@ -265,7 +285,8 @@ class AnswerReader:
         """Return a task that has relied on each of `choices`, if there are several."""
         if len(choices) < 2:
             return {}
-        if len({answer.result for answer in answers if answer.id in choices}) > 1:
+        do_differ = len({answer.result for answer in answers if answer.id in choices}) > 1
+        if do_differ or any(is_used(self._db, choice) for choice in choices):
             self._contested.add(task.id)
         relied_on_by = {}
         for choice in choices:

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 
 LAG_BATCHES_MAX = 64
 """A reader with nothing new to store still advances a cursor that is this far behind."""
+_RULES_VERSION = 2
+"""Earlier versions, which may share the view, set fewer flags."""
 
 
 def group_by_cycle(tasks: Sequence[Task]) -> list[list[Task]]:
@@ -63,7 +65,8 @@ class ChosenDigests:
         """The stored rows that new entries may have changed, which the reader must read again."""
         # A sandboxed agent reads through a filter, and must neither see nor store other results.
         self._may_save = db is space.view.db
-        self._state = CacheState(view.trust_digest, get_mention_cursor(db))
+        premises = f"{view.trust_digest} {_RULES_VERSION}"
+        self._state = CacheState(premises, get_mention_cursor(db))
         self._stored_state = digest_cache.read_state(db) if self._may_save else None
         self._find_suspects()
 
@@ -90,6 +93,17 @@ class ChosenDigests:
         if task not in self._read:
             self._read[task] = digest_cache.find_digest(self._db, task)
         return self._read[task]
+
+    def read_flags(self) -> dict[str, int]:
+        """Return the flags of each question that `find` knows, by task."""
+        known = {}
+        if self._outdated is not None:
+            known = digest_cache.read_flags(self._db)
+            for task in self._outdated:
+                known.pop(task, None)
+        for task, computed in self._computed.items():
+            known[task] = computed.flags
+        return known
 
     def put(self, task: str, digest: CachedDigest) -> None:
         """Remember `digest` for the question `task`, whose dependencies must be known."""

@@ -2,31 +2,54 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Mapping
+
+from msgspec import Struct
 
 from waggle.agents.reviews.check_errors import find_check_error
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.claims import find_working_claim
 from waggle.core.state.fields import get_task_state_candidate
-from waggle.core.state.tasks import Task, list_answer_tasks, list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_latest_edits, read_task_fields
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.finished_questions import divide_questions
 from waggle.core.winners.steps import find_step_conflicts
 from waggle.interfaces.commands.answer_text import TaskAnswers
 from waggle.interfaces.commands.answers import build_task_answers
 from waggle.workqueue.scheduling.status_cache import CachedTask
 
-
-def read_decisions(space: LocalSpace) -> dict[str, AnswerDecision]:
-    """Return the decision on each question that a worker may take."""
-    reader = AnswerReader(space)
-    return {task.id: reader.read_decision(task) for task in _list_queued_questions(space)}
+_DONE = CachedTask(state="done")
 
 
-def _list_queued_questions(space: LocalSpace) -> list[Task]:
-    questions = list_answer_tasks(space.refresh_view())
+class EarlierAnswers(Struct, frozen=True):
+    """The state of all questions at one moment, for `list_answers_since`."""
+
+    decisions: dict[str, AnswerDecision]
+    """Those on the unfinished questions that a worker may take."""
+    results: dict[str, str]
+    """The entry that had last set the state of each finished question."""
+
+
+def read_decisions(space: LocalSpace) -> EarlierAnswers:
+    """Return the state of each question that a worker may take."""
+    with space.hold_snapshot():
+        questions = divide_questions(space)
+        reader = AnswerReader(space)
+        unfinished = _list_queued_questions(space, questions.unfinished)
+        decisions = {task.id: reader.read_decision(task) for task in unfinished}
+        return EarlierAnswers(decisions, _read_state_entries(space, questions.finished))
+
+
+def _read_state_entries(space: LocalSpace, tasks: Collection[str]) -> dict[str, str]:
+    edits = read_latest_edits(space.refresh_view(), ["state"], tasks)
+    return {task: edit.id for (task, _), edit in edits.items()}
+
+
+def _list_queued_questions(space: LocalSpace, ids: Iterable[str]) -> list[Task]:
+    questions = list_tasks_by_id(space.refresh_view(), ids)
     return [task for task in questions if not (task.body.step and task.body.assignee)]
 
 
@@ -38,8 +61,14 @@ def update_cached_tasks(
     With `only`, no other question is brought up to date.
     """
     updated = dict(cached)
+    if only:
+        tasks = [only]
+    else:
+        questions = divide_questions(space)
+        updated.update(dict.fromkeys(questions.finished, _DONE))
+        tasks = list_tasks_by_id(space.refresh_view(), questions.unfinished)
     reader = AnswerReader(space)
-    for task in [only] if only else list_answer_tasks(space.refresh_view()):
+    for task in tasks:
         if state := _read_question_state(space, reader, task, cached.get(task.id)):
             updated[task.id] = state
     for task_id, conflict in find_step_conflicts(space).items():
@@ -51,15 +80,11 @@ def _read_question_state(
     space: LocalSpace, reader: AnswerReader, task: Task, cached: CachedTask | None
 ) -> CachedTask | None:
     """Return the state of the question `task`, or None if the queue's snapshot says it."""
-    if task.state == "done" and task.body.step:  # a chain can have thousands
-        known = reader.read_digest(task)
-        if known.digest and not known.is_volatile:
-            return CachedTask(state="done")
     decision = reader.read_decision(task)
     if decision.chosen:
         return CachedTask(state="done", notice=decision.conflict)
     if _is_closed_by_hand(space, task):
-        return CachedTask(state="done")
+        return _DONE
     hold = decision.hold or find_check_error(space, decision)
     if hold and not _is_being_judged(space, task, decision):
         return CachedTask(state="waiting", why=hold, notice=hold)
@@ -92,14 +117,19 @@ def list_latest_answers(space: LocalSpace, window: int, limit: int) -> tuple[Tas
     return tuple(build_task_answers(space, task) for task in answered[:limit])
 
 
-def list_answers_since(
-    space: LocalSpace, earlier: Mapping[str, AnswerDecision]
-) -> tuple[TaskAnswers, ...]:
-    """Return the answers to each task whose answers, votes or choice differ from `earlier`."""
+def list_answers_since(space: LocalSpace, earlier: EarlierAnswers) -> tuple[TaskAnswers, ...]:
+    """Return the answers to each task whose answers, votes or choice differ from `earlier`.
+
+    A question that was finished then counts only if its state has changed.
+    """
+    questions = divide_questions(space)
+    results = _read_state_entries(space, questions.finished)
+    changed = [task for task, entry in results.items() if entry != earlier.results.get(task)]
+    tasks = _list_queued_questions(space, [*questions.unfinished, *changed])
     reader = AnswerReader(space)
     answers = []
-    for task in sorted(_list_queued_questions(space), key=lambda task: task.at):
+    for task in sorted(tasks, key=lambda task: task.at):
         decision = reader.read_decision(task)
-        if decision.answers and decision != earlier.get(task.id):
+        if decision.answers and decision != earlier.decisions.get(task.id):
             answers.append(build_task_answers(space, task))
     return tuple(answers)

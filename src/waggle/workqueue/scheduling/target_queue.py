@@ -85,7 +85,8 @@ class TargetQueueLoader(Struct, frozen=True):
         It has `only` those tasks, unless that is None.
         """
         space = self.space
-        if only is None and not self.is_read_only:
+        is_first = self.previous is None or self.previous.searched is None
+        if (only is None or is_first) and not self.is_read_only:
             landings.record_earlier_landings(space)
         queue = load_queue_state(space, tests, only)
         checks = set[RemoteCheck]()

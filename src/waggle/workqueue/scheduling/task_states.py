@@ -20,7 +20,7 @@ def mark_tasks_done_or_reopened(space: LocalSpace, worker: Agent, snapshot: Snap
 
     Return whether anything was written.
     """
-    has_written_answers = record_answer_states(space, snapshot.settled)
+    has_written_answers = record_answer_states(space)
     has_written_changes = record_change_states(space, worker, snapshot, snapshot.tasks)
     return has_written_answers or has_written_changes
 

@@ -4,33 +4,44 @@ Each snapshot marks tasks as settled in the status cache: they are finished, and
 other tasks reads them. The next refresh copies their states instead of loading them. A task
 returns when an entry or a commit names it, or when another task needs it. All of them return after
 any other change that could affect them, so the branches are always those of a full load.
+
+A finished question is settled even if no snapshot has loaded it, because the log alone gives its
+state. It also returns as soon as it is no longer finished, such as after an earlier answer changed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from hashlib import blake2b
 from itertools import chain
+from typing import TypeVar
 
 import msgspec
 
+from waggle.agents.records.runs import PlannedRun, list_trusted_worker_runs
 from waggle.base.git.removed_commits import load_removed_commits
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.mentions import get_mention_cursor, read_mentions_since
 from waggle.core.state import task_lists
+from waggle.core.state.claims import group_active_claims_by_task
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates, rulings
+from waggle.core.winners.finished_questions import divide_questions
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.history import list_candidates_named_since
 from waggle.workqueue.integration.loader import list_flaky_tests
-from waggle.workqueue.integration.model import QueueState
+from waggle.workqueue.integration.model import Attempt, QueueState
 from waggle.workqueue.integration.task_targets import load_targets
+from waggle.workqueue.records.forge import read_issue_links
 from waggle.workqueue.scheduling import joining, status_cache
-from waggle.workqueue.scheduling.status_cache import CachedTask
+from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 from waggle.workqueue.scheduling.target_queue import TargetQueue
+
+A = TypeVar("A", Attempt, PlannedRun)
+_FINISHED_QUESTION = CachedTask(state="done", is_from_decision=True, is_settled=True)
 
 
 class WorkingSet:
@@ -45,37 +56,69 @@ class WorkingSet:
         self.settled: dict[str, CachedTask] = {}
         self.tasks: set[str] | None = None
         """The tasks to load, or None for all."""
-        status = None if is_complete else status_cache.find_status(space.store_dir, onto)
-        self.previous = status
-        if status is None or status.premises != self.premises:
-            return
-        mentioned = read_mentions_since(db, status.cursor)
-        if mentioned is None:
-            return
-        self.settled = {task: item for task, item in status.tasks.items() if item.is_settled}
+        self.previous: CachedStatus | None = None
+        self._continued: CachedStatus | None = None
+        """The previous status, if any of its tasks are still settled."""
+        self._unseen: set[str] = set()
+        """The finished questions that are settled although no snapshot has loaded them."""
+        if not is_complete:
+            self.previous = status_cache.find_status(space.store_dir, onto)
+            self._settle_tasks()
+
+    def _settle_tasks(self) -> None:
+        db, status = self._db, self.previous
+        questions = divide_questions(self._space)
+        self._unseen = questions.finished
+        needed = set(questions.unfinished)
+        mentioned = None
+        if status is not None and status.premises == self.premises:
+            mentioned = read_mentions_since(db, status.cursor)
+        if status is not None and mentioned is not None:
+            self.settled = {task: item for task, item in status.tasks.items() if item.is_settled}
+            self._continued = status if self.settled else None
+            self._unseen = questions.finished.difference(status.tasks)
+            mentioned |= candidates.list_tasks_of(db, mentioned)
+            needed.update(mentioned - self._unseen)
+        if self._unseen:
+            self.settled.update(dict.fromkeys(self._unseen, _FINISHED_QUESTION))
+            needed.update(_iter_needed_questions(self._space, self._unseen))
         if self.settled:
             self.tasks = set()
             known = chain(task_lists.iter_task_ids(db), candidates.iter_task_ids(db))
-            self.include_tasks(task for task in known if task not in self.settled)
-            mentioned |= candidates.list_tasks_of(db, mentioned)
-            self.include_tasks(task_lists.add_dependent_answer_tasks(db, mentioned))
+            needed.update(task for task in known if task not in self.settled)
+            self.include_tasks(needed)
 
     def widen(self, loaded: TargetQueue) -> bool:
         """Add the tasks that `loaded` turns out to need, and return whether there were any."""
-        previous = self.previous
-        if previous is None or not self.settled:
+        if not self.settled:
             return False
-        target, queued = loaded.target, loaded.queue.candidates
-        named = list_candidates_named_since(self._space.repository, previous.base, target.commit)
-        # A revert can take any later change with it.
-        must_revert = any(queued[item].must_be_reverted for item in loaded.on_target)
-        if named is None or must_revert or target.ref != previous.ref:
-            self.settled, self.tasks = {}, None
-            return True
-        count = len(self.settled)
-        self.include_tasks(candidates.list_tasks_of(self._db, named))
+        count, target, previous = len(self.settled), loaded.target, self._continued
+        if previous is not None:
+            queued = loaded.queue.candidates
+            repository = self._space.repository
+            named = list_candidates_named_since(repository, previous.base, target.commit)
+            # A revert can take any later change with it.
+            must_revert = any(queued[item].must_be_reverted for item in loaded.on_target)
+            if named is None or must_revert or target.ref != previous.ref:
+                self.settled, self.tasks = {}, None
+                return True
+            self.include_tasks(candidates.list_tasks_of(self._db, named))
         self.include_tasks(self._iter_tasks_affecting_candidates(loaded))
-        return len(self.settled) < count
+        targets = self._read_unseen_targets()
+        self.include_tasks(task for task, onto in targets.items() if not onto)
+        if len(self.settled) < count:
+            return True
+        # The snapshot has no state for the tasks of other targets.
+        for task, onto in targets.items():
+            if onto != target.name:
+                self.settled.pop(task, None)
+        return False
+
+    def _read_unseen_targets(self) -> dict[str, str]:
+        if not self._unseen:
+            return {}
+        by_task = load_targets(self._space, self._unseen).by_task
+        return {task: onto for task, onto in by_task.items() if task in self._unseen}
 
     def include_tasks(self, tasks: Iterable[str]) -> None:
         """Load `tasks` and what they need, even if they are settled."""
@@ -155,10 +198,28 @@ def _iter_samples(space: LocalSpace, queue: QueueState) -> Iterator[str]:
     for item in queue.candidates.values():
         if item.is_approved_after_blame or item.is_declined or list_flaky_tests((), [item], now_ms):
             yield item.task
-    # Usage limits and usual durations.
-    groups = group_by(
+    yield from _iter_latest_of_each_group(
         sorted(queue.attempts, key=lambda item: item.ended_ms),
         lambda item: (item.command, item.replica == space.replica, item.outcome, item.at_limit),
     )
-    for attempts in groups.values():
-        yield from (item.task for item in attempts[-joining.RECENT_ATTEMPTS :])
+
+
+def _iter_needed_questions(space: LocalSpace, finished: set[str]) -> Iterator[str]:
+    """Yield those of the `finished` questions that `find_settled_tasks` has to see first."""
+    view = space.read_snapshot()
+    yield min(finished)  # any one shows that the queue has answer tasks
+    yield from finished.intersection(read_issue_links(view))
+    claimed = group_active_claims_by_task(view.db, space.runtime.now_ms())
+    for task in finished.intersection(claimed):
+        if not all(claim.placeholder for claim in claimed[task]):
+            yield task
+    yield from _iter_latest_of_each_group(
+        sorted(list_trusted_worker_runs(view, finished), key=lambda run: run.ended_at),
+        lambda run: (run.command, run.replica == space.replica, run.status, bool(run.candidate)),
+    )
+
+
+def _iter_latest_of_each_group(attempts: Sequence[A], key: Callable[[A], object]) -> Iterator[str]:
+    """Yield the tasks of the last `attempts`, which show usage limits and usual durations."""
+    for group in group_by(attempts, key).values():
+        yield from (item.task for item in group[-joining.RECENT_ATTEMPTS :])

@@ -21,6 +21,9 @@ CREATE INDEX chosen_digest_volatile ON chosen_digest(task) WHERE is_volatile;
 CREATE TABLE chosen_digest_state(premises TEXT NOT NULL, batch INTEGER NOT NULL,
   token INTEGER NOT NULL);
 """
+# Running workers of older versions share these tables, so `is_volatile` holds both flags.
+_VOLATILE = 1
+_MISRECORDED = 2
 
 
 class CachedDigest(Struct, frozen=True, gc=False):
@@ -32,13 +35,20 @@ class CachedDigest(Struct, frozen=True, gc=False):
     """Whether it can change without an entry that names the question or one of its answers."""
     depends: str = ""
     """The ids of its dependencies that had arrived, separated by spaces."""
+    is_misrecorded: bool = False
+    """Whether its task is marked as done with an answer that is not the chosen one."""
+
+    @property
+    def flags(self) -> int:
+        """The value of the column `is_volatile`."""
+        return _VOLATILE * self.is_volatile + _MISRECORDED * self.is_misrecorded
 
 
 class CacheState(Struct, frozen=True):
     """What the rows are valid for."""
 
     premises: str
-    """A hash of the trust that they were read with."""
+    """The trust that they were read with, and the version of the rules that wrote them."""
     cursor: MentionCursor
 
 
@@ -55,22 +65,28 @@ def find_digest(db: sqlite3.Connection, task: str) -> CachedDigest | None:
     row = db.execute(query, (task,)).fetchone()
     if row is None:
         return None
-    digest, is_volatile, depends = row
-    return CachedDigest(digest, bool(is_volatile), depends)
+    return _build_digest(*row)
+
+
+def _build_digest(digest: str, flags: int, depends: str) -> CachedDigest:
+    return CachedDigest(digest, bool(flags & _VOLATILE), depends, bool(flags & _MISRECORDED))
+
+
+def read_flags(db: sqlite3.Connection) -> dict[str, int]:
+    """Return the `flags` of every row, by task."""
+    return dict(db.execute("SELECT task, is_volatile FROM chosen_digest"))
 
 
 def read_suspects(db: sqlite3.Connection, tasks_json: str) -> dict[str, CachedDigest]:
     """Return the rows of the tasks in the JSON array `tasks_json`, and all volatile ones."""
     rows = db.execute(
-        """SELECT task, digest, is_volatile, depends FROM json_each(?)
+        f"""SELECT task, digest, is_volatile, depends FROM json_each(?)
         CROSS JOIN chosen_digest ON task = value
-        UNION ALL SELECT task, digest, 1, depends FROM chosen_digest WHERE is_volatile""",
+        UNION ALL SELECT task, digest, is_volatile, depends FROM chosen_digest
+        WHERE is_volatile AND is_volatile & {_VOLATILE}""",
         (tasks_json,),
     )
-    return {
-        task: CachedDigest(digest, bool(volatile), depends)
-        for task, digest, volatile, depends in rows
-    }
+    return {task: _build_digest(*columns) for task, *columns in rows}
 
 
 def save_digests(
@@ -91,9 +107,7 @@ def save_digests(
         db.execute("DELETE FROM chosen_digest")
     else:
         db.executemany("DELETE FROM chosen_digest WHERE task = ?", [(task,) for task in outdated])
-    rows = [
-        (task, item.digest, int(item.is_volatile), item.depends) for task, item in digests.items()
-    ]
+    rows = [(task, item.digest, item.flags, item.depends) for task, item in digests.items()]
     db.executemany("INSERT OR REPLACE INTO chosen_digest VALUES(?,?,?,?)", rows)
     db.execute("DELETE FROM chosen_digest_state")
     db.execute("INSERT INTO chosen_digest_state VALUES(?,?,?)", (after.premises, *after.cursor))

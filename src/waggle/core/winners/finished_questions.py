@@ -1,0 +1,34 @@
+"""Which questions are finished, so that workers and `status` need not read their answers.
+
+A question is finished if its task is done, with the chosen answer or by hand, and no choices
+conflict. The stored digests say so, and a question is read again only if one of them is outdated.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+
+from waggle.core.state.tasks import read_question_states
+from waggle.core.winners.chosen_answers import AnswerReader
+
+if TYPE_CHECKING:
+    from waggle.core.log.space import LocalSpace
+
+
+class DividedQuestions(Struct, frozen=True):
+    """The ids of all questions that are neither dropped nor removed."""
+
+    finished: set[str]
+    unfinished: list[str]
+
+
+def divide_questions(space: LocalSpace) -> DividedQuestions:
+    """Return which questions of `space` are finished, and which are not."""
+    finished: set[str] = set()
+    with space.hold_snapshot():
+        states = read_question_states(space.refresh_view())
+        if done := [task for task, state in states.items() if state == "done"]:
+            finished = AnswerReader(space).filter_finished_questions(done)
+    return DividedQuestions(finished, [task for task in states if task not in finished])
