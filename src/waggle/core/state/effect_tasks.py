@@ -15,6 +15,7 @@ from waggle.base.utils.ids import get_writer_name
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.effects import RecordedReport, list_reports
 from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskEdit
+from waggle.core.state.task_lists import list_open_assigned_tasks
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 
 TASK_PREFIX = "task:"
@@ -68,16 +69,17 @@ def list_all_dependencies(db: sqlite3.Connection, tasks: Iterable[Task]) -> list
 
 def list_current_reports(view: ViewSnapshot) -> list[RecordedReport]:
     """Return each device's last report on each open effect task, oldest first."""
-    reports = list_reports(view.db)
+    assignees = {task.id: task.body.assignee for task in list_open_assigned_tasks(view.db)}
+    if not assignees:
+        return []
+    reports = list_reports(view.db, assignees)
     latest = {(report.body.task, report.replica): report for report in reports}
     current = []
     for report in latest.values():
         if not view.may_decide(report.replica) or report.body.state in {"done", "withdrawn"}:
             continue
-        for task in list_tasks_by_id(view.db, [report.body.task]):
-            is_open = task.visible and task.state == "open"
-            if is_open and task.body.assignee == report.body.offer:
-                current.append(report)
+        if assignees[report.body.task] == report.body.offer:
+            current.append(report)
     return sorted(current, key=lambda report: report.at)
 
 

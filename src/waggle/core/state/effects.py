@@ -8,7 +8,7 @@ ended.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Annotated, ClassVar, Literal
 
 import msgspec
@@ -20,7 +20,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import decode_json
 from waggle.core.log.format.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, ShortText
 from waggle.core.log.format.statements import SignedStatement
-from waggle.core.log.view.view import Tables, build_upsert_sql
+from waggle.core.log.view.view import Tables, build_filter_sql, build_upsert_sql
 
 OUT_CHARS_MAX = 32 * 1024
 MESSAGE_CHARS_MAX = 2048
@@ -189,6 +189,7 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
 
 
 _UPSERT_END = build_upsert_sql("effect_end", "effect, run, replica", "at, body")
+_REPORTED_TASK = "json_extract(body, '$.task')"
 EFFECT_FOLD = EffectFold()
 
 
@@ -240,7 +241,20 @@ def find_first_done_outcome(db: sqlite3.Connection, effect: str) -> tuple[str, E
     return None
 
 
-def list_reports(db: sqlite3.Connection) -> list[RecordedReport]:
-    """Return the reports of all devices on effect tasks, oldest first."""
-    rows = db.execute("SELECT at, by, body FROM effect_report ORDER BY at, by, body")
+def list_reports(
+    db: sqlite3.Connection, tasks: Iterable[str] | None = None
+) -> list[RecordedReport]:
+    """Return the reports of all devices on the effect `tasks`, or on all, oldest first."""
+    condition, ids = build_filter_sql(_REPORTED_TASK, tasks)
+    query = f"SELECT at, by, body FROM effect_report WHERE {condition} ORDER BY at, by, body"
+    rows = db.execute(query, (ids,))
+    return [RecordedReport(at, by, decode_json(body, EffectReport)) for at, by, body in rows]
+
+
+def list_unended_reports(db: sqlite3.Connection, writer_prefix: str) -> list[RecordedReport]:
+    """Return the last report on each task by writers with this prefix, unless it is a final one."""
+    latest = f"""SELECT max(at) AS at, by, body FROM effect_report WHERE instr(by, ?) = 1
+        GROUP BY {_REPORTED_TASK}"""
+    is_unended = "json_extract(body, '$.state') NOT IN ('done', 'withdrawn')"
+    rows = db.execute(f"SELECT * FROM ({latest}) WHERE {is_unended} ORDER BY at", (writer_prefix,))
     return [RecordedReport(at, by, decode_json(body, EffectReport)) for at, by, body in rows]

@@ -13,12 +13,13 @@ from waggle.core.ledger.requests import OfferedEffect
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import effect_tasks, fields
-from waggle.core.state.answers import list_used_answers
+from waggle.core.state.answers import list_answers_used_by, list_used_answers
 from waggle.core.state.effects import RecordedRequest, iter_unexpired_requests
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.task_entries import Field
 from waggle.core.state.tasks import Task, find_task, read_task_fields
-from waggle.core.votes.candidates import get_origin, get_task_id
+from waggle.core.votes.candidates import get_origin, get_task_id, list_tasks_of
+from waggle.core.votes.rulings import list_tasks_rejected_since
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.effects.dependency_holds import explain_unclear_dependencies
@@ -31,6 +32,7 @@ from waggle.workqueue.effects.rule import (
     EffectFacts,
 )
 from waggle.workqueue.records.branch import read_landing_records
+from waggle.workqueue.records.forge import list_pulls
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
 _CONFIRMING_OPTIONS: dict[Field, str] = {
@@ -82,6 +84,19 @@ def _is_foreign(write: fields.FieldWrite, task: Task, allows: Callable[[str], bo
 def build_request_values(facts: EffectFacts) -> tuple[str, str]:
     """Return the values of a new request for the effect that `facts` describe."""
     return f"commit={facts.tip}", f"terms={facts.terms}"
+
+
+def list_needed_tasks(space: LocalSpace, effects: Sequence[Task]) -> set[str]:
+    """Return the tasks that a `FactReader` reads for `effects`, which its snapshot must have."""
+    db = space.refresh_view()
+    dependencies = effect_tasks.list_all_dependencies(db, effects)
+    # A dependency may have used the answer to a question that it no longer depends on.
+    questions = list_tasks_of(db, list_answers_used_by(db, dependencies))
+    # Every rejected change that has landed is part of a request's terms.
+    rejected = list_tasks_rejected_since(db, 0)
+    pulls = list_pulls(space.read_snapshot())
+    rejected.update(pull.body.task for pull in pulls if pull.body.state == "closed")
+    return {*(task.id for task in effects), *dependencies, *questions, *rejected}
 
 
 class FactReader:

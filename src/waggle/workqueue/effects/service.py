@@ -30,15 +30,20 @@ from waggle.core.state.effects import (
     WITHIN_S_MAX,
     EffectReport,
     EffectRequest,
-    list_reports,
+    list_unended_reports,
 )
 from waggle.core.state.task_lists import list_assigned_tasks, list_open_assigned_tasks
 from waggle.core.state.tasks import Task, read_task_fields
 from waggle.core.votes.candidate_entries import split_candidates
-from waggle.core.votes.candidates import get_origin
+from waggle.core.votes.candidates import exist_for_task, get_origin
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.effects.dependency_holds import build_dependency_link
-from waggle.workqueue.effects.facts import FactReader, build_request_values, explain_invalid_order
+from waggle.workqueue.effects.facts import (
+    FactReader,
+    list_needed_tasks,
+    build_request_values,
+    explain_invalid_order,
+)
 from waggle.workqueue.effects.launcher import Launcher
 from waggle.workqueue.effects.rule import EffectDecision, EffectFacts, decide_effect
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
@@ -162,6 +167,8 @@ class EffectService:
         if task.state != "done":
             return task.state == "open"
         db = self._space.refresh_view()
+        if not exist_for_task(db, task.id):  # as for nearly all finished effects
+            return False
         registers = read_task_fields(db, task.id)
         result = fields.get_task_state_candidate(registers)
         if not result or not fields.is_bookkeeping("state", registers["state"].latest_head):
@@ -190,7 +197,14 @@ class EffectService:
         space = self._space
         tests = (load_settings(space.store_dir, onto) or WorkSettings()).branch_tests
         snapshot = take_snapshot(
-            space, self._merge_cache, onto, tests, self._context.environ, is_read_only=True
+            space,
+            self._merge_cache,
+            onto,
+            tests,
+            self._context.environ,
+            is_read_only=True,
+            is_complete=False,
+            including=list_needed_tasks(space, pending),
         )
         return FactReader(space, self._merge_cache, snapshot, {task.id for task in pending})
 
@@ -356,10 +370,9 @@ class EffectService:
 
 def read_own_open_reports(space: LocalSpace) -> dict[str, EffectReport]:
     """Return this device's last report on each task that it has not finished with."""
-    db = space.refresh_view()
-    reports = [item for item in list_reports(db) if effect_tasks.is_effect_writer(item.by)]
-    latest = {item.body.task: item.body for item in reports if item.replica == space.replica}
-    return {task: body for task, body in latest.items() if body.state not in {"done", "withdrawn"}}
+    own_prefix = f"{space.replica}/{effect_tasks.build_agent_name('')}"
+    reports = list_unended_reports(space.refresh_view(), own_prefix)
+    return {report.body.task: report.body for report in reports}
 
 
 def _describe_error(error: WaggleError | OSError) -> str:
