@@ -22,6 +22,7 @@ from waggle.core.log.journal.unpushed import (
     summarize_withheld,
 )
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import read_question_states
 from waggle.core.sync.auto_archive import archive_when_due
 from waggle.core.sync.first_push import FirstPush, announce_first_push, describe_first_push
 from waggle.core.sync.git_sync import Exchanged, GitSync, Report
@@ -141,6 +142,8 @@ def sync(
     skipped = skip_refused_content(context, reachable, reports, timeout) if skip_refused else None
     if skipped is not None:
         results = _sync_all_spaces(context, reachable, timeout, unpushed=unpushed)
+    if any(remote.received for result in results for remote in result.report.remotes):
+        _read_finished_questions(context.space)
     _refresh_queue_if_used(context)
     sync_shared_files(context, wait_until_stable=True)
     return Synced(spaces=results, skipped=skipped)
@@ -169,6 +172,14 @@ def _sync_all_spaces(
         results.append(synced)
         reachable = drop_unreachable_remotes(reachable, synced.report, send=send)
     return results
+
+
+def _read_finished_questions(space: LocalSpace) -> None:
+    """Read the finished questions that have arrived, so that they do not pile up for `status`."""
+    if "done" in read_question_states(space.refresh_view()).values():
+        from waggle.core.winners.finished_questions import divide_questions  # slow to import
+
+        divide_questions(space)
 
 
 def _refresh_queue_if_used(context: Context) -> None:
