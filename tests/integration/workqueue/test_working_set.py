@@ -3,22 +3,43 @@
 from __future__ import annotations
 
 import random
+from collections import Counter
+from unittest.mock import Mock
 
 import pytest
 from tests.conftest import World
-from tests.support.queue.project_life import TESTS, ProjectLife
+from tests.support.queue.project_life import TESTS, WORKER, ProjectLife
 
+from waggle.agents.records.runs import RunEnd, RunPlan, list_runs
+from waggle.core.ledger.requests import OfferedEffect
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft
 from waggle.core.log.view import mentions
 from waggle.core.log.view.trust import Trust
-from waggle.core.state.tasks import find_task
-from waggle.core.votes.candidates import Candidate
+from waggle.core.state.answers import AnswersUsed
+from waggle.core.state.claims import TaskClaim
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.task_entries import TaskEdit
+from waggle.core.state.tasks import find_task, read_task_fields
+from waggle.core.votes import answer_choice
+from waggle.core.votes.candidates import Candidate, get_ids_by_number
+from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.rulings import Rejection, Ruling
+from waggle.core.votes.votes import Vote
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.samples import build_sample
+from waggle.interfaces.commands.answer_status import (
+    list_answers_since,
+    read_decisions,
+    update_cached_tasks,
+)
 from waggle.interfaces.commands.landing.output import build_branch_model
+from waggle.workqueue.effects.facts import FactReader, list_needed_tasks
 from waggle.workqueue.integration import loader, refs
 from waggle.workqueue.integration.commit_message import REVERT_TRAILER
 from waggle.workqueue.integration.model import GATE_VERSION
 from waggle.workqueue.records.branch import ResultBreaks, TreeCheck
+from waggle.workqueue.records.targets import TargetAssign
 from waggle.workqueue.scheduling import joining, status_cache
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
@@ -68,6 +89,55 @@ def answer(life: ProjectLife, task: str, text: str) -> None:
     life.decide(Ruling, task=task, candidate=life.append(body))
 
 
+def publish_answer(life: ProjectLife, task: str, text: str) -> str:
+    """Record a worker's run that answers `task`."""
+    db = life.space.refresh_view()
+    question = find_task(db, task)
+    version = AnswerReader(life.space).read_text_version(question)
+    slot = len(list_runs(db, task)) + 1
+    life.append(RunPlan(task=task, slot=slot, name=f"ann{slot}", command="ann", on=()))
+    sample = build_sample(question, text, version.hash_with_note())
+    candidate = life.space.append(Draft(body=sample), Agent(name=f"ann{slot}")).id
+    life.append(RunEnd(task=task, slot=slot, status="done", candidate=candidate))
+    return candidate
+
+
+def finish_question(life: ProjectLife, texts: str = "aab", **fields: object) -> str:
+    """Add a question with an answer for each of `texts`, as another device's worker would."""
+    task = life.add(wants_answer=True, attempts=len(texts), **fields)
+    first, *_ = (publish_answer(life, task, text) for text in texts)
+    life.append(Vote(candidate=first, score=100))
+    life.append(ResultChosen(candidate=first))
+    edit = TaskEdit(task=task, over=(task,), state="done", result=first)
+    life.space.append(Draft(body=edit), WORKER)
+    return task
+
+
+def list_answers(life: ProjectLife, task: str) -> list[str]:
+    return [*get_ids_by_number(life.space.refresh_view(), task).values()]
+
+
+def apply_question_event(life: ProjectLife, rng: random.Random, questions: list[str]) -> None:
+    task = rng.choice(questions)
+    candidate = rng.choice(list_answers(life, task))
+    events = [
+        lambda: questions.append(finish_question(life)),
+        lambda: questions.append(finish_question(life, "a", depends=(task,))),
+        lambda: life.append(TargetAssign(task=finish_question(life, "a"), onto="other")),
+        lambda: life.append(TaskClaim(task=task, lease_s=5)),
+        lambda: life.publish(life.add(depends=(task,))),
+        lambda: life.append(ResultChosen(candidate=publish_answer(life, task, rng.choice("ab")))),
+        lambda: life.append(Vote(candidate=candidate, score=0)),
+        lambda: life.decide(Ruling, task=task, candidate=candidate),
+        lambda: life.decide(Rejection, task=task, candidate=candidate),
+        lambda: life.edit(task, state=rng.choice(("open", "done", "dropped"))),
+        lambda: life.edit(task, prompt=rng.choice(("Why?", "How?"))),
+        lambda: life.edit(task, depends=(rng.choice(questions),)),
+        lambda: life.decide(Trust, replica=rng.randbytes(len(life.space.replica) // 2).hex()),
+    ]
+    rng.choice(events)()
+
+
 def apply_random_event(life: ProjectLife, rng: random.Random, last: Snapshot) -> None:
     task = rng.choice(life.tasks)
     candidate, its_task = rng.choice([*life.task_by_candidate.items()])
@@ -100,6 +170,78 @@ def test_working_set_matches_full_load(life: ProjectLife, seed: int) -> None:
     rng = random.Random(seed)
     for _ in range(30):
         apply_random_event(life, rng, compare_with_full_load(life))
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_finished_questions_match_full_load(life: ProjectLife, seed: int) -> None:
+    rng = random.Random(seed)
+    questions = [finish_question(life)]
+    for _ in range(20):
+        for _ in range(3):  # so that some questions change before any snapshot has seen them
+            apply_question_event(life, rng, questions)
+        compare_with_full_load(life)
+
+
+def test_finished_questions_are_read_once(
+    life: ProjectLife, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    questions = [finish_question(life) for _ in range(8)]
+    decide = Mock(wraps=answer_choice.decide_answer)
+    monkeypatch.setattr(answer_choice, "decide_answer", decide)
+    settled = life.refresh().settled.keys() & questions
+    earlier = read_decisions(life.space)
+    life.add(wants_answer=True)
+    life.refresh()
+    assert update_cached_tasks(life.space, {}).keys() == {*questions}
+    assert list_answers_since(life.space, earlier) == ()
+    reads = Counter(call.args[0].task for call in decide.call_args_list)
+    assert len(settled) >= 6
+    assert {reads[task] for task in settled} == {1}
+
+
+def test_first_snapshot_leaves_out_finished_questions(world: World) -> None:
+    life = ProjectLife(world)
+    questions = [finish_question(life, "a") for _ in range(joining.RECENT_ATTEMPTS + 3)]
+    snapshot = compare_with_full_load(life)
+    assert len(snapshot.settled) >= 2
+    assert snapshot.tasks.keys() >= {*questions[3:]}, "their attempts show the usual duration"
+
+
+def test_landing_decides_between_equal_choices(life: ProjectLife) -> None:
+    task = finish_question(life, "aa")
+    later = list_answers(life, task)[1]
+    life.append(ResultChosen(candidate=later))
+    user = life.add()
+    life.publish(user, text_hash="0" * 32)
+    life.append(AnswersUsed(task=user, candidates=(later,), text_hash="0" * 32))
+    finish_question(life)
+    life.refresh()
+    life.land()  # no entry of this names the question
+    assert get_task_state_candidate(read_task_fields(life.space.refresh_view(), task)) == later
+
+
+def test_effect_reads_the_same_facts_from_the_working_set(life: ProjectLife) -> None:
+    candidates = [*life.task_by_candidate]
+    life.decide(Rejection, task=life.tasks[3], candidate=candidates[3])
+    life.edit(life.tasks[3], state="dropped")
+    life.land()
+    question = finish_question(life, depends=(life.tasks[2],))
+    task = life.add(assignee="deploy", depends=(question,))
+    life.publish(life.add())
+    life.land()
+    effect = find_task(life.space.refresh_view(), task)
+    needed = list_needed_tasks(life.space, [effect])
+    assert life.tasks[1] in life.refresh().settled
+    narrow, full = (
+        FactReader(life.space, life.merges, snapshot, {task}).read_facts(
+            effect, OfferedEffect(run=("true",)), {}, ""
+        )
+        for snapshot in (
+            life.take_snapshot(is_read_only=True, is_complete=False, including=needed),
+            life.take_snapshot(is_read_only=True),
+        )
+    )
+    assert narrow == full
 
 
 def test_rejection_also_reverts_settled_dependent(life: ProjectLife) -> None:

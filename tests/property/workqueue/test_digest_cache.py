@@ -16,7 +16,10 @@ from tests.support.soak import IS_SOAK
 
 from waggle.core.log.view import digest_cache
 from waggle.core.state.cycles import find_cycle_through
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.tasks import read_task_fields
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.finished_questions import divide_questions
 
 SEEDS_PER_TEST = 6
 STEPS = 40
@@ -36,7 +39,16 @@ ACTIONS: dict[Action, int] = {
     Simulation.remove: 2,
     Simulation.change_trust: 6,
 }
-SITUATIONS = {"cycle", "missing dependency", "removed", "row outdated", "row valid", "row volatile"}
+SITUATIONS = {
+    "cycle",
+    "missing dependency",
+    "removed",
+    "row outdated",
+    "row valid",
+    "row volatile",
+    "finished",
+    "done but unfinished",
+}
 
 
 @contextmanager
@@ -73,6 +85,21 @@ def _compare_reads(simulation: Simulation, device: Device) -> None:
         simulation.reached["removed"] += not task.visible
 
 
+def _compare_finished_questions(simulation: Simulation, device: Device) -> None:
+    """Check that a question counts as finished only if reading it would find nothing to do."""
+    finished = divide_questions(device.space).finished
+    with _hide_cache():
+        assert divide_questions(device.space).finished == finished
+        for task in device.list_tasks(sorted(finished)):
+            decision = AnswerReader(device.space).read_decision(task)
+            stored = get_task_state_candidate(read_task_fields(device.space.view.db, task.id))
+            assert decision.chosen is not None
+            assert (decision.chosen.id, decision.conflict) == (stored, "")
+    done = {task.id for task in device.list_tasks(simulation.questions) if task.state == "done"}
+    simulation.reached["finished"] += len(finished)
+    simulation.reached["done but unfinished"] += len(done - finished)
+
+
 def _run_history(world: World, seed: int, patch: pytest.MonkeyPatch) -> Counter[str]:
     simulation = Simulation(world, seed, patch, trusted=1 + seed % 3)
     simulation.has_oracle = False
@@ -81,8 +108,11 @@ def _run_history(world: World, seed: int, patch: pytest.MonkeyPatch) -> Counter[
         simulation.act(first, partial(Simulation.add_question, terms=terms))
         simulation.act(first, Simulation.work)
     simulation.sync_all()
-    for _ in range(STEPS):
-        _compare_reads(simulation, simulation.run_step(ACTIONS))
+    for step in range(STEPS):
+        device = simulation.run_step(ACTIONS)
+        _compare_reads(simulation, device)
+        if step % 3 == 0:  # this fills the cache, which the other reads must also find incomplete
+            _compare_finished_questions(simulation, device)
     simulation.sync_all()
     for device in simulation.devices:
         _compare_reads(simulation, device)

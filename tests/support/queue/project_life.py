@@ -84,7 +84,7 @@ class ProjectLife:
         commit = self.git("commit-tree", f"{tree_of}^{{tree}}", "-p", "main", "-m", message)
         self.git("update-ref", "refs/heads/main", commit)
 
-    def take_snapshot(self, **options: bool) -> Snapshot:
+    def take_snapshot(self, **options: object) -> Snapshot:
         return take_snapshot(self.space, self.merges, "main", TESTS, os.environ, **options)
 
     def refresh(self) -> Snapshot:

@@ -40,9 +40,9 @@ from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.effects.dependency_holds import build_dependency_link
 from waggle.workqueue.effects.facts import (
     FactReader,
-    list_needed_tasks,
     build_request_values,
     explain_invalid_order,
+    list_needed_tasks,
 )
 from waggle.workqueue.effects.launcher import Launcher
 from waggle.workqueue.effects.rule import EffectDecision, EffectFacts, decide_effect
