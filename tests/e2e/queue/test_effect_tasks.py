@@ -65,6 +65,20 @@ def test_other_devices_see_what_it_waits_for_and_leave_it_alone(team):
     assert team.count_marks("publish") == 1
 
 
+def test_status_shows_progress_that_the_offering_device_has_not_reported(team):
+    def explain_wait():
+        return team.json("status", cwd=other)["effects"][0]["why"]
+
+    other = team.add_device()
+    offer(team)
+    add_effect(team, team.add_task("build"))
+    serve(team)
+    team.work(cwd=other)
+    assert "to land on main" in explain_wait()
+    team.json("land", cwd=other)
+    assert explain_wait().startswith("what it needs is done")
+
+
 @pytest.mark.parametrize("command", ["revert --no-edit HEAD", "reset -q --hard HEAD~"])
 def test_a_change_that_a_person_took_out_holds_the_effect(team, command):
     build, _ = record_finished_task(team, "build")

@@ -10,7 +10,7 @@ from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import effect_tasks
 from waggle.core.state.effects import RecordedReport, TaskEffectState, iter_unexpired_requests
-from waggle.core.state.tasks import find_task
+from waggle.core.state.tasks import Task, find_task
 
 
 class EffectTask(Model, frozen=True, kw_only=True):
@@ -41,6 +41,7 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
     for report in {report.body.task: report for report in reports}.values():
         task = find_task(db, report.body.task)
         state, why = _apply_later_decision(space, report)
+        why = _explain_later_progress(space, task, report) or why
         row = EffectTask(
             task=task.id,
             title=task.body.title,
@@ -54,6 +55,15 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
         )
         rows.append(row)
     return tuple(sorted(rows, key=lambda row: row.state == "waiting"))
+
+
+def _explain_later_progress(space: LocalSpace, task: Task, report: RecordedReport) -> str:
+    """Return what `task` waits for now, if one of its dependencies has advanced since `report`."""
+    if report.body.state != "waiting" or not task.body.depends:
+        return ""
+    from waggle.workqueue.effects.later_progress import explain_wait_after  # slow to load
+
+    return explain_wait_after(space, task, report)
 
 
 def _apply_later_decision(space: LocalSpace, report: RecordedReport) -> tuple[TaskEffectState, str]:

@@ -4,6 +4,7 @@ service           one device's rounds over the tasks of the effects that it offe
 launcher          starts `waggle once` in a clean checkout, one task of an effect at a time
 facts             reads what the rule needs from the log and the target
 dependency_holds  holds an effect whose imports left it unclear what it depends on
+later_progress    what an effect waits for, if this device knows more than its last report
 deployments       which effects have run with a change, for `waggle reject`
 presence          whether a commit still contains a change
 rule              whether an effect may start now, and if not, why (pure)

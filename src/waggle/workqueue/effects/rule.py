@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Literal
 
 from msgspec import Struct
@@ -148,18 +149,27 @@ def _describe_end(record: Effect) -> str:
     return ": ".join(parts) or "no outcome was recorded"
 
 
-def _check_dependencies(facts: EffectFacts) -> EffectDecision | None:
-    if facts.dependency_problem:
-        return EffectDecision("on hold", facts.dependency_problem)
-    rewire = f"`waggle task edit {shorten_id(facts.task)} --depends TASK` changes what it needs"
+def explain_unmet_dependency(
+    task: str, dependencies: Sequence[Dependency], onto: str
+) -> EffectDecision | None:
+    """Return how `dependencies` keep the effect of `task` from running on `onto`, if they do."""
+    rewire = f"`waggle task edit {shorten_id(task)} --depends TASK` changes what it needs"
     for dependency_state, (state, template) in _DEPENDENCY_RULES.items():
-        for dependency in facts.dependencies:
+        for dependency in dependencies:
             if dependency.state == dependency_state:
                 other = shorten_id(dependency.task)
                 reason = template.format(
-                    other=other, onto=facts.onto, rewire=rewire, foreign=FOREIGN_WRITER
+                    other=other, onto=onto, rewire=rewire, foreign=FOREIGN_WRITER
                 )
                 return EffectDecision(state, reason)
+    return None
+
+
+def _check_dependencies(facts: EffectFacts) -> EffectDecision | None:
+    if facts.dependency_problem:
+        return EffectDecision("on hold", facts.dependency_problem)
+    if decision := explain_unmet_dependency(facts.task, facts.dependencies, facts.onto):
+        return decision
     if facts.is_target_stale:
         return EffectDecision(
             "failed", f"it was not started, because {facts.onto} could not be fetched"
