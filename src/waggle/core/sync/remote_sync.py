@@ -100,7 +100,7 @@ class RemoteSync:
                 next_step = error.next_step
         elif self.rejected:
             failure_kind = "refused"
-        else:
+        elif not self.only_sends:  # a send receives nothing
             done_ms = now_ms
         status = RemoteStatus(
             tried_ms=now_ms,
@@ -122,7 +122,7 @@ class RemoteSync:
         if saved.replica == status.replica and not self.round.checked:
             own_seq = saved.own
         logs = max(saved.logs, status.logs)
-        return replace(status, own=own_seq, logs=logs, done_ms=saved.done_ms or done_ms)
+        return replace(status, own=own_seq, logs=logs, done_ms=saved.done_ms)
 
     def _read_saved_status(self) -> RemoteStatus | None:
         statuses = read_raw_remote_statuses(self._space.store_dir, self._space.name)

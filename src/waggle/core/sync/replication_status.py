@@ -21,6 +21,9 @@ from waggle.core.log.space import LocalSpace
 
 ACKNOWLEDGEMENTS_DIR = "seen"
 REMOTE_STATUS_DIR = "synced"
+LIVE_CONTACT_DIR = "connected"
+LIVE_CONTACT_INTERVAL_MS = 20_000
+"""How often a daemon records that it is still connected to another."""
 REMOTE_EXPIRY_MS = 7 * 24 * 3600 * 1000
 """A remote that has not been synced for this long is forgotten."""
 REPLICAS_MAX = 4096
@@ -62,6 +65,33 @@ def save_acknowledgements(
     write_cache_file(
         _get_status_path(store_dir, ACKNOWLEDGEMENTS_DIR, space), msgspec.json.encode(dict(newest))
     )
+
+
+class LiveContact(Struct, frozen=True, kw_only=True):
+    """When this store's daemon was last connected to another device's."""
+
+    at_ms: int = 0
+    is_connected: bool = False
+    """Whether it still was at that time. A daemon that ends does not reset this."""
+
+
+def load_live_contact(store_dir: str, space: str) -> LiveContact:
+    """Return the last contact, whose time is 0 if there has been none."""
+    path = _get_status_path(store_dir, LIVE_CONTACT_DIR, space)
+    return read_cache_file(path, LiveContact) or LiveContact()
+
+
+def record_live_contact(space: LocalSpace, *, is_connected: bool) -> None:
+    """Save whether the daemon `is_connected` to another, if that is news or was saved long ago."""
+    saved = load_live_contact(space.store_dir, space.name)
+    now_ms = space.runtime.now_ms()
+    is_recent = 0 <= now_ms - saved.at_ms < LIVE_CONTACT_INTERVAL_MS
+    if is_connected == saved.is_connected and (is_recent or not is_connected):
+        return
+    # Without a connection, the last time at which one was observed stays.
+    contact = LiveContact(at_ms=now_ms if is_connected else saved.at_ms, is_connected=is_connected)
+    path = _get_status_path(space.store_dir, LIVE_CONTACT_DIR, space.name)
+    write_cache_file(path, msgspec.json.encode(contact))
 
 
 def compute_replication_ranges(

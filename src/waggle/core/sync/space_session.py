@@ -200,6 +200,12 @@ class SpaceSession:
         """Announce this device's log heads, so that even a lost final message is noticed."""
         self.publish(TOPIC_HELLO, self.gossip.build_hello_messages())
         self._save_acknowledgements()
+        self._save_live_contact()
+
+    def _save_live_contact(self) -> None:
+        """Record whether another daemon is connected, for the views of other devices."""
+        is_connected = bool(self._peer.list_connected_replicas(self.space.name))
+        replication_status.record_live_contact(self.space, is_connected=is_connected)
 
     def _save_acknowledgements(self) -> None:
         """Record how much of this replica's log each daemon has, for `waggle status`."""
@@ -222,9 +228,11 @@ class SpaceSession:
         if event.kind == TOPIC_PRESENCE:
             self._emit_event("here", event.node[:12])
             self.publish(TOPIC_HELLO, self.gossip.build_hello_messages())
+            self._save_live_contact()
         elif event.kind == "gone":
             self._emit_event("gone", event.node[:12])
             self.gossip.acknowledged.pop(event.node, None)
+            self._save_live_contact()
         elif event.kind == TOPIC_SEGMENT:
             self._enqueue_segment(event)
         else:
