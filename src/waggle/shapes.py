@@ -114,6 +114,7 @@ from waggle.interfaces.commands.landing.output import (
     TaskStanding,
 )
 from waggle.interfaces.commands.landing.risky_changes import RiskyChange
+from waggle.interfaces.commands.last_sync import LastSync
 from waggle.interfaces.commands.log.log import (
     Digest,
     EntryList,
@@ -382,6 +383,7 @@ __all__ = [
     "LandingRefused",
     "LandingStarted",
     "LargeContent",
+    "LastSync",
     "LatestRace",
     "Leave",
     "LedgerAt",

@@ -49,6 +49,8 @@ def test_status_shows_how_many_replicas_have_the_entries(clones: list[Path]) -> 
         while not (replicas := run_json_in_process(clone_a, "status")["replicas"]):
             assert time.monotonic() < deadline, "no daemon reported having the entry"
             time.sleep(POLL_INTERVAL_S)
+        assert run_json_in_process(clone_a, "status")["last_sync"]["is_connected"]
+    assert not run_json_in_process(clone_a, "status")["last_sync"]["is_connected"]
     assert replicas == {run_json_in_process(clone_b, "status")["replica"]: 1}
     assert run_json_in_process(clone_a, "status")["spread"] == [
         {"first": 1, "last": 1, "remotes": 0, "replicas": 1}

@@ -7,11 +7,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from playwright.sync_api import Browser, expect
+from playwright.sync_api import Browser, Page, expect
 from tests.support.race.workspace import TEST, WAIT_TIMEOUT_S
 from tests.support.web.fixtures import PASSPHRASE, WAIT_TIMEOUT_MS, WebProject
 from tests.support.web.races import run_fixing_race
 
+from waggle.core.sync.replication_status import RemoteStatus, save_remote_statuses
 from waggle.interfaces import system
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.web.forms import ActionRunner
@@ -47,6 +48,25 @@ def test_apply_leaves_files_changed_since_rendering(web_project: WebProject) -> 
     assert status.startswith("failed")
     assert "calc.py" in status
     assert (web_project.repo_root / "calc.py").read_text() == "mine\n"
+
+
+def test_page_is_live_only_while_its_data_is_current(web_project: WebProject, page: Page) -> None:
+    hub = str(web_project.directory / "hub.git")
+    web_project.git("init", "-q", "--bare", hub)
+    web_project.git("remote", "add", "origin", hub)
+    web_project.json("task", "add", "Fix it")
+    web_project.start_web_ui()
+    with page.expect_response("**/live"):
+        page.goto(web_project.url)
+    expect(page.locator("#live")).to_have_text("not synced yet")
+    web_project.json("sync")
+    expect(page.locator("#live.on")).to_have_text("live")
+
+    store_dir = str(web_project.repo_root / ".git/waggle")
+    save_remote_statuses(store_dir, "main", {"origin": RemoteStatus(tried_ms=1, done_ms=1)})
+    expect(page.locator("#live:not(.on)")).to_have_text("last synced 1970-01-01 00:00:00Z")
+    page.set_viewport_size({"width": 390, "height": 800})
+    assert page.evaluate("document.documentElement.scrollWidth") <= 390
 
 
 def test_only_visible_tab_keeps_a_live_connection(

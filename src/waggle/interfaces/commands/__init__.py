@@ -6,6 +6,7 @@
   registry         the module that defines each command
   queue_notices    tasks on hold, other targets and older devices
   effect_status    what the tasks that are effects wait for
+  last_sync        when this device last synced, for the views of other devices
   status_refresh   refreshes the queue snapshot after a decision
   shared_attempts  exchanges logs for a task that several devices attempt
   answers          collects the answers to a task

@@ -17,7 +17,7 @@ from starlette.responses import StreamingResponse
 
 from waggle.interfaces import system
 from waggle.interfaces.web import race_page, running_page
-from waggle.interfaces.web.site import Site, count_accepted_entries
+from waggle.interfaces.web.site import Site, count_accepted_entries, describe_outdated_data
 
 if TYPE_CHECKING:
     from starlette.requests import Request
@@ -34,6 +34,7 @@ def _collect_live_values(site: Site, race_task: str) -> dict[str, object]:
             **running_page.collect_live_values(context),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "needed": len(attention.wrong) + len(attention.waits),
+            "outdated": describe_outdated_data(context),
             "trials": site.actions.compute_trials_version(),
             "actions": {
                 action.key: (system.now_ms() - action.started_ms) // 1000 for action in running

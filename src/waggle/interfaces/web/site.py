@@ -24,6 +24,7 @@ from waggle.interfaces.commands import verdict_text
 from waggle.interfaces.commands.answer_text import format_untrusted_devices
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import list_state_labels, read_forge_links
+from waggle.interfaces.commands.last_sync import describe_last_sync, find_last_sync
 from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
 from waggle.interfaces.commands.status.attention import (
     Need,
@@ -198,6 +199,7 @@ class Site:
             "trials": [action for action in actions if action.name == "try"],
             "can_try": lambda: _has_try_table(context),
             "live": view.live,
+            "outdated": describe_outdated_data(context),
             "forge_links": read_forge_links(context.space),
             **view.values,
         }
@@ -209,6 +211,14 @@ def _has_try_table(context: Context) -> bool:
         return find_try_settings(context) is not None
     except WaggleError:  # an invalid file must not keep the user from reviewing
         return False
+
+
+def describe_outdated_data(context: Context) -> str:
+    """Return when this device last synced, or "" if its data is current."""
+    last_sync = find_last_sync(context)
+    if last_sync is None or last_sync.is_current:
+        return ""
+    return describe_last_sync(last_sync)
 
 
 def count_accepted_entries(heads: Mapping[str, Head]) -> int:

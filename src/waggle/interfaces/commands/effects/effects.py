@@ -33,6 +33,7 @@ from waggle.interfaces.commands.effect_status import (
     format_effect_tasks,
     list_effect_tasks,
 )
+from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
 
 KeyArg = Annotated[str, arg("KEY", "the effect's key")]
@@ -77,6 +78,8 @@ class Effects(Model, frozen=True, kw_only=True):
     """The open tasks that are effects, with what they wait for."""
     blocked: str = ""
     """Why this device starts none of the requested effects, such as a pause."""
+    last_sync: LastSync | None = None
+    """When this device last synced; None without tasks, requests or anything to sync with."""
 
 
 _STATE_ORDER = ("in doubt", "running", "open", "done")
@@ -113,6 +116,7 @@ def _format_effects(result: Effects) -> Iterator[str]:
         yield f"{result.done} done; list them with `waggle effects --all`"
     elif not (result.effects or result.requests or result.tasks):
         yield f"no effects in the ledger at {result.at}"
+    yield from format_last_sync(result.last_sync)
 
 
 @operation(
@@ -184,6 +188,8 @@ def effects(
         done=done_count,
         tasks=tasks,
         blocked=block.reason if block else "",
+        # Only these come from the log. The effects were just read from the ledger.
+        last_sync=find_last_sync(context) if tasks or pending else None,
     )
 
 

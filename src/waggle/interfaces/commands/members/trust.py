@@ -38,6 +38,7 @@ from waggle.core.state.replicas import Replica, list_replicas
 from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.votes.question_records import COUNTER_NAME
 from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.members.output import (
     AgentShape,
     format_agent,
@@ -113,6 +114,8 @@ class MemberList(Model, frozen=True, kw_only=True):
     pools: tuple[PoolShape, ...] = ()
     hidden: int = 0
     """The number of retired devices that are not listed."""
+    last_sync: LastSync | None = None
+    """When this device last synced; None if there is nothing to sync with."""
 
 
 def _build_member_model(replica: Replica) -> MemberShape:
@@ -197,6 +200,7 @@ def _format_members(result: MemberList) -> Iterator[str]:
     yield from map(_format_pool, result.pools)
     if result.hidden:
         yield f"{format_count(result.hidden, 'retired device')} not shown: `waggle members --all`"
+    yield from format_last_sync(result.last_sync)
 
 
 @operation("members", example="waggle members", show=_format_members, reads=True)
@@ -224,6 +228,7 @@ def members(
         hidden=len(replicas) - len(shown),
         agents=agents,
         pools=tuple(_list_pools(context, replicas)),
+        last_sync=find_last_sync(context),
     )
 
 

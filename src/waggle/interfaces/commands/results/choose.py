@@ -29,6 +29,7 @@ from waggle.interfaces.commands.answers import (
     read_texts,
 )
 from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.last_sync import find_last_sync
 from waggle.interfaces.commands.operation import (
     TASK,
     Arg,
@@ -148,7 +149,7 @@ def choose(
     if outcome.winner is not None and outcome.winner.checks.lacks_cheat_check:
         check = context.render_command(f"waggle check {shorten_id(outcome.winner.id)}")
         notes.append(f"run `{check}` to check the top candidate for code that subverts assertions")
-    return msgspec.structs.replace(choice, notes=notes)
+    return msgspec.structs.replace(choice, notes=notes, last_sync=find_last_sync(context))
 
 
 def _describe_local_branch(context: Context, task: Task, winner: BallotCandidate) -> list[str]:

@@ -49,6 +49,7 @@ from waggle.interfaces.commands.answer_text import (
 )
 from waggle.interfaces.commands.briefing_lines import format_briefing
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.last_sync import LastSync, format_last_sync
 from waggle.interfaces.commands.verdict_text import (
     format_choices,
     format_finding,
@@ -213,6 +214,8 @@ class Choice(Model, frozen=True, kw_only=True):
     """For any other task, the text of each candidate that is one."""
     untrusted: list[str] = msgspec.field(default_factory=list)
     """The devices that have candidates but are not trusted."""
+    last_sync: LastSync | None = None
+    """For `choose`, when this device last synced; None if there is nothing to sync with."""
 
 
 def build_display_names(candidates: Iterable[CandidateShape]) -> dict[str, str]:
@@ -295,7 +298,12 @@ def _format_ranked_answers(choice: Choice, answers: TaskAnswers) -> Iterator[str
 def format_ranking(choice: Choice) -> Iterator[str]:
     if choice.answers:
         yield from _format_ranked_answers(choice, choice.answers)
-        return
+    else:
+        yield from _format_ranked_changes(choice)
+    yield from format_last_sync(choice.last_sync)
+
+
+def _format_ranked_changes(choice: Choice) -> Iterator[str]:
     yield f"task {shorten_id(choice.task)}  {shorten_prose(choice.title, 60)}  [{choice.status}]"
     if choice.what_if or choice.rule != DEFAULT_RULE:
         yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"

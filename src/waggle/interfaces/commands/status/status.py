@@ -6,10 +6,8 @@ more. `--verbose` adds where the log's entries are stored.
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 
 import msgspec
 
@@ -70,6 +68,13 @@ from waggle.interfaces.commands.forge_links import (
 from waggle.interfaces.commands.landing.untrusted import (
     count_untrusted_candidates,
     format_untrusted_candidates,
+)
+from waggle.interfaces.commands.last_sync import (
+    LastSync,
+    find_last_sync,
+    format_last_sync,
+    has_remote,
+    is_removed_remote,
 )
 from waggle.interfaces.commands.members.output import list_agents
 from waggle.interfaces.commands.operation import operation
@@ -238,6 +243,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """Why no agent and no effect starts on this device, and no worker lands."""
     remote_stalled_ms: int | None = None
     """Since when a remote has kept a running worker waiting, in milliseconds since the epoch."""
+    last_sync: LastSync | None = None
+    """When this device last synced; None if there is nothing to sync with."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -285,6 +292,7 @@ def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
         *_format_pending_work(result),
         *(_format_logs(result) if is_debug_enabled() else ()),
         *_format_remotes([item for item in result.remotes if item.trouble or is_debug_enabled()]),
+        *format_last_sync(result.last_sync),
     ):
         yield line if len(line) <= COLUMNS else f"{line[: COLUMNS - 1]}…"
 
@@ -392,7 +400,8 @@ def status(context: Context) -> StatusShape:
         retired=len(admitted.keys() & get_retired_replicas(db) - {space.journal.replica}),
         untrusted=count_untrusted_candidates(space),
         race_counts=count_race_tasks(db, context.runtime.now_ms()),
-        has_remote=not space.config.local_only and (bool(remotes) or _has_configured_remote(space)),
+        has_remote=has_remote(space),
+        last_sync=find_last_sync(context),
         running=tuple(list_running_agents(space)),
         open_races=_list_races_with_findings(context),
         answers=list_latest_answers(space, RECENT_CANDIDATES, ROWS_MAX),
@@ -455,32 +464,8 @@ def _list_remotes(space: LocalSpace, head: int) -> list[RemoteShape]:
             trouble=last_sync.trouble,
         )
         for name, last_sync in load_remote_statuses(space).items()
-        if not _is_removed_remote(space, name)
+        if not is_removed_remote(space, name)
     ]
-
-
-def _is_removed_remote(space: LocalSpace, name: str) -> bool:
-    """Return whether `name` was a git remote that no longer exists, rather than a URL or path."""
-    if "/" in name or ":" in name or os.path.exists(name):
-        return False
-    if f'[remote "{name}"]'.encode() in _read_git_config(space):
-        return False
-    return name not in space.objects.git.run_text("remote").splitlines()  # It follows includes.
-
-
-def _has_configured_remote(space: LocalSpace) -> bool:
-    config = _read_git_config(space)
-    if b'[remote "' in config or space.config.remotes:
-        return True
-    return b"[include" in config and bool(space.objects.git.run_text("remote"))
-
-
-def _read_git_config(space: LocalSpace) -> bytes:
-    """Return the repository's configuration file, which usually saves starting git."""
-    # An unreadable file is left for git to report.
-    with suppress(OSError), open(f"{space.repository.common_dir}/config", "rb") as config:
-        return config.read()
-    return b""
 
 
 def _format_entry_locations(result: StatusShape) -> Iterator[str]:

@@ -22,6 +22,7 @@ from waggle.core.votes.verdicts import Verdict
 from waggle.interfaces.commands.answer_text import TaskAnswers, format_answers, format_next_step
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import format_links
+from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
 from waggle.interfaces.commands.status_refresh import find_cached_task
 from waggle.interfaces.commands.tasks import output
@@ -51,6 +52,8 @@ class TaskRows(Model, frozen=True, kw_only=True):
     """The caller's claims that lost to another agent's."""
     more: bool
     """Whether there are more tasks beyond the limit."""
+    last_sync: LastSync | None = None
+    """When this device last synced; None if there is nothing to sync with."""
 
 
 def _format_task_list(result: TaskRows) -> Iterator[str]:
@@ -114,6 +117,7 @@ def _build_task_rows(context: Context, matches: list[Task], limit: int) -> TaskR
         more=0 < limit < len(matches),
         cycles=cycles.find_cycles(context.space.refresh_view()),
         lost=output.list_lost_claims(context),
+        last_sync=find_last_sync(context),
     )
 
 
@@ -125,6 +129,7 @@ def _format_task_rows(result: TaskRows) -> Iterator[str]:
     for cycle in result.cycles:
         yield f"dependency cycle: {output.format_cycle(cycle)}"
     yield from output.format_lost_claims(result.lost)
+    yield from format_last_sync(result.last_sync)
 
 
 def _format_ready_tasks(result: TaskRows) -> Iterator[str]:
@@ -198,6 +203,8 @@ class TaskDetail(Model, frozen=True, kw_only=True):
     """How many of its attempts had ended in the last queue snapshot, if it waits for several."""
     answers: TaskAnswers | None = None
     """The texts and the votes on them, if the task asks for an answer."""
+    last_sync: LastSync | None = None
+    """When this device last synced; None if there is nothing to sync with."""
 
 
 def _format_progress(result: TaskDetail) -> Iterator[str]:
@@ -254,6 +261,7 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
     yield from output.format_conflicts(result.conflicts)
     yield from output.format_similar_tasks(result.similar)
     yield f"to replace values that other agents wrote, edit with --supersedes {result.task.seen}"
+    yield from format_last_sync(result.last_sync)
 
 
 @operation(
@@ -319,6 +327,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         approved=bool(best and best.is_chosen_by_operator and best.rejected is None),
         answers=answers,
         progress=queue_task.progress if queue_task else "",
+        last_sync=find_last_sync(context),
     )
 
 

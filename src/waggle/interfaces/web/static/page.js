@@ -166,8 +166,10 @@ let source = null;
 let failures = 0;
 function applyUpdate(update) {
   failures = 0;
-  live.textContent = "live";
-  live.classList.add("on");
+  // A connection to the server does not show that the server has what other devices wrote.
+  const state = update.outdated || "live";
+  if (live.textContent !== state) live.textContent = state;
+  live.classList.toggle("on", !update.outdated);
   for (const element of queryAll("[data-number]")) {
     if (element.dataset.number in update) element.textContent = update[element.dataset.number] || "";
   }
