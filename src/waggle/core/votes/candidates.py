@@ -238,6 +238,10 @@ def read_malformed_reason(db: sqlite3.Connection, candidate: str) -> str:
     return str(reason)
 
 
+def count_all(db: sqlite3.Connection) -> int:
+    return query_int(db, "SELECT count(*) FROM candidate")
+
+
 def count_for_task(db: sqlite3.Connection, task: str) -> int:
     return query_int(db, "SELECT count(*) FROM candidate WHERE task=?", task)
 

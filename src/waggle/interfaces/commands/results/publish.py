@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Annotated
 
 import msgspec
@@ -17,7 +18,7 @@ from waggle.core.log.format.line import make_key_reused_error
 from waggle.core.log.journal.journal import Written
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_schemas import SCHEMA_BYTES_MAX
-from waggle.core.votes.candidates import Candidate, get_task_id
+from waggle.core.votes.candidates import Candidate, count_all, get_task_id
 from waggle.core.winners import leaderboard
 from waggle.core.winners.chosen_answers import read_answer_text
 from waggle.core.winners.publishing import (
@@ -32,6 +33,10 @@ from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.output import CandidateShape, build_candidate_model
 from waggle.interfaces.commands.tasks.output import list_own_claims
+from waggle.interfaces.registry import is_package_present
+
+PACKING_INTERVAL_CANDIDATES = 64
+"""How often publishing an answer checks for loose objects, of which each answer leaves three."""
 
 OwnTaskArg = Annotated[
     str | None,
@@ -226,6 +231,7 @@ def _publish_answer(
         origin="race" if context.is_authenticated else "freely",
     )
     context.space.commit_journal()  # this command has always promised a segment
+    _pack_objects_if_due(context)
     candidate = lookup.load_candidate(context, written.id, with_track_records=False)
     if not written.fresh and read_answer_text(context.space, candidate) != texts[0]:
         raise make_key_reused_error(context.key or "", written.id)
@@ -243,6 +249,23 @@ def _publish_answer(
         next=next_step,
         malformed=candidate.malformed,
     )
+
+
+def _pack_objects_if_due(context: Context) -> None:
+    """Pack the loose objects of log segments now and then, as a worker does.
+
+    Otherwise the next worker has to link all of them into its sandbox, and then pack them.
+    """
+    if context.in_race or not is_package_present("agents"):
+        return
+    if count_all(context.space.refresh_view()) % PACKING_INTERVAL_CANDIDATES:
+        return
+    from waggle.agents.races.disk_usage import pack_visible_objects  # slow to import
+
+    # The answer has been published, and the next worker tries again.
+    with suppress(OSError, WaggleError):
+        trees = os.path.join(context.worktrees_dir, context.space.replica[:12])
+        pack_visible_objects(context.space, trees)
 
 
 def _find_task_by_idempotency_key(context: Context, written: Written, digest: str) -> Task:
