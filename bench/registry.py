@@ -3,6 +3,7 @@
 BENCHMARKS = {
     "speed": ("speed", "the cost of commands, appends and a large log"),
     "pace": ("pace", "what waggle adds to a task, beside a plain script"),
+    "workers": ("workers", "how fast workers react on several devices, and what they cost"),
     "decide": ("decide", "the cost and the accuracy of steps that are decided by counting"),
     "models": ("models", "what votes, a check and a larger model do for a real model's chains"),
     "fleet": ("fleet", "many short-lived workers on one git remote"),

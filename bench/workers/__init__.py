@@ -1,0 +1,1 @@
+"""How fast workers react, and what they cost."""

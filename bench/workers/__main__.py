@@ -1,0 +1,202 @@
+"""Measure how fast workers react and what they cost, beside an earlier version. Needs Linux."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+import tempfile
+import time
+from argparse import Namespace
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from statistics import median
+
+import waggle
+from bench.pages import get_page, read_results, write_results
+from bench.workers.devices import BenchDevices, build_work_arguments, read_cpu_s, wait_until
+from waggle.core.state.task_lists import read_task_states
+
+HEADER = "| What | Earlier version | This version |\n|---|---|---|"
+STAY = ("--until", "stopped")
+SETTLE_S = 8
+"""The time for daemons to connect, and for workers to finish their first sync and baseline."""
+PAUSE_S = 2.5
+"""The time between two samples, so that each finds the workers idle."""
+Rows = Iterator[tuple[str, str]]
+"""The label and the result of each figure."""
+
+
+def _start_fleet(
+    stack: ExitStack, devices: BenchDevices, agents: list[tuple[int, ...]], *options: str
+) -> None:
+    """Start each device's daemon, if there is a remote, and a worker with its `agents`, if any."""
+    for clone, own_agents in zip(devices.clones, agents, strict=True):
+        if devices.has_remote:
+            stack.enter_context(devices.keep_running(clone, "up"))
+        if own_agents:
+            arguments = (*build_work_arguments(*own_agents), *STAY, *options)
+            stack.enter_context(devices.keep_running(clone, *arguments))
+    time.sleep(SETTLE_S)
+
+
+def _format_times(samples_s: list[float]) -> str:
+    return f"{median(samples_s):.2f} s ({min(samples_s):.2f} to {max(samples_s):.2f})"
+
+
+def _measure_reaction(program: str, samples: int, root: Path, _args: Namespace) -> Rows:
+    devices = BenchDevices(root=root, program=program, count=2)
+    with ExitStack() as stack, waggle.open(devices.clones[0]) as space:
+        _start_fleet(stack, devices, [(), (0,)], "--no-reviewer")
+        for kind in ("question", "change"):
+            delays_s = []
+            for number in range(samples):
+                earlier = len(devices.read_mark("starts"))
+                added_s = time.time()
+                space.task.add(f"{kind}-{number}", answer=kind == "question")
+                wait_until(lambda count=earlier: len(devices.read_mark("starts")) > count)  # type: ignore[misc]
+                delays_s.append(float(devices.read_mark("starts")[earlier]) - added_s)
+                time.sleep(PAUSE_S)
+            yield (
+                f"From adding a {kind} to its agent's start on another device",
+                _format_times(delays_s),
+            )
+
+
+def _time_steps(devices: BenchDevices, agents: list[tuple[int, ...]], samples: int) -> list[float]:
+    durations_s = []
+    with ExitStack() as stack, waggle.open(devices.clones[0]) as space:
+        _start_fleet(stack, devices, agents, "--reviewer", "sh judge.sh")
+        for number in range(samples):
+            added_s = time.monotonic()
+            task = space.task.add(f"step-{number}", answer=True, attempts=3)
+            wait_until(partial(_is_done, space, task.task.id))
+            durations_s.append(time.monotonic() - added_s)
+            time.sleep(PAUSE_S)
+    return durations_s
+
+
+def _is_done(space: waggle.Space, task: str) -> bool:
+    with space.stored() as stored:
+        return read_task_states(stored.refresh_view(), [task])[task] == "done"
+
+
+def _measure_step(program: str, samples: int, root: Path, _args: Namespace) -> Rows:
+    alone = BenchDevices(root=root / "1", program=program, count=1, has_remote=False)
+    alone_s = _time_steps(alone, [(0, 1, 2)], samples)
+    spread = BenchDevices(root=root / "3", program=program, count=3)
+    spread_s = _time_steps(spread, [(0,), (1,), (2,)], samples)
+    yield "Three answers and a vote on one device without a remote", _format_times(alone_s)
+    yield "The same on three devices", _format_times(spread_s)
+    yield "Three devices against one", f"{median(spread_s) / median(alone_s):.2f}"
+    runs = len(spread.read_mark("starts")) / samples
+    yield "Agents started for such a step on three devices", f"{runs:.1f}"
+
+
+def _measure_programs(program: str, _samples: int, root: Path, _args: Namespace) -> Rows:
+    devices = BenchDevices(root=root, program=program, count=1)
+    devices.count_git_programs()
+
+    def count_programs(questions: int) -> int:
+        for _ in range(questions):
+            devices.run(devices.clones[0], program, "task", "add", "--answer", f"At {time.time()}?")
+        before = len(devices.read_mark("git"))
+        devices.run(devices.clones[0], program, *build_work_arguments(0))
+        return len(devices.read_mark("git")) - before
+
+    count_programs(2)  # the first run also sets things up
+    one = count_programs(1)
+    yield "Git programs for one more question", f"{(count_programs(6) - one) / 5:.0f}"
+
+
+def _measure_history(program: str, _samples: int, root: Path, args: Namespace) -> Rows:
+    python, script = Path(program).with_name("python"), Path(__file__).with_name("aging.py")
+    stores = []
+    for finished in (1, args.history):
+        devices = BenchDevices(
+            root=root / str(len(stores)), program=program, count=1, has_remote=False
+        )
+        devices.run(devices.clones[0], str(python), str(script), str(finished))
+        stores.append(devices)
+    costs: dict[str, tuple[list[float], list[float]]] = {"work": ([], []), "status": ([], [])}
+    for number in range(5):
+        for index, devices in enumerate(stores):
+            devices.run(devices.clones[0], program, "task", "add", "--answer", f"And {number}?")
+            costs["work"][index].append(devices.measure_cpu_s(*build_work_arguments(0)))
+            costs["status"][index].append(devices.measure_cpu_s("status"))
+    for name, label in (("status", "`status`"), ("work", "one more question")):
+        first_s, later_s = map(median, costs[name])
+        result = f"{later_s / first_s:.2f} ({later_s:.2f} s)"
+        yield f"CPU of {label} after {args.history:,} questions, against the first day", result
+
+
+def _measure_idle(program: str, _samples: int, root: Path, args: Namespace) -> Rows:
+    devices = BenchDevices(root=root, program=program, count=1)
+    clone = devices.clones[0]
+    devices.run(clone, program, "task", "add", "--answer", "Is anyone there?")
+    with (
+        devices.keep_running(clone, "up") as daemon,
+        devices.keep_running(clone, *build_work_arguments(0), *STAY) as worker,
+    ):
+        time.sleep(3 * SETTLE_S)
+        before_s = read_cpu_s(worker), read_cpu_s(daemon)
+        requests = len(devices.read_mark("requests"))
+        time.sleep(args.idle)
+        worker_s, daemon_s = read_cpu_s(worker) - before_s[0], read_cpu_s(daemon) - before_s[1]
+        requests = len(devices.read_mark("requests")) - requests
+    minutes = args.idle / 60
+    yield "CPU of an idle worker with `up`, in a minute", f"{worker_s / minutes:.2f} s"
+    yield "The same with its daemon's", f"{(worker_s + daemon_s) / minutes:.2f} s"
+    yield "Their requests to the remote in that minute", f"{requests / minutes:.0f}"
+
+
+MODES: dict[str, Callable[[str, int, Path, Namespace], Rows]] = {
+    "reaction": _measure_reaction,
+    "step": _measure_step,
+    "programs": _measure_programs,
+    "history": _measure_history,
+    "idle": _measure_idle,
+}
+
+
+def _run_mode(mode: str, program: str, samples: int, args: Namespace) -> dict[str, str]:
+    # The name is short, because the path of a socket has at most 107 bytes.
+    with tempfile.TemporaryDirectory(prefix="wg") as directory:
+        return dict(MODES[mode](os.path.abspath(program), samples, Path(directory), args))
+
+
+def _record(row: str) -> None:
+    """Replace the row of the page that has the label of `row`, or append it."""
+    page = get_page("workers")
+    rows = {old.split("|")[1]: old for old in (read_results(page) or HEADER).splitlines()}
+    rows[row.split("|")[1]] = row
+    write_results(page, "\n".join(rows.values()))
+
+
+def main() -> None:
+    """Print each figure. Update the page if both versions were measured with the default sizes."""
+    parser = argparse.ArgumentParser(prog="python -m bench workers", description=__doc__)
+    parser.add_argument("mode", nargs="?", choices=MODES, help="default: all of them")
+    parser.add_argument("--earlier", metavar="PATH", help="the `waggle` of an earlier version")
+    sizes = {"samples": 9, "earlier_samples": 3, "history": 1500, "idle": 60}
+    for name, size in sizes.items():
+        option = f"--{name.replace('_', '-')}"
+        parser.add_argument(option, type=int, default=size, help=f"default: {size}")
+    args = parser.parse_args()
+    own = str(Path(sys.executable).with_name("waggle"))
+    print(f"load before the run: {os.getloadavg()[0]:.2f}\n\n{HEADER}", flush=True)
+    for mode in [args.mode] if args.mode else MODES:
+        earlier = {}
+        if args.earlier:
+            earlier = _run_mode(mode, args.earlier, args.earlier_samples, args)
+        for label, result in _run_mode(mode, own, args.samples, args).items():
+            row = f"| {label} | {earlier.get(label, '')} | {result} |"
+            print(row, flush=True)
+            if earlier and sizes.items() <= vars(args).items():
+                _record(row)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,15 @@
+"""Fill the store in the current directory with finished questions: `python aging.py COUNT`.
+
+It runs with the Python of the version that is measured, and uses only the public interface.
+"""
+
+import sys
+
+import waggle
+
+if __name__ == "__main__":
+    with waggle.open() as space:
+        for number in range(int(sys.argv[1])):
+            task = space.task.add(f"Is there any news on day {number}?", answer=True)
+            answer = space.publish(task, text=f"Nothing on day {number}.", by="ann")
+            space.task.done(task, result=answer, by="ann")
