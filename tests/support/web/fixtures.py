@@ -178,7 +178,9 @@ def chromium() -> Iterator[Browser]:
     The scope is one module, because Playwright keeps an event loop running in this thread, which
     would break other modules' tests.
     """
-    program = shutil.which("chromium") or shutil.which("google-chrome")
+    # The headless shell has the same engine, but does not build a browser window for each page.
+    programs = map(shutil.which, ("chromium-headless-shell", "chromium", "google-chrome"))
+    program = next(filter(None, programs), None)
     if program is None:
         pytest.skip("the browser tests need chromium, which is not installed")
     # Chromium's own sandbox does not work as root, and only matters for untrusted pages.
