@@ -6,6 +6,7 @@ variables lead to is exposed, read-only, and never all of ~/.local, ~/.config or
 
 from __future__ import annotations
 
+import functools
 import itertools
 import os
 import re
@@ -62,15 +63,23 @@ def list_locations(name: str, home: str, environ: Mapping[str, str]) -> list[Loc
     """Return the path `name` in `home`, and then the places to which variables have moved it."""
     default = os.path.join(home, name)
     locations = [Location(default)]
-    for variable, moved in _MOVING_VARIABLES.items():
-        if name != moved and not name.startswith(f"{moved}/"):
-            continue
+    for variable, moved in _find_moving_variables(name):
         directory = environ.get(variable, "").partition(os.pathsep)[0]
         if os.path.isabs(directory):
             path = os.path.normpath(directory + name.removeprefix(moved))
             if path != default:
                 locations.append(Location(path, variable, default))
     return locations
+
+
+@functools.cache
+def _find_moving_variables(name: str) -> tuple[tuple[str, str], ...]:
+    """Return the variables that can move `name`, each with the directory that it moves."""
+    return tuple(
+        (variable, moved)
+        for variable, moved in _MOVING_VARIABLES.items()
+        if name == moved or name.startswith(f"{moved}/")
+    )
 
 
 def list_moved_dirs(environ: Mapping[str, str]) -> dict[str, str]:
@@ -210,24 +219,31 @@ def _is_outside_system_dirs(path: str) -> bool:
 
 def is_too_broad_to_expose(path: str, home: str) -> bool:
     """Return whether `path` holds much besides tools, like the home directory and its parents."""
-    mixed_dirs = {os.path.join(home, name) for tool in TOOLS.values() for name in tool.mixed_dirs}
     real = os.path.realpath(path)
-    return real in mixed_dirs or f"{home}{os.sep}".startswith(f"{real.rstrip(os.sep)}{os.sep}")
+    return real in _list_mixed_dirs(home) or is_within(home, [real])
+
+
+@functools.lru_cache(maxsize=1)
+def _list_mixed_dirs(home: str) -> frozenset[str]:
+    names = (name for tool in TOOLS.values() for name in tool.mixed_dirs)
+    return frozenset(os.path.join(home, name) for name in names)
 
 
 def _iter_path_entry_installations(entry: str, home: str) -> Iterator[str]:
     """Yield the installations that the programs in the PATH directory `entry` need."""
-    links = [
-        target
-        for link in os.scandir(entry)
-        if link.is_symlink()
-        for target in _follow_symlink_chain(link.path)
-    ]
-    for program, fallback in (
-        (os.path.join(entry, "program"), entry),
-        *zip(links, links, strict=True),
-    ):
-        yield _find_exposable_installation(program, fallback, home)
+    yield _find_exposable_installation(os.path.join(entry, "program"), entry, home)
+    # A directory can have thousands of links, but they lead to few installations.
+    targets_by_installation: dict[str, list[str]] = {}
+    for link in os.scandir(entry):
+        if link.is_symlink():
+            for target in _follow_symlink_chain(link.path):
+                installation = _find_installation_root(target)
+                targets_by_installation.setdefault(installation, []).append(target)
+    for installation, targets in targets_by_installation.items():
+        if is_too_broad_to_expose(installation, home):
+            yield from targets
+        else:
+            yield installation
 
 
 def _find_exposable_installation(program: str, fallback: str, home: str) -> str:
