@@ -15,7 +15,7 @@ BROKER_SOCKET_PATHS = ("/run/waggle/door", ".git/waggle-door")
 
 
 GC_THRESHOLD_OBJECTS = 50_000
-"""High enough that importing modules, whose objects stay alive, triggers no garbage collection."""
+"""High enough that importing modules, whose objects stay alive, rarely triggers a collection."""
 
 
 def main() -> None:
@@ -34,7 +34,11 @@ def main() -> None:
     status = system.finalize_exit_status(status)
     threading = sys.modules.get("threading")
     has_finalizers = "asyncio" in sys.modules  # commands that run programs leave files to remove
-    if embedded or has_finalizers or (threading is not None and threading.active_count() > 1):
+    if embedded:
+        sys.exit(status)
+    if has_finalizers or (threading is not None and threading.active_count() > 1):
+        # Exit handlers still run, but the teardown does not collect hundreds of modules.
+        gc.freeze()
         sys.exit(status)
     # No other thread is running and every acknowledged write is on disk, so skip the interpreter's
     # teardown, which only costs time.
