@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 
 from waggle.testrunner.ecosystems import TOOLS
@@ -12,10 +13,6 @@ from waggle.testrunner.ecosystems.python.detect import find_venv_program
 TEST_RUNNERS = {tool.program: tool for tool in TOOLS if isinstance(tool, RunnerTool)}
 LINTERS = {tool.program: tool for tool in TOOLS if isinstance(tool, Linter)}
 KNOWN_CHECKS = TEST_RUNNERS | LINTERS
-_COMMANDS = {
-    name: re.compile(rf"(?<![\w.=-])(?:{tool.command or name})(?![\w./=-])")
-    for name, tool in KNOWN_CHECKS.items()
-}
 VARIANT = re.compile(
     r"(?<!\S)(?:-tags|--features|-P)[= ]?[\w,\"']+|--(?:all|no-default)-features"
     r"|(?<!\S)(?:-[pc]|--project|--config)[= ]\S+\.[cm]?(?:json|[jt]s)\b"
@@ -53,8 +50,16 @@ _LAUNCHER = re.compile(
 
 def identify_tool(command: str) -> tuple[str, str]:
     """Return the key in `KNOWN_CHECKS` of what `command` runs and its arguments, or "" twice."""
-    matches = ((name, pattern.search(command)) for name, pattern in _COMMANDS.items())
-    return next(((name, command[match.end() :]) for name, match in matches if match), ("", ""))
+    for name in KNOWN_CHECKS:
+        if match := _compile_command_pattern(name).search(command):
+            return name, command[match.end() :]
+    return "", ""
+
+
+@functools.cache
+def _compile_command_pattern(name: str) -> re.Pattern[str]:
+    """Compile on first use, because every race and worker imports this module."""
+    return re.compile(rf"(?<![\w.=-])(?:{KNOWN_CHECKS[name].command or name})(?![\w./=-])")
 
 
 def strip_launcher(command: str) -> str:

@@ -7,7 +7,6 @@ that pass the same tests tend to differ.
 from __future__ import annotations
 
 import ast
-import doctest
 import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -49,6 +48,8 @@ def _find_calls(sources: Sources) -> list[TestCall]:
 
 def _build_doctest_source(path: str, text: str) -> str:
     """Return a module's doctest examples as a test that imports the functions they call."""
+    import doctest  # imported lazily because it loads unittest and the debugger
+
     try:
         functions = [
             node.name
