@@ -27,6 +27,9 @@ from waggle.interfaces.registry import REGISTRY, is_package_present
 
 WAIT_TIMEOUT_S = 90.0
 """The time limit for an expected event, far more than a loaded machine needs."""
+PAUSE_PER_CHECK = 9
+"""How many times longer than the check of a condition the pause after it lasts."""
+PAUSE_S_MIN, PAUSE_S_MAX = 0.01, 0.5
 BUG = "def add(a, b):\n    return a - b\n"
 FIX = "def add(a, b):\n    return a + b\n"
 TEST_SOURCE = "import calc\n\nassert calc.add(1, 2) == 3\n"
@@ -393,9 +396,15 @@ class RunningCommand:
 def wait_until(condition: Callable[[], bool], description: str) -> None:
     """Wait until other processes make `condition` true, and fail if they do not."""
     deadline = time.monotonic() + WAIT_TIMEOUT_S
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until: {description}"
-        time.sleep(0.01)
+    while True:
+        started = time.monotonic()
+        if condition():
+            return
+        now = time.monotonic()
+        assert now < deadline, f"timed out waiting until: {description}"
+        # A condition that runs commands would otherwise take a whole core from those processes.
+        pause_s = PAUSE_PER_CHECK * (now - started)
+        time.sleep(min(max(pause_s, PAUSE_S_MIN), PAUSE_S_MAX))
 
 
 def is_alive(pid: int) -> bool:

@@ -10,12 +10,11 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 import psutil
 import pytest
-from tests.support.race.workspace import WAIT_TIMEOUT_S
+from tests.support.race.workspace import wait_until
 from tests.support.sandbox.bubblewrap import as_root_and_user, host
 from tests.support.sandbox.host import Host
 
@@ -362,26 +361,21 @@ def test_no_process_outlives_its_sandbox(host: Host, killed: str) -> None:
         f" trap '' TERM HUP INT; touch {host.directory}/up; sleep {mark}"
     )
     with host.start(script, writable=(str(host.directory),)) as starter:
-        wait_until(lambda: (host.directory / "up").exists() and len(find_sleepers(mark)) >= 4)
+        wait_until(
+            lambda: (host.directory / "up").exists() and len(find_sleepers(mark)) >= 4,
+            "all four sleep",
+        )
         sandboxes = [
             child for child in psutil.Process(starter.pid).children() if child.is_running()
         ]
         (sandboxes[0] if killed == "box" else starter).kill()
-        wait_until(lambda: not find_sleepers(mark))
+        wait_until(lambda: not find_sleepers(mark), "all have ended")
 
 
 def find_sleepers(mark: str) -> list[psutil.Process]:
     """Return the `sleep` processes whose duration is `mark`."""
     processes = psutil.process_iter(["cmdline"])
     return [process for process in processes if process.info["cmdline"] == ["sleep", mark]]
-
-
-def wait_until(condition: Callable[[], bool]) -> None:
-    """Wait until `condition` holds, or fail."""
-    end = time.monotonic() + WAIT_TIMEOUT_S
-    while not condition():
-        assert time.monotonic() < end
-        time.sleep(0.02)
 
 
 def test_concurrent_git_repack_does_not_break_an_agent(host: Host) -> None:
