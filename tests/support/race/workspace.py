@@ -204,6 +204,16 @@ class Workspace:
         stdin: str = "",
     ) -> CommandOutcome:
         """Run `waggle` as a user does."""
+        return self.run_in_subprocess(*args, cwd=cwd, env=env, stdin=stdin)
+
+    def run_in_subprocess(
+        self,
+        *args: str,
+        cwd: Path | None = None,
+        env: Mapping[str, str] | None = None,
+        stdin: str = "",
+    ) -> CommandOutcome:
+        """Run `waggle` in a process of its own, also if other commands run in-process."""
         completed = subprocess.run(
             [sys.executable, "-m", "waggle", *args],
             cwd=cwd or self.repo_root,
@@ -314,7 +324,7 @@ class InProcessWorkspace(Workspace):
         env: Mapping[str, str] | None = None,
         stdin: str = "",
     ) -> CommandOutcome:
-        """Run `waggle` in-process. Use `subprocess_workspace` if you need standard input."""
+        """Run `waggle` in-process. Use `run_in_subprocess` if you need standard input."""
         assert not stdin
         old_handlers = {
             signum: signal.getsignal(signum) for signum in (signal.SIGTERM, signal.SIGHUP)

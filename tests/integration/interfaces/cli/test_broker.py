@@ -91,7 +91,7 @@ class BrokeredRace:
     ) -> CommandOutcome:
         """Run `waggle` as a run's agent."""
         env["WAGGLE_DOOR"] = self.sockets[slot]
-        return self.workspace.waggle(*arguments, cwd=cwd or self.trees[slot], env=env)
+        return self.workspace.run_in_subprocess(*arguments, cwd=cwd or self.trees[slot], env=env)
 
     def run_over_socket(self, slot: int, *arguments: str) -> CommandOutcome:
         """Run a command through the socket directly, without a client process."""
@@ -147,9 +147,9 @@ def read_response(connection: socket.socket) -> CommandOutcome:
 
 
 @pytest.fixture
-def race(subprocess_workspace: Workspace) -> Iterator[BrokeredRace]:
+def race(workspace: Workspace) -> Iterator[BrokeredRace]:
     """Yield a race with two broker sockets."""
-    brokered = BrokeredRace(subprocess_workspace)
+    brokered = BrokeredRace(workspace)
     yield brokered
     brokered.close()
 
@@ -228,7 +228,7 @@ def test_sandbox_path_of_repository_maps_to_agent_tree(race: BrokeredRace) -> No
 
 def test_broker_is_found_without_environment_variable(race: BrokeredRace) -> None:
     """Without a sandbox, codex passes little more than PATH and HOME to its MCP servers."""
-    ran = race.workspace.waggle("beat", cwd=race.trees[BEN])
+    ran = race.workspace.run_in_subprocess("beat", cwd=race.trees[BEN])
     assert ran.status == 0
     assert "ben" in ran.out
     own = race.trees[ANN] / ".git"

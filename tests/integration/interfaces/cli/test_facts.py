@@ -269,25 +269,25 @@ def export_current_facts(workspace: Workspace) -> list[tuple[str, str, str, str 
     ]
 
 
-def test_export_and_import_round_trip(subprocess_workspace: Workspace) -> None:
-    subprocess_workspace.json("init")
+def test_export_and_import_round_trip(workspace: Workspace) -> None:
+    workspace.json("init")
     for n, value in enumerate(("plain", "two\nlines \U0001f41d \x7f", "")):
-        subprocess_workspace.json("fact", "add", f"e{n}", "is", value, "--source", f"s{n}")
-    subprocess_workspace.json("fact", "retract", "e0", "is")
+        workspace.json("fact", "add", f"e{n}", "is", value, "--source", f"s{n}")
+    workspace.json("fact", "retract", "e0", "is")
     for agent, value in (("ann", "one"), ("bob", "two")):
-        subprocess_workspace.json("fact", "add", "e3", "is", value, "--as", agent)
-    exported = subprocess_workspace.waggle("fact", "export").out
-    assert subprocess_workspace.json("fact", "export", "facts.jsonl")["count"] == 4
-    assert (subprocess_workspace.repo_root / "facts.jsonl").read_text() == exported
+        workspace.json("fact", "add", "e3", "is", value, "--as", agent)
+    exported = workspace.waggle("fact", "export").out
+    assert workspace.json("fact", "export", "facts.jsonl")["count"] == 4
+    assert (workspace.repo_root / "facts.jsonl").read_text() == exported
 
-    other = Workspace(subprocess_workspace.directory / "elsewhere")
+    other = Workspace(workspace.directory / "elsewhere")
     other.json("init")
     first, again = (
         other.waggle("fact", "import", "-", "--json", stdin=exported).object for _ in range(2)
     )
     assert (first["added"], first["known"], first["bad"]) == (4, 0, [])
     assert (again["added"], again["known"]) == (0, 4)
-    assert export_current_facts(other) == export_current_facts(subprocess_workspace)
+    assert export_current_facts(other) == export_current_facts(workspace)
     assert [item["value"] for item in other.json("fact", "conflicts")["registers"]] == ["two"]
 
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.support.race.workspace import TEST, Workspace
+from tests.support.race.workspace import TEST, InProcessWorkspace, Workspace
 from tests.support.sandbox.host import Host
 from tests.support.testrunner.setup_project import Project
 
@@ -30,8 +30,10 @@ def host(tmp_path: Path) -> Host:
 
 
 @pytest.fixture
-def workspace(tmp_path: Path) -> Iterator[Workspace]:
-    created = Workspace(tmp_path)
+def workspace(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> Iterator[Workspace]:
+    created = InProcessWorkspace(tmp_path, monkeypatch, capfd)
     created.env["SHOP_TOKEN"] = MARK
     yield created
     created.close()
