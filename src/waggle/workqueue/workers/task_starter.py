@@ -61,8 +61,8 @@ class StarterHost(Protocol):
     def has_free_slot(self, snapshot: Snapshot) -> bool:
         """Return whether another agent may start."""
 
-    async def refresh(self) -> Snapshot:
-        """Return a new snapshot."""
+    async def refresh_after_claim(self) -> tuple[Snapshot, bool]:
+        """Return a new snapshot, and whether agents may still start on the same terms."""
 
 
 class TaskStarter:
@@ -77,6 +77,8 @@ class TaskStarter:
         space = worker.attempts.space
         self._claims = ClaimOrder(space, f"{space.replica}/{worker.attempts.by.name}", self._now_ms)
         self.started = 0
+        self.is_interrupted = False
+        """Whether a claim has shown that the worker must look at everything again first."""
         self.taken: set[str] = set()
         """The tasks that it has started and not lost to another worker."""
         self._compared: dict[tuple[str, ...], int] = {}
@@ -103,7 +105,16 @@ class TaskStarter:
         return are_files_on_their_way(self._worker.attempts.space, task, self._now_ms())
 
     def _can_claim_now(self, task: QueuedTask) -> bool:
-        return self._transfers.logs.compute_claim_delay_s() == 0 and not self.awaits_files(task)
+        if self.is_interrupted or self._transfers.logs.compute_claim_delay_s() > 0:
+            return False
+        return not self.awaits_files(task)
+
+    async def _refresh_after_claim(self, task: str) -> tuple[Snapshot, bool]:
+        """Return a new snapshot, and whether nothing that came with the claim forbids a start."""
+        snapshot, may_start = await self._worker.refresh_after_claim()
+        self.is_interrupted = not may_start
+        queued = snapshot.queue.tasks.get(task)
+        return snapshot, may_start and queued is not None and not self.awaits_files(queued)
 
     def find_review_turn(self, snapshot: Snapshot, task: str) -> ReviewTurn | None:
         """Return when this worker can give the comparison or review that `task` waits for."""
@@ -332,14 +343,15 @@ class TaskStarter:
         stale = [item for item in self._claims.list_replaceable_claims(task) if item not in in_use]
         claim = self._worker.attempts.claim_task(task.id, stale)
         await self._transfers.exchange_claims()
-        snapshot = await self._worker.refresh()
+        snapshot, may_start = await self._refresh_after_claim(task.id)
         scheduled = snapshot.tasks.get(task.id)
-        if scheduled and scheduled.round and self._claims.has_place(scheduled.round, claim):
+        current = scheduled.round if scheduled and may_start else None
+        if scheduled and current and self._claims.has_place(current, claim):
             start = find_start_point(snapshot, scheduled)
             agents = self._list_agents_for(snapshot, scheduled)
             busy = [item.plan.agent for item in self._running.list_working()]
             # An attempt that ended during the refresh may be missing from the snapshot.
-            if scheduled.round.tally:
+            if current.tally:
                 agents = agents if self._lacks_sample(task.id) else []
                 busy = self._list_earlier_turns(snapshot, task.id)
             else:
@@ -468,7 +480,6 @@ class TaskStarter:
                 )
                 != task.id
             )
-            or self.awaits_files(task)
             or (joined_attempt is None and not await self._reserve(task.id))
         ):
             self._spread = max(self._spread, self._claims.count_claims(task.id) - 1)
@@ -506,7 +517,7 @@ class TaskStarter:
         since_ms, waited_ms = self._now_ms(), 0
         await self._transfers.exchange_claims()
         if joins:
-            return await self._worker.refresh(), True
+            return await self._refresh_after_claim(task)
         while (turn := self._claims.decide_turn(task, waited_ms)) == "wait":
             waited_ms = self._now_ms() - since_ms
             await self._transfers.wait_for_rivals(RIVAL_POLL_S)
@@ -514,7 +525,8 @@ class TaskStarter:
         if turn == "go" and space.read_snapshot().has_peers:
             self._worker.attempts.renew_claim(claim, LEASE_S + 1)  # a later end confirms the claim
             self._transfers.logs.note_claim_verdict()
-        return await self._worker.refresh(), turn == "go"
+        snapshot, may_start = await self._refresh_after_claim(task)
+        return snapshot, may_start and turn == "go"
 
 
 def _has_same_revision(snapshot: Snapshot, scheduled: ScheduledTask) -> bool:

@@ -96,14 +96,14 @@ class Worker:
         await asyncio.to_thread(clean_up_killed_runs, self.attempts.options.directory)
         try:
             await self.transfers.start()
-            snapshot = await self._refresh_and_reload_config()
+            snapshot = await self._refresh_and_prepare()
             self._report_race_tasks(snapshot)
             while not self._may_exit(snapshot):
                 await self._act_on(snapshot)
                 await wait_at_most(self.wakeup.wait(), self._compute_pause_s(snapshot))
                 self.wakeup.clear()  # later events may be missing from the next snapshot
                 self._companion.collect_finished_round()
-                snapshot = await self._refresh_and_reload_config()
+                snapshot = await self._refresh_and_prepare()
             return await self._finish()
         except asyncio.CancelledError:
             self._companion.abandon_round()
@@ -313,6 +313,18 @@ class Worker:
 
     # --- refreshing ------------------------------------------------------------------------------
 
+    async def refresh_after_claim(self) -> tuple[Snapshot, bool]:
+        """Return a new snapshot, and whether agents may still start on the same terms.
+
+        The claim's sync can bring a pause, or a target whose policy forbids the agent.
+        """
+        attempts, policy_commit = self.attempts, self._policy_commit
+        snapshot = await self._refresh_and_reload_config()
+        if self._policy_commit != policy_commit:
+            self.wakeup.set()  # the new target needs its baseline
+        is_blocked = bool(self.conditions.explain_start_blocked(snapshot))
+        return snapshot, self.attempts is attempts and not is_blocked
+
     async def _refresh_and_reload_config(self) -> Snapshot:
         """Refresh the snapshot and reload `.waggle.toml` if the target moved."""
         snapshot = await self.refresh()
@@ -328,6 +340,11 @@ class Worker:
                 self.options, self.attempts = config.options, config.attempts
                 self.branch_tester.tests = config.tests
                 snapshot = await self.refresh()  # with the new test commands
+        return snapshot
+
+    async def _refresh_and_prepare(self) -> Snapshot:
+        """Return a new snapshot, after making ready what its tasks need before they can start."""
+        snapshot = await self._refresh_and_reload_config()
         if any(task.is_from_forge and not task.dropped for task in snapshot.queue.tasks.values()):
             environments = self.branch_tester.tests.runner.environments
             if warning := await self.attempts.forge_guard.engage(environments):
@@ -449,6 +466,7 @@ class Worker:
 
     async def _start_agents(self, snapshot: Snapshot) -> None:
         """Start what is due, or report why nothing can start."""
+        self._starter.is_interrupted = False
         blocked = self.conditions.explain_start_blocked(snapshot)
         reason = blocked or self.conditions.explain_usage_limit(snapshot.queue, self.options.agents)
         if not blocked and self._starter.has_pending_task(snapshot):
