@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.base.utils.clock import make_timestamp
-from waggle.base.utils.parsing import prepare_type
+from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.sqlite import query_int
 from waggle.core.events import EndStatus, WorkPhase
 from waggle.core.log.format.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, TextHash
@@ -338,8 +338,7 @@ def list_finished_work(db: sqlite3.Connection, task: str) -> list[tuple[str, str
         " WHERE task = ? AND finished IS NOT NULL ORDER BY e.at",
         (task,),
     )
-    work_type = prepare_type(FinishedWork)
-    return [(*row[:2], msgspec.json.decode(row[2], type=work_type)) for row in rows]
+    return [(*row[:2], decode_json(row[2], FinishedWork)) for row in rows]
 
 
 def filter_unjudged_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:

@@ -115,8 +115,7 @@ def build_reservation_callbacks(
             task_locks.release_task(own_space, task, writer)
 
     def look_for_ledger() -> None:
-        # Most remotes have none, and one that does not answer is asked again after the next claim.
-        with open_space() as own_space, suppress(WaggleError):
+        with open_space() as own_space, suppress(WaggleError):  # most remotes have none
             factory.open_ledger(own_space).fetch_value("task")
 
     return {
@@ -131,7 +130,7 @@ def _knows_ledger(space: LocalSpace) -> bool:
     """Return whether there is a ledger, as far as this device has seen."""
     try:
         ledger = factory.open_ledger(space)
-    except WaggleError:
+    except WaggleError:  # its address is unclear, so nothing can be reserved there
         return False
     if not isinstance(ledger, GitLedger):
         return True

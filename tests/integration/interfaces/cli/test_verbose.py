@@ -41,7 +41,8 @@ def test_git_commands_are_logged_to_stderr(
     workspace: Workspace, argv: tuple[str, ...], env: dict[str, str]
 ) -> None:
     workspace.json("init")
-    outcome = workspace.waggle(*argv, "--base", "HEAD", "--json", env=env)
+    # Only git resolves such a revision.
+    outcome = workspace.waggle(*argv, "--base", "HEAD~0", "--json", env=env)
     assert outcome.object["ok"] is True
     assert " waggle.git: git --git-dir=" in outcome.err
 

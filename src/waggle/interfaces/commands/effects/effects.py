@@ -125,8 +125,8 @@ def _format_effects(result: Effects) -> Iterator[str]:
     show=_format_effects,
     consistency="strong",
     tool=Tool(
-        "List effects that are requested, running or in doubt.",
-        arguments=(Arg("all", "include completed ones"),),
+        "List requested, running and doubtful effects.",
+        arguments=(Arg("all", "include completed"),),
     ),
 )
 def effects(

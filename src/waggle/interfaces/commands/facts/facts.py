@@ -251,7 +251,7 @@ def _format_written_fact(result: FactWritten) -> Iterator[str]:
             Arg("attribute", "its property"),
             Arg("value"),
             Arg("source", "where it comes from"),
-            Arg("supersedes", "facts to replace: `seen` from fact_get"),
+            Arg("supersedes", "`seen` from fact_get"),
         ),
     ),
     in_race="freely",
@@ -330,7 +330,7 @@ def _format_entity(result: FactsKnown) -> Iterator[str]:
     tool=Tool(
         "Get an entity's facts, their authors and any conflicts.",
         arguments=(
-            Arg("entity"),
+            Arg("entity", "the subject"),
             Arg("attribute", "default all"),
             Arg("as_of", "a past time, UTC"),
         ),

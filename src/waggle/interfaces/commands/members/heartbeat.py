@@ -146,7 +146,7 @@ def _format_heartbeat(result: HeartbeatRecorded) -> Iterator[str]:
     show=_format_heartbeat,
     writes=True,
     tool=Tool(
-        "Send a heartbeat with your status. Keeps no history.",
+        "Send a heartbeat with your status.",
         arguments=(Arg("note", "what you are doing"), Arg("doing", "task id")),
     ),
     in_race="freely",

@@ -345,12 +345,7 @@ def status(context: Context) -> StatusShape:
     refresh_rewritten_targets(context)
     space, db = context.space, context.space.refresh_view()
     head = space.journal.get_head(space.name)[0]
-    patterns = [
-        item
-        for kind in ("held", "unpushed", "refused")
-        for item in get_private_ref_patterns(kind, space.name)
-    ]
-    refs = space.objects.refs.list_refs(*patterns)
+    refs = _list_refs_set_aside(space)
     remotes = _list_remotes(space, head)
     acknowledged = {
         replica: min(item.seq, head)
@@ -410,6 +405,14 @@ def status(context: Context) -> StatusShape:
         blocked=block.reason if block else None,
         remote_stalled_ms=find_stall_start_ms(space.store_dir),
     )
+
+
+def _list_refs_set_aside(space: LocalSpace) -> dict[str, str]:
+    """Return the refs of quarantined entries, withheld candidates and rejected log segments."""
+    patterns = []
+    for kind in ("held", "unpushed", "refused"):
+        patterns += get_private_ref_patterns(kind, space.name)
+    return space.objects.refs.list_refs(*patterns)
 
 
 def _list_races_with_findings(context: Context) -> tuple[WaitingTask, ...]:

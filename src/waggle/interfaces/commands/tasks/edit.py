@@ -210,7 +210,7 @@ def _format_written_task(result: TaskWritten) -> Iterator[str]:
             Arg("priority", "0 most urgent"),
             Arg("label", "all its labels", name="labels"),
             Arg("depends", "all its dependencies"),
-            Arg("state"),
+            Arg("state", "new state"),
             Arg("assignee", "an agent"),
             SUPERSEDES,
         ),

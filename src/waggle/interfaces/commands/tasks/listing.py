@@ -69,12 +69,12 @@ def _format_task_list(result: TaskRows) -> Iterator[str]:
     reads=True,
     personal=True,
     tool=Tool(
-        "List tasks by priority, with state, claims and blockers.",
+        "List tasks by priority, with claims and blockers.",
         arguments=(
-            Arg("state"),
-            Arg("label", "only with all these", name="labels"),
-            Arg("mine", "only those you claimed"),
-            Arg("conflicts", "only those with conflicts"),
+            Arg("state", "default open"),
+            Arg("label", "all of these", name="labels"),
+            Arg("mine", "only yours"),
+            Arg("conflicts", "only with conflicts"),
             Arg("limit", "default 20"),
         ),
         name="tasks",
