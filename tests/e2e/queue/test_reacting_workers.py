@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import tempfile
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
 from tests.support.gossip.daemons import run_daemon
@@ -14,10 +15,19 @@ from tests.support.race.workspace import wait_until
 from waggle.base.utils.clock import ENTRY_BYTES_MAX
 from waggle.core.state.tasks import find_task
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.workqueue.integration.target import Target
+from waggle.workqueue.scheduling.snapshot import take_snapshot
+from waggle.workqueue.scheduling.target_queue import FetchedTarget
 
 pytestmark = pytest.mark.long
 
 ANSWER = "print(len(os.environ['WAGGLE_PROMPT']))"
+HANGING_HOOK = """#!/bin/sh
+grep -q ' refs/heads/' || exit 0
+echo x >> '{marks}/push'
+until [ -e '{marks}/go' ]; do sleep 0.2; done
+"""
 
 
 def start_worker(team, device, *options):
@@ -101,6 +111,41 @@ def test_work_goes_on_while_the_remote_stalls_and_refuses_and_is_sent_once_it_re
     assert written.items() <= team.json("status", cwd=reader)["admitted"].items()
 
 
+def test_tests_go_on_beside_a_landing_that_hangs(team):
+    hook = team.hub / "hooks/pre-receive"
+    hook.parent.mkdir(exist_ok=True)
+    hook.write_text(HANGING_HOOK.format(marks=team.marks))
+    hook.chmod(0o755)
+    worker = start_worker(team, team.repo_root, "--land")
+    team.add_task("first")
+    wait_until(lambda: team.count_marks("push") > 0, "the landing hangs")
+    worker.wait_for_event("ended")
+    # A push of the branch would hang too.
+    outside = team.commit({"NEWS": "more news\n"})
+    team.git("fetch", "-q", str(team.repo_root), f"{outside}:main", cwd=team.hub)
+    assert "baseline" in worker.wait_for_event("target")["message"]
+    assert (list_landed_titles(team), team.count_marks("push")) == (["work"], 1)
+    team.unblock("go")
+    wait_until(lambda: bool(team.list_changes()), "the change has landed")
+    stop(worker)
+    assert list_landed_titles(team) == ["first", "work"]
+
+
+def test_landing_that_the_target_lacks_counts_as_lost_only_after_a_later_fetch(team):
+    task = team.add_task("landed")
+    team.work("--land")
+    team.git("update-ref", "refs/remotes/origin/main", team.start_commit)
+    ref = "refs/remotes/origin/main"
+    target = Target(name="main", remote="origin", ref=ref, commit=team.start_commit)
+    with team.space() as space:
+        take = partial(take_snapshot, space, MergeCache(space.repository), "main", (), team.env)
+        before = take(fetched=FetchedTarget(target))
+        after = take(fetched=FetchedTarget(target, before.remote_checks))
+    assert before.target.commit == team.start_commit, "it has contacted the remote"
+    assert (before.tasks[task].state, before.list_notices()) == ("waiting", {})
+    assert "no longer has its commit" in after.list_notices()[task]
+
+
 @pytest.fixture
 def live_team(team):
     """Yield two devices with connected daemons, and their remote."""
@@ -152,6 +197,11 @@ def test_with_daemons_workers_need_no_remote_to_share_tasks_and_wait_for_files(t
     wait_for(workers[server], "ended", long)
     wait_until(lambda: read_answer(team, long) is not None, "the answer has come back")
     assert int(read_answer(team, long)) >= len(prompt)
+    team.commit({"fresh": "pushed just before its task"})
+    team.git("push", "-q", "origin", "main")
+    fresh = team.add_task("fresh: print(os.path.exists('fresh'))", "--answer", on_server)
+    wait_until(lambda: read_answer(team, fresh) is not None, "the question is answered")
+    assert read_answer(team, fresh).strip() == "True"
     team.push_as_colleague("commit -q --allow-empty -m Outside")
     for device in workers:
         wait_until(

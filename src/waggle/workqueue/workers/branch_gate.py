@@ -137,7 +137,7 @@ class BranchTester:
         self.tests = tests
         self.active_job: asyncio.Task[None] | None = None
         self._landing: asyncio.Task[None] | None = None
-        """The latest landing. It is the active job too, unless its remote has stalled."""
+        """The latest landing. It is the active job too, unless it has taken too long."""
         self.landed: list[str] = []
         self.host_notices: list[HostNotice] = []
         """What the host has said about the latest landings, with each text only once."""
@@ -256,7 +256,7 @@ class BranchTester:
         `waggle/review` is tested after `waggle/next`. A passing `waggle/next` lands if `environ`,
         the environment to push from, is given. Raise any error of the previous test run.
         """
-        self._set_aside_stalled_landing()
+        self._collect_finished_landing()
         if self.active_job is not None:
             if not self.active_job.done():
                 return
@@ -270,16 +270,18 @@ class BranchTester:
             tests, self._pace.tested = due
             self.active_job = asyncio.create_task(self._update_baseline(tests, self._pace.tested))
 
-    def _set_aside_stalled_landing(self) -> None:
-        """Let tests go on beside a landing that waits for its remote, and raise its error."""
-        landing = self._landing
-        if landing is None:
-            return
-        if landing.done():
-            self._landing = None
+    def _collect_finished_landing(self) -> None:
+        """Raise the error of a landing that has ended, even if it was set aside."""
+        if self._landing is not None and self._landing.done():
+            landing, self._landing = self._landing, None
             landing.result()
-        elif landing is self.active_job and self._transfers.is_stalled:
-            self.active_job = None
+
+    def _set_aside_slow_landing(self) -> None:
+        """Let tests go on beside the landing, which verdicts may be waiting for."""
+        self.active_job = None
+        self._wakeup.set()
+        # A worker that leaves polling to the daemon would not notice that the remote has stalled.
+        self._transfers.logs.job.request_run()
 
     def _collect_finished_job(self, job: asyncio.Task[None], snapshot: Snapshot) -> None:
         self.active_job = None
@@ -331,9 +333,8 @@ class BranchTester:
         if snapshot.target.remote:
             self._transfers.logs.record_pushes(LANDING_PUSHES)
         self._landing = self.active_job = asyncio.create_task(self._land_branch(snapshot, environ))
-        # A worker that leaves polling to the daemon would not notice that the remote has stalled.
-        probe = asyncio.get_running_loop().call_later(STALL_S, self._transfers.logs.job.request_run)
-        self._landing.add_done_callback(lambda _job: probe.cancel())
+        timer = asyncio.get_running_loop().call_later(STALL_S, self._set_aside_slow_landing)
+        self._landing.add_done_callback(lambda _job: timer.cancel())
         self._landing.add_done_callback(lambda _job: self._wakeup.set())
         return True
 
