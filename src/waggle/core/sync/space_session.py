@@ -331,4 +331,5 @@ class SpaceSession:
         self._start_one_request_per_log(
             await self._executors.run_on_space_thread("frames", self.space.name, ingest)
         )
+        wake_watchers(self.space.store_dir)  # a segment brings the files of entries that are here
         self._wake()
