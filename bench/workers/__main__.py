@@ -113,7 +113,7 @@ def _measure_programs(program: str, _samples: int, root: Path, _args: Namespace)
 
 def _measure_history(program: str, _samples: int, root: Path, args: Namespace) -> Rows:
     python, script = Path(program).with_name("python"), Path(__file__).with_name("aging.py")
-    stores = []
+    stores: list[BenchDevices] = []
     for finished in (1, args.history):
         devices = BenchDevices(
             root=root / str(len(stores)), program=program, count=1, has_remote=False

@@ -409,7 +409,7 @@ def status(context: Context) -> StatusShape:
 
 def _list_refs_set_aside(space: LocalSpace) -> dict[str, str]:
     """Return the refs of quarantined entries, withheld candidates and rejected log segments."""
-    patterns = []
+    patterns: list[str] = []
     for kind in ("held", "unpushed", "refused"):
         patterns += get_private_ref_patterns(kind, space.name)
     return space.objects.refs.list_refs(*patterns)
