@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import tempfile
 from contextlib import ExitStack
 from functools import partial
@@ -14,6 +15,7 @@ from tests.support.race.workspace import wait_until
 
 from waggle.base.utils.clock import ENTRY_BYTES_MAX
 from waggle.core.state.tasks import find_task
+from waggle.core.sync.daemon_link import request_live_exchange
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.integration.target import Target
@@ -54,6 +56,10 @@ def read_answer(team, task):
     with team.space() as space:
         chosen = AnswerReader(space).read_decision(find_task(space.refresh_view(), task)).chosen
         return chosen and read_answer_text(space, chosen)
+
+
+def can_exchange_claims_live(device):
+    return asyncio.run(request_live_exchange(str(device / ".git/waggle"), "main"))
 
 
 def list_landed_titles(team):
@@ -190,8 +196,7 @@ def test_with_daemons_workers_need_no_remote_to_share_tasks_and_wait_for_files(t
     (author,) = {row["replica"] for row in started if change in row["line"]}
     (other,) = (device for device in workers if team.devices[device] != author)
     wait_for(workers[other], "waiting", change, "still on their way")
-    events = [row.get("event") for worker in workers.values() for row in worker.seen]
-    assert "remote" not in events, "a worker has waited for the remote"
+    wait_until(partial(can_exchange_claims_live, laptop), "the daemons confirm an exchange")
 
     remote.set_mode("works")
     wait_for(workers[server], "ended", long)
@@ -210,3 +215,5 @@ def test_with_daemons_workers_need_no_remote_to_share_tasks_and_wait_for_files(t
         )
     runs = [team.count_marks(name) for name in ("first", "warmup", "long", "change", "question")]
     assert runs == [2, 1, 1, 1, 1]
+    team.json("members", "invite", "--pool", "ci", "--expires", "1d")
+    assert not can_exchange_claims_live(laptop), "an invited worker may be claiming through git"

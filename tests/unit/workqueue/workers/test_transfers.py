@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from types import SimpleNamespace
-from unittest.mock import MagicMock, Mock
+from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pytest
 
@@ -131,6 +131,21 @@ def test_device_without_peers_does_not_sync_for_a_claim(monkeypatch):
         link, sync = start_link(monkeypatch, peers=())
         await link.exchange_claims()
         assert not sync.called
+
+    asyncio.run(check())
+
+
+@pytest.mark.parametrize("reaches_all_peers", [True, False])
+def test_claim_goes_through_git_unless_the_daemon_reaches_all_peers(monkeypatch, reaches_all_peers):
+    async def check():
+        link, sync = start_link(monkeypatch, HOSTED)
+        scope = MagicMock()
+        scope.spaces.__contains__.return_value = True
+        monkeypatch.setattr(daemon_link, "read_daemon_scope", lambda _store_dir: scope)
+        exchange = AsyncMock(return_value=reaches_all_peers)
+        monkeypatch.setattr(daemon_link, "request_live_exchange", exchange)
+        await link.exchange_claims()
+        assert sync.called != reaches_all_peers
 
     asyncio.run(check())
 
