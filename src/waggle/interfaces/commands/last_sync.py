@@ -36,7 +36,7 @@ def find_last_sync(context: Context) -> LastSync | None:
     space = context.space
     contact = load_live_contact(space.store_dir, space.name)
     remotes = read_raw_remote_statuses(space.store_dir, space.name).values()
-    if not (contact.is_connected or has_remote(space) or _has_other_devices(space)):
+    if not (contact.at_ms or has_remote(space) or _has_other_devices(space)):
         return None
     now_ms = context.runtime.now_ms()
     at_ms = max([contact.at_ms, *(remote.done_ms for remote in remotes)])

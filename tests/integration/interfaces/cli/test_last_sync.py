@@ -90,3 +90,12 @@ def test_a_live_connection_counts_while_the_daemon_confirms_it(
         record_live_contact(space, is_connected=False)
         at = format_epoch_ms(world.clock())
         assert find_last_sync(context) == LastSync(at=at, is_connected=False, is_current=True)
+
+
+def test_a_past_connection_is_shown_even_if_it_brought_no_entry(
+    world: World, space: LocalSpace, context: Context
+) -> None:
+    record_live_contact(space, is_connected=True)
+    record_live_contact(space, is_connected=False)
+    at = format_epoch_ms(world.clock())
+    assert find_last_sync(context) == LastSync(at=at, is_connected=False, is_current=True)
