@@ -152,6 +152,15 @@ def test_landing_that_the_target_lacks_counts_as_lost_only_after_a_later_fetch(t
     assert "no longer has its commit" in after.list_notices()[task]
 
 
+def test_worker_without_a_remote_leaves_a_ledger_that_can_move_to_one(team):
+    team.git("remote", "remove", "origin")
+    team.add_task(f"question: {ANSWER}", "--answer")
+    team.work()
+    team.git("remote", "add", "origin", team.hub.as_uri())
+    team.json("ledger", "move", "origin")
+    assert "waggle-ledger" in team.git("ls-remote", "origin")
+
+
 @pytest.fixture
 def live_team(team):
     """Yield two devices with connected daemons, and their remote."""

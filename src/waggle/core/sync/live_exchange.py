@@ -81,8 +81,9 @@ async def _confirm_delivery(session: SpaceSession, node: str) -> bool:
 
 async def _fetch_log(session: SpaceSession, node: str) -> bool:
     known_seq, _ = session.gossip.get_log_heads().get(node, (0, ""))
-    # Asking for a known entry too tells a response without news from a lost one.
+    # Asking for a known entry too tells a response without news from a lost one. An empty log has
+    # no such entry, so the claim goes through git.
     request = session.gossip.build_request(node, node, max(0, known_seq - 1))
     messages = await session.request_messages(request, RESPONSE_TIMEOUT_S)
     await session.receive_response(node, messages)
-    return bool(messages) or known_seq == 0
+    return bool(messages)

@@ -132,8 +132,7 @@ def _knows_ledger(space: LocalSpace) -> bool:
         ledger = factory.open_ledger(space)
     except WaggleError:  # its address is unclear, so nothing can be reserved there
         return False
-    if not isinstance(ledger, GitLedger):
+    # A ledger in this repository is created by its first write, which clones of it may rely on.
+    if not isinstance(ledger, GitLedger) or ledger.address == LOCAL_ADDRESS:
         return True
-    if ledger.address == LOCAL_ADDRESS:
-        return ledger.exists_locally()
     return ledger.get_verified_tip() is not None
