@@ -40,6 +40,7 @@ from waggle.core.state.duplicate_titles import Similar
 from waggle.core.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
 from waggle.core.state.fact_lines import BadLine, FactLine
 from waggle.core.state.facts import FactAssert, FactRetract
+from waggle.core.state.file_modes import FileMode
 from waggle.core.state.file_saves import FileOffer, FileSave
 from waggle.core.state.members import Join, Leave
 from waggle.core.state.pauses import WorkPause
@@ -169,6 +170,7 @@ from waggle.interfaces.commands.results.show import (
 )
 from waggle.interfaces.commands.results.try_candidates import Tried
 from waggle.interfaces.commands.results.vote import Voted
+from waggle.interfaces.commands.shared_files.doubts import FileDoubts, KeptLines, RemovedLines
 from waggle.interfaces.commands.shared_files.share import (
     ConcurrentLine,
     FileNews,
@@ -347,6 +349,8 @@ __all__ = [
     "FailedCheck",
     "Failure",
     "FailureRate",
+    "FileDoubts",
+    "FileMode",
     "FileNews",
     "FileOffer",
     "FileRow",
@@ -379,6 +383,7 @@ __all__ = [
     "Join",
     "Joined",
     "JudgeAnnouncement",
+    "KeptLines",
     "Landed",
     "LandingRefused",
     "LandingStarted",
@@ -442,6 +447,7 @@ __all__ = [
     "RemoteArchived",
     "RemoteProblem",
     "RemoteShape",
+    "RemovedLines",
     "Rendered",
     "Report",
     "RequestRow",

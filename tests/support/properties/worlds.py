@@ -38,6 +38,7 @@ from waggle.core.state.answers import AnswersUsed
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
 from waggle.core.state.facts import FactAssert, FactRetract
+from waggle.core.state.file_modes import FileMode
 from waggle.core.state.file_saves import FileOffer, FileSave
 from waggle.core.state.members import Join, Leave
 from waggle.core.state.pauses import WorkPause
@@ -461,7 +462,14 @@ def _file_save(world: EntryGenerator) -> FileSave:
         path=choice(("MEMORY.md", "notes/a.txt")),
         base=choice((None, *TREES)),
         text=choice((None, *TREES)),
+        rules=choice((2, 3)),
+        guessed=choice(((), (1, 4))),
     )
+
+
+def _file_mode(world: EntryGenerator) -> FileMode:
+    choice = world.random.choice
+    return FileMode(path=choice(("MEMORY.md", "notes")), stamp=choice((True, False)))
 
 
 def _file_offer(world: EntryGenerator) -> FileOffer:
@@ -508,6 +516,7 @@ GENERATORS: dict[type[Body], Callable[[EntryGenerator], Body]] = {
     EffectEnd: _ended,
     EffectReport: _effect_report,
     FileSave: _file_save,
+    FileMode: _file_mode,
     FileOffer: _file_offer,
 }
 if is_package_present("agents"):

@@ -15,11 +15,11 @@ from random import Random
 from msgspec import Struct, structs
 
 from waggle.core.files.textmerge.base_version import (
-    FileVersion,
     Reading,
     infer_changes_and_extend_history,
 )
 from waggle.core.files.textmerge.merge import Text, merge_text
+from waggle.core.files.textmerge.versions import FileVersion
 
 MARK = re.compile(r"\[k(\d+)\.(\d+)\]")
 _VOCABULARY_TEXT = (

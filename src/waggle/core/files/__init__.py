@@ -2,6 +2,9 @@
 
 known_versions.py  the versions that each file had here, in `files.db` (not disposable)
 merged_text.py     the text that results from all saves of a file
+wanted_text.py     that text as it should be on this disk, with its stamp and its secret lines
+removals.py        saves that removed lines on a guess, or most of a file
+notices.py         what the user is told about a write that was not taken as written
 history.py         what each save changed, and lines that were edited concurrently
 path_rules.py      which paths may be shared
 disk.py            reads files without changing access times, and never overwrites them

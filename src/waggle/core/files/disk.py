@@ -15,6 +15,7 @@ from waggle.base.utils.text import GENERATED_MARKER
 from waggle.core.files import syscalls
 from waggle.core.files.merged_text import TEXT_BYTES_MAX
 from waggle.core.files.textmerge.merge import Text
+from waggle.core.files.textmerge.stamp import remove_stamps
 from waggle.core.state.file_saves import PATH_CHARS_MAX, PATH_PATTERN
 
 STAGING_DIR = "files"
@@ -22,6 +23,7 @@ STAGING_DIR = "files"
 O_NOATIME = getattr(os, "O_NOATIME", 0)
 _NEW_MODE = 0o666
 _SWAP_ATTEMPTS = 9
+_READ_ATTEMPTS = 100
 
 
 class UnshareableFileError(Exception):
@@ -91,12 +93,23 @@ class SharedFiles:
         """Return a file's text, or None if it is absent. Raises `UnshareableFileError`."""
         return read_text_file(self.resolve_path(path))
 
-    def stage_text(self, path: str, text: str, staged_name: str) -> None:
-        """Stage `text` under `staged_name`. Raises `OSError` or `UnshareableFileError`."""
+    def stage_text(
+        self, path: str, text: str, staged_name: str, *, keep_time: bool = False
+    ) -> None:
+        """Stage `text` under `staged_name`. Raises `OSError` or `UnshareableFileError`.
+
+        `keep_time` gives it the file's modification time. Claude Code and editors refuse to save
+        over a file whose time has changed, which protects nobody if only its stamp is new.
+        """
         full_path = self._resolve_for_writing(path)
+        staged_path = os.path.join(self.staging_dir, staged_name)
         os.makedirs(self.staging_dir, exist_ok=True)
         os.makedirs(os.path.dirname(full_path), exist_ok=True)
-        self._write_staged_file(full_path, os.path.join(self.staging_dir, staged_name), text)
+        self._write_staged_file(full_path, staged_path, text)
+        if keep_time:
+            with contextlib.suppress(FileNotFoundError):  # it was just removed
+                modified_ns = os.stat(full_path).st_mtime_ns
+                os.utime(staged_path, ns=(modified_ns, modified_ns))
 
     def swap_in_staged(self, path: str, staged_name: str) -> None:
         """Atomically swap a file with its staged version. Raises `OSError`.
@@ -117,6 +130,26 @@ class SharedFiles:
                 self._replace_by_rename(full_path, staged_path)
                 return
         raise OSError(errno.EAGAIN, "the file keeps being created and removed", full_path)
+
+    def remove_stamps_from_file(self, path: str) -> None:
+        """Remove the stamps from a file that is no longer synchronized.
+
+        Raises `OSError` or `UnshareableFileError`.
+        """
+        staged_name = f"unstamped-{os.getpid()}"
+        staged_path = os.path.join(self.staging_dir, staged_name)
+        on_disk = self.read(path)
+        text = remove_stamps(on_disk)
+        while text is not None and text != on_disk:
+            self.stage_text(path, text, staged_name, keep_time=True)
+            self.swap_in_staged(path, staged_name)
+            swapped_out = read_text_file(staged_path)
+            remove_if_present(staged_path)
+            if swapped_out == on_disk:
+                return
+            # Someone wrote at the last moment, so their text has to go back in.
+            on_disk = text
+            text = remove_stamps(swapped_out)
 
     def move_aside(self, path: str, staged_name: str) -> None:
         """Remove a file by moving it to `staged_name`. Raises `OSError`."""
@@ -193,18 +226,36 @@ def read_text_file(full_path: str) -> Text:
         return None
     except OSError as error:
         raise UnshareableFileError(error.strerror or "it cannot be read") from error
-    with open(fd, "rb") as file:
-        if not stat.S_ISREG(os.fstat(fd).st_mode):
-            raise UnshareableFileError("it is not a regular file")
-        data = file.read(TEXT_BYTES_MAX + 1)
-    if len(data) > TEXT_BYTES_MAX:
-        raise UnshareableFileError(f"it is larger than {TEXT_BYTES_MAX // 1024} KiB")
+    try:
+        data = _read_snapshot(fd)
+    finally:
+        os.close(fd)
     if GENERATED_MARKER.encode() in data:
         raise UnshareableFileError("waggle generated it, and its content is already in the log")
     try:
         return data.decode()
     except UnicodeDecodeError as error:
         raise UnshareableFileError("it is not UTF-8 text") from error
+
+
+def _read_snapshot(fd: int) -> bytes:
+    """Return a content that the open file really had. Raises `UnshareableFileError`.
+
+    Each read is one call, because a second call could continue in the next writer's text. Even one
+    call can overlap with a write, so two reads have to agree.
+    """
+    previous = None
+    for _ in range(_READ_ATTEMPTS):
+        status = os.fstat(fd)
+        if not stat.S_ISREG(status.st_mode):
+            raise UnshareableFileError("it is not a regular file")
+        if status.st_size > TEXT_BYTES_MAX:
+            raise UnshareableFileError(f"it is larger than {TEXT_BYTES_MAX // 1024} KiB")
+        data = os.pread(fd, status.st_size + 1, 0)
+        if data == previous and len(data) == status.st_size:
+            return data
+        previous = data
+    raise UnshareableFileError("it changes while it is being read")
 
 
 def is_shareable(path: str) -> bool:

@@ -8,11 +8,13 @@ from contextlib import suppress
 
 from waggle.base.utils.ids import normalize_id_prefix, require_unique_match
 from waggle.base.utils.text import sanitize_line
-from waggle.core.files.merged_text import UnreadableTextError, read_blob_text, replay_saves
+from waggle.core.files.known_versions import VersionStore
+from waggle.core.files.merged_text import UnreadableTextError, read_save_texts
 from waggle.core.files.textmerge.conflicts import LineConflict, SavedChange, find_line_conflicts
+from waggle.core.files.textmerge.lines import normalize_line, split_lines
 from waggle.core.files.textmerge.merge import Text
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.file_saves import StoredSave, list_file_saves
+from waggle.core.state.file_modes import ReplayableSave, list_replayable_saves
 
 RECENT_SAVES = 50
 """How many recent saves are searched for concurrent edits of a line."""
@@ -21,33 +23,43 @@ RECENT_SAVES = 50
 def find_concurrent_edits(space: LocalSpace, path: str, text: Text) -> list[LineConflict]:
     """Return the lines that several devices changed concurrently in a file's recent saves."""
     changes = []
-    for save in list_file_saves(space.refresh_view(), path)[-RECENT_SAVES:]:
+    for save in list_replayable_saves(space.refresh_view(), path)[-RECENT_SAVES:]:
         with suppress(UnreadableTextError):  # Such a save has no effect yet.
-            base = read_blob_text(space, save.base)
-            saved = read_blob_text(space, save.text)
+            base, saved = read_save_texts(space, save)
             changes.append(SavedChange(save.replica, base, saved))
     return find_line_conflicts(text, changes)
 
 
-def list_changed_lines(space: LocalSpace, save: StoredSave) -> tuple[list[str], list[str]]:
+def list_changed_lines(space: LocalSpace, save: ReplayableSave) -> tuple[list[str], list[str]]:
     """Return the lines that `save` added and those that it removed, or none if it is unreadable."""
     try:
-        base = read_blob_text(space, save.base) or ""
-        saved = read_blob_text(space, save.text) or ""
+        base, saved = read_save_texts(space, save)
     except UnreadableTextError:
         return [], []
-    old = Counter(base.splitlines())
-    new = Counter(saved.splitlines())
+    old = Counter((base or "").splitlines())
+    new = Counter((saved or "").splitlines())
     return [*(new - old).elements()], [*(old - new).elements()]
 
 
-def read_version(
-    space: LocalSpace, path: str, history: Sequence[StoredSave], prefix: str
-) -> tuple[str, Text]:
-    """Return the save in `history` whose id starts with `prefix`, and the file's text after it."""
+def find_save_index(path: str, history: Sequence[ReplayableSave], prefix: str) -> int:
+    """Return the index of the save in `history` whose id starts with `prefix`."""
     ids = [item.id for item in history]
     hint = f"See `waggle files log {sanitize_line(path)}`."
     prefix = normalize_id_prefix(prefix)
     matches = [item for item in ids if item.startswith(prefix)]
-    save_id = require_unique_match(prefix, matches, "save", hint)
-    return save_id, replay_saves(space, history[: ids.index(save_id) + 1])
+    return ids.index(require_unique_match(prefix, matches, "save", hint))
+
+
+def number_kept_lines(store: VersionStore, since_s: float) -> dict[str, tuple[int, ...]]:
+    """Return, by file, the numbers of the lines that were kept since `since_s` and are on disk."""
+    kept_by_path = store.list_kept_lines(since_s)
+    if not kept_by_path:
+        return {}
+    states = store.load_file_states()
+    numbers_by_path = {}
+    for path, kept in kept_by_path.items():
+        lines, _ = split_lines(states[path].text or "")
+        numbers = [number for number, line in enumerate(lines, 1) if normalize_line(line) in kept]
+        if numbers:
+            numbers_by_path[path] = tuple(numbers)
+    return numbers_by_path

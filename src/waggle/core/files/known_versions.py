@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import zlib
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import AbstractContextManager
 
 from msgspec import Struct
@@ -18,12 +18,17 @@ from waggle.base.utils.sqlite import (
     make_commits_durable,
     open_transaction,
 )
-from waggle.core.files.textmerge.base_version import DAY_S, FileVersion, Reading
+from waggle.core.files.textmerge.base_version import DAY_S, Reading, list_versions_since
 from waggle.core.files.textmerge.merge import Text
+from waggle.core.files.textmerge.versions import FileVersion
 
 DB_FILE = "files.db"
 HISTORY_CHARS_MAX = 16 * 1024 * 1024
 """The size limit for the version history of one file."""
+HISTORY_VERSIONS_MIN = 20
+"""How many versions of a file are kept however old they are, for an editor that stays open."""
+REPORT_WINDOW_S = 3 * DAY_S
+"""How long a doubtful change is reported, which is long enough for a weekend."""
 NOTICES_MAX = 100
 MERGE_CACHE_MAX = 50
 _SCHEMA = """
@@ -40,8 +45,13 @@ CREATE TABLE aside(name TEXT PRIMARY KEY, path TEXT NOT NULL, since REAL NOT NUL
   WITHOUT ROWID;
 CREATE TABLE folded(path TEXT, chain BLOB, text BLOB, PRIMARY KEY(path, chain));
 """
-_VERSION = 2
+_VERSION = 3
 _MIGRATION_FROM_V1 = "ALTER TABLE held ADD COLUMN known INTEGER NOT NULL DEFAULT 1"
+_MIGRATION_FROM_V2 = """
+ALTER TABLE held ADD COLUMN stamp TEXT NOT NULL DEFAULT '';
+CREATE TABLE kept(path TEXT, line TEXT, at REAL NOT NULL, PRIMARY KEY(path, line));
+"""
+"""It only adds, so that an older version of waggle can still use the database."""
 
 
 class FileState(Struct, frozen=True):
@@ -85,6 +95,19 @@ def decompress_text(data: bytes | None) -> Text:
     return zlib.decompress(data).decode()
 
 
+def _count_versions_to_keep(history: Sequence[FileVersion]) -> int:
+    if not history:
+        return 0
+    recent = list_versions_since(history, history[-1].at - DAY_S)
+    wanted = history[-max(len(recent), HISTORY_VERSIONS_MIN) :]
+    size = 0
+    for count, version in enumerate(reversed(wanted), 1):
+        size += len(version.text or "")
+        if size >= HISTORY_CHARS_MAX:
+            return count
+    return len(wanted)
+
+
 class VersionStore:
     """An open `files.db`. Use it from one thread at a time."""
 
@@ -100,11 +123,13 @@ class VersionStore:
         version = self._read_schema_version()
         if version >= _VERSION:
             return  # another process upgraded it before this one got the write lock
-        if version:
-            self.db.execute(_MIGRATION_FROM_V1)
-        else:
-            for statement in _SCHEMA.split(";\n"):
-                self.db.execute(statement)
+        script = _MIGRATION_FROM_V2
+        if version == 0:
+            script = f"{_SCHEMA}{script}"
+        elif version == 1:
+            script = f"{_MIGRATION_FROM_V1};\n{script}"
+        for statement in script.split(";\n"):
+            self.db.execute(statement)
         self.db.execute(f"PRAGMA user_version={_VERSION}")
 
     def _read_schema_version(self) -> int:
@@ -153,10 +178,12 @@ class VersionStore:
 
     def load_history(self, path: str) -> list[FileVersion]:
         """Return the versions that a file has had, oldest first."""
-        rows = self.db.execute("SELECT at, text, known FROM held WHERE path=? ORDER BY n", (path,))
+        rows = self.db.execute(
+            "SELECT at, text, known, stamp FROM held WHERE path=? ORDER BY n", (path,)
+        )
         return [
-            FileVersion(timestamp, decompress_text(text), bool(is_known))
-            for timestamp, text, is_known in rows
+            FileVersion(timestamp, decompress_text(text), bool(is_known), stamp)
+            for timestamp, text, is_known, stamp in rows
         ]
 
     def update_history(
@@ -164,7 +191,7 @@ class VersionStore:
     ) -> list[FileVersion]:
         """Replace the stored history `before` with `after`, and return the versions kept.
 
-        One day of versions is kept, or less if they are very large.
+        The versions that were current within the last day are kept, or fewer if they are large.
         """
         common_count = 0
         for old_version, new_version in zip(before, after, strict=False):
@@ -173,19 +200,13 @@ class VersionStore:
             common_count += 1
         self._delete_versions(path, "LIMIT -1 OFFSET ?", common_count)
         rows = [
-            (path, version.at, compress_text(version.text), version.was_seen)
+            (path, version.at, compress_text(version.text), version.was_seen, version.stamp)
             for version in after[common_count:]
         ]
-        self.db.executemany("INSERT INTO held(path, at, text, known) VALUES(?,?,?,?)", rows)
-        expired_count = len(after)
-        size = 0
-        while (
-            expired_count
-            and size < HISTORY_CHARS_MAX
-            and after[-1].at - after[expired_count - 1].at <= DAY_S
-        ):
-            expired_count -= 1
-            size += len(after[expired_count].text or "")
+        self.db.executemany(
+            "INSERT INTO held(path, at, text, known, stamp) VALUES(?,?,?,?,?)", rows
+        )
+        expired_count = len(after) - _count_versions_to_keep(after)
         self._delete_versions(path, "LIMIT ?", expired_count)
         return list(after[expired_count:])
 
@@ -227,6 +248,20 @@ class VersionStore:
         """Return the notices, oldest first."""
         rows = self.db.execute("SELECT path, at, words FROM told ORDER BY n")
         return [FileNotice(*row) for row in rows]
+
+    def add_kept_lines(self, path: str, timestamp: float, lines: Iterable[str]) -> None:
+        """Record normalized lines that a write lacked, and that stayed for want of its stamp."""
+        rows = [(path, line, timestamp) for line in lines]
+        self.db.executemany("REPLACE INTO kept VALUES(?,?,?)", rows)
+        self.db.execute("DELETE FROM kept WHERE at < ?", (timestamp - REPORT_WINDOW_S,))
+
+    def list_kept_lines(self, since: float) -> dict[str, set[str]]:
+        """Return, by file, the lines that `add_kept_lines` has recorded since the time `since`."""
+        rows = self.db.execute("SELECT path, line FROM kept WHERE at>=? ORDER BY path", (since,))
+        lines_by_path: dict[str, set[str]] = {}
+        for path, line in rows:
+            lines_by_path.setdefault(path, set()).add(line)
+        return lines_by_path
 
     def save_replaced_file(self, replaced: ReplacedFile) -> None:
         """Record a file that was swapped out, or update its content."""

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from hashlib import sha256
 
+from msgspec import structs
+
 from waggle.base.git.subprocess_git import MissingObjectError, TooLargeError
 from waggle.core.files.known_versions import VersionStore, decompress_text
+from waggle.core.files.textmerge.lines import Key, compute_line_keys, split_lines
 from waggle.core.files.textmerge.merge import MERGE_RULES_VERSION, Text, merge_text
+from waggle.core.files.textmerge.stamp import remove_stamps
 from waggle.core.log.format.entry import Body
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.state.file_saves import StoredSave, list_file_saves
+from waggle.core.state.file_modes import ReplayableSave, list_replayable_saves, load_stamp_history
+from waggle.core.state.file_saves import GUESSED_LINES_MAX, FileSave
 
 TEXT_BYTES_MAX = 256 * 1024
 
@@ -33,18 +38,34 @@ def read_blob_text(space: LocalSpace, oid: str | None) -> Text:
         raise UnreadableTextError(oid) from error
 
 
-def merge_save_into_text(space: LocalSpace, text: Text, save: StoredSave) -> Text:
+def read_save_texts(space: LocalSpace, save: ReplayableSave) -> tuple[Text, Text]:
+    """Return the base and the text of `save`, without stamps. Raises `UnreadableTextError`."""
+    base = read_blob_text(space, save.base)
+    text = read_blob_text(space, save.text)
+    if save.may_hold_stamps:
+        return remove_stamps(base), remove_stamps(text)
+    return base, text
+
+
+def merge_save_into_text(space: LocalSpace, text: Text, save: ReplayableSave) -> Text:
     """Return `text` with `save` merged in. Raises `UnreadableTextError`."""
-    return merge_text(read_blob_text(space, save.base), text, read_blob_text(space, save.text))
+    base, saved = read_save_texts(space, save)
+    return merge_text(base, text, saved, save.rules)
 
 
 def compute_merged_text(space: LocalSpace, store: VersionStore, path: str) -> Text:
-    """Return the text that a file should have on this device.
+    """Return the text that results from all saves of a file, without a stamp."""
+    return merge_saves(space, store, path, list_replayable_saves(space.refresh_view(), path))
+
+
+def merge_saves(
+    space: LocalSpace, store: VersionStore, path: str, file_saves: Sequence[ReplayableSave]
+) -> Text:
+    """Return the text that results from `file_saves`, which are the first saves of a file.
 
     A save whose content has not arrived or is not text is skipped until it is readable. The cached
     result for the longest known prefix of saves is reused.
     """
-    file_saves = list_file_saves(space.refresh_view(), path)
     prefix_hashes = _hash_saves_cumulatively(file_saves)
     cached = store.load_merge_cache(path)
     start = 0
@@ -65,23 +86,30 @@ def compute_merged_text(space: LocalSpace, store: VersionStore, path: str) -> Te
     return text
 
 
-def replay_saves(space: LocalSpace, file_saves: Sequence[StoredSave]) -> Text:
+def replay_saves(space: LocalSpace, file_saves: Sequence[ReplayableSave]) -> Text:
     """Return the text that results from applying `file_saves` in order."""
     text: Text = None
     for save in file_saves:
-        with suppress(UnreadableTextError):  # skipped for now, as in `compute_merged_text`
+        with suppress(UnreadableTextError):  # skipped for now, as in `merge_saves`
             text = merge_save_into_text(space, text, save)
     return text
 
 
-def _hash_saves_cumulatively(file_saves: Sequence[StoredSave]) -> list[bytes]:
+def _hash_saves_cumulatively(file_saves: Sequence[ReplayableSave]) -> list[bytes]:
     """Return, for each save, a hash that identifies it together with all earlier saves."""
     hashes: list[bytes] = []
     digest = bytes([MERGE_RULES_VERSION])
     for save in file_saves:
-        digest = sha256(digest + bytes.fromhex(save.id)).digest()
+        digest = sha256(digest + bytes.fromhex(save.id) + bytes([save.may_hold_stamps])).digest()
         hashes.append(digest)
     return hashes
+
+
+def remove_file_stamps(space: LocalSpace, path: str, text: Text) -> Text:
+    """Return a copy of the shared file `path` without its stamps, if it ever had any."""
+    if load_stamp_history(space.refresh_view(), path).may_hold_stamps:
+        return remove_stamps(text)
+    return text
 
 
 def build_edit_draft(
@@ -92,7 +120,22 @@ def build_edit_draft(
     key: str | None = None,
 ) -> Draft:
     """Return the entry for an edit from the first of `texts` to the second, with both attached."""
-    named_texts = zip(("base", "text"), texts, strict=True)
-    content = {name: text.encode() for name, text in named_texts if text is not None}
+    content = {}
+    for name, text in zip(("base", "text"), texts, strict=True):
+        stored_text = remove_file_stamps(space, path, text)
+        if stored_text is not None:
+            content[name] = stored_text.encode()
     oids = {name: space.objects.write_blob(data) for name, data in content.items()}
-    return Draft(body=make_body(path=path, **oids), key=key, content=content)
+    body = make_body(path=path, **oids)
+    if isinstance(body, FileSave):
+        body = structs.replace(body, rules=MERGE_RULES_VERSION)
+    return Draft(body=body, key=key, content=content)
+
+
+def number_guessed_lines(base: Text, guessed: Collection[Key]) -> tuple[int, ...]:
+    """Return the numbers of the `guessed` lines in `base`, as a save records them."""
+    if not guessed:
+        return ()
+    keys = compute_line_keys(split_lines(base or "")[0])
+    numbers = [number for number, key in enumerate(keys, 1) if key in guessed]
+    return tuple(numbers[:GUESSED_LINES_MAX])

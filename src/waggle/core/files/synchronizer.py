@@ -7,7 +7,6 @@ A file is in one of these states: unchanged, changed (read and immediately store
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 from hashlib import sha256
@@ -22,18 +21,25 @@ from waggle.core.files.disk import (
     read_text_file,
 )
 from waggle.core.files.known_versions import FileState, ReplacedFile, VersionStore
-from waggle.core.files.merged_text import build_edit_draft, compute_merged_text
+from waggle.core.files.merged_text import (
+    build_edit_draft,
+    number_guessed_lines,
+)
+from waggle.core.files.notices import format_change_notice
 from waggle.core.files.reader import SharedFileReader
-from waggle.core.files.secret_lines import SecretFinder, restore_secret_lines, strip_secret_lines
+from waggle.core.files.secret_lines import SecretFinder, strip_secret_lines
 from waggle.core.files.textmerge.base_version import (
-    FileVersion,
     Reading,
     TextChange,
     infer_changes_and_extend_history,
 )
 from waggle.core.files.textmerge.merge import Text
+from waggle.core.files.textmerge.stamp import remove_stamps, split_off_stamp
+from waggle.core.files.textmerge.versions import FileVersion
+from waggle.core.files.wanted_text import WantedText, load_wanted_text
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.file_modes import load_stamp_history
 from waggle.core.state.file_saves import FileSave, list_saved_paths
 
 SAVE_DELAY_S = 1.0
@@ -65,7 +71,7 @@ class FileSynchronizer:
         self._unshareable = {
             path for path, state in self._file_states.items() if state.blocked_reason
         }
-        self._merged_cache: tuple[object, dict[str, Text]] = (None, {})
+        self._merged_cache: tuple[object, dict[str, WantedText]] = (None, {})
 
     is_unsettled = False
     """Whether a file is still waiting for its delay before it is saved or written back."""
@@ -79,8 +85,8 @@ class FileSynchronizer:
         self._mark_unreadable_files_blocked()
         for path in self._find_paths_ready_to_save(now, shared_paths):
             self._append_changes_to_log(path, now)
-        for path, text in self._compute_merged_texts(shared_paths).items():
-            self._write_back_if_idle(path, text, now, shared_paths)
+        for path, wanted in self._load_wanted_texts(shared_paths).items():
+            self._write_back_if_idle(path, wanted, now, shared_paths)
 
     def _store_readings(
         self, readings: Sequence[tuple[str, Reading]], *, from_replaced_file: bool = False
@@ -177,13 +183,17 @@ class FileSynchronizer:
         before = self._get_history(path)
         history = before[:]
         readings = [reading for _, reading in rows]
-        changes = list(infer_changes_and_extend_history(history, readings))
+        stamps = load_stamp_history(self.space.refresh_view(), path)
+        if stamps.may_hold_stamps:
+            readings = [_split_off_stamp_of_reading(reading) for reading in readings]
+        changes = list(
+            infer_changes_and_extend_history(history, readings, is_stamped=stamps.is_stamped)
+        )
         drafts = [
             self._build_save_draft(path, change) for change in changes if change.should_publish
         ]
         try:
-            if drafts:
-                self.space.refresh_view()
+            if any(drafts):
                 self.space.append_all([draft for draft in drafts if draft], _AUTHOR)
         except WaggleError as error:
             self._set_blocked_reason(path, error.message)
@@ -194,7 +204,9 @@ class FileSynchronizer:
             self.store.delete_saved_disk_readings(path, rows[-1][0])
             latest_text = history[-1].text
             for change in changes:
-                if notice := _format_change_notice(change, latest_text):
+                if stamps.is_stamped and change.kept:
+                    self.store.add_kept_lines(path, now, (key[0] for key in change.kept))
+                elif notice := format_change_notice(change, latest_text):
                     self.store.add_notice(path, now, notice)
             if latest_text != strip_secret_lines(latest_text, self._make_secret_finder(path)):
                 self.store.add_notice(path, now, SECRETS_NOTICE)
@@ -213,7 +225,8 @@ class FileSynchronizer:
         if base == text:
             return None
         digest = sha256(repr((path, change.at, change.text)).encode()).hexdigest()
-        return build_edit_draft(self.space, FileSave, path, (base, text), f"file-{digest[:32]}")
+        make_save = partial(FileSave, guessed=number_guessed_lines(base, change.guessed))
+        return build_edit_draft(self.space, make_save, path, (base, text), f"file-{digest[:32]}")
 
     def _make_secret_finder(self, path: str) -> SecretFinder:
         return partial(self.space.scan_for_secrets, place=path)
@@ -225,7 +238,7 @@ class FileSynchronizer:
 
     # --- Writing back ----------------------------------------------------------------------------
 
-    def _compute_merged_texts(self, shared_paths: Sequence[str]) -> Mapping[str, Text]:
+    def _load_wanted_texts(self, shared_paths: Sequence[str]) -> Mapping[str, WantedText]:
         """Return the text that each shared file should have, cached until the log changes."""
         db = self.space.refresh_view()
         # A text may arrive after the entry that names it, which changes the journal's git state.
@@ -236,17 +249,16 @@ class FileSynchronizer:
         )
         if self._merged_cache[0] != state:
             paths = [path for path in list_saved_paths(db) if find_shared_root(path, shared_paths)]
-            texts = {path: compute_merged_text(self.space, self.store, path) for path in paths}
+            texts = {path: load_wanted_text(self.space, self.store, path) for path in paths}
             self._merged_cache = state, texts
         return self._merged_cache[1]
 
     def _write_back_if_idle(
-        self, path: str, text: Text, now: float, shared_paths: Sequence[str]
+        self, path: str, wanted: WantedText, now: float, shared_paths: Sequence[str]
     ) -> None:
         """Write incoming changes to a file, unless someone is editing it."""
         state = self._file_states.get(path, FileState(None, 0, ""))
-        if state.text != text:
-            text = restore_secret_lines(text, state.text, self._make_secret_finder(path))
+        text = wanted.render_for_disk(state.text, self._make_secret_finder(path))
         shared_path = find_shared_root(path, shared_paths) or path
         if state.text == text or path in self._pending:
             return
@@ -257,22 +269,29 @@ class FileSynchronizer:
             reason = self.reader.unshareable.get(path, f"the directory {shared_path} is missing")
             self._set_blocked_reason(path, reason)
             return
+        version = FileVersion(now, text, was_seen=False)
+        if wanted.stamps.may_hold_stamps:
+            body, stamp = split_off_stamp(text)
+            version = structs.replace(version, text=body, stamp=stamp)
         try:
-            self._swap_file(path, text, now)
+            self._swap_file(path, text, version)
         except (OSError, UnshareableFileError) as error:
             self._set_blocked_reason(path, f"it cannot be written: {error}")
 
-    def _swap_file(self, path: str, text: Text, now: float) -> None:
-        """Swap a file with a newer version.
+    def _swap_file(self, path: str, text: Text, version: FileVersion) -> None:
+        """Swap a file with `text`, and record that as `version`.
 
         The swap is recorded first. After a crash, the record shows that waggle wrote the text and
         where the replaced file is.
         """
+        now = version.at
+        previous_text = self._file_states.get(path, FileState(None, 0, "")).text
         self._write_count += 1
         staged_name = f"{int(now * 1000)}-{os.getpid()}-{self._write_count}"
         replaced = ReplacedFile(staged_name, path, now, text)
         if text is not None:
-            self.files.stage_text(path, text, replaced.name)
+            is_only_stamp = remove_stamps(previous_text) == remove_stamps(text)
+            self.files.stage_text(path, text, replaced.name, keep_time=is_only_stamp)
         self._signal_crash_point("prepared")
         with self.reader.lock:
             if self.reader.has_pending_reading(path):
@@ -281,7 +300,7 @@ class FileSynchronizer:
             with self.store.transaction():
                 self.store.save_replaced_file(replaced)
                 history = self._get_history(path)
-                new_history = [*history, FileVersion(now, text, was_seen=False)]
+                new_history = [*history, version]
                 history = self.store.update_history(path, history, new_history)
                 self._histories[path] = history
             self._signal_crash_point("noted")
@@ -291,7 +310,6 @@ class FileSynchronizer:
                 self.files.swap_in_staged(path, replaced.name)
             self._signal_crash_point("exchanged")
             was_read = self.reader.record_write(path, text)
-        previous_text = self._file_states.get(path, FileState(None, 0, "")).text
         with self.store.transaction():
             if was_read and len(history) > 1 and not history[-2].was_seen:
                 new_history = [
@@ -322,23 +340,6 @@ class FileSynchronizer:
                     os.remove(full_path)
 
 
-def _format_change_notice(change: TextChange, current_text: Text) -> str:
-    """Return the notice that the user should see about a change, or an empty string."""
-    if change.should_publish:
-        return ""
-    written_lines = {line.strip() for line in (change.text or "").splitlines()}
-    restored_lines = [
-        line
-        for line in re.split(r"\r?\n", current_text or "")
-        if line.strip() not in written_lines | {""}
-    ]
-    if not restored_lines:
-        return ""
-    count = f"{len(restored_lines)} lines"
-    if len(restored_lines) == 1:
-        count = "1 line"
-    if change.kind == "stale":
-        cause = "an outdated copy was written"
-    else:
-        cause = "a truncated copy was written"
-    return f"{count} restored after {cause}. If you meant to delete them, delete them again."
+def _split_off_stamp_of_reading(reading: Reading) -> Reading:
+    text, stamp = split_off_stamp(reading.text)
+    return structs.replace(reading, text=text, stamp=stamp)

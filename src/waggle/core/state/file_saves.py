@@ -11,7 +11,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
-from waggle.core.log.format.entry import Body, Entry, Id, Oid
+from waggle.core.log.format.entry import Body, Count, Entry, Id, Oid
 from waggle.core.log.view.view import Tables
 
 PATH_CHARS_MAX = 512
@@ -19,6 +19,10 @@ _SEGMENT_PATTERN = r"(?!\.)[^/\\\x00-\x1f\x7f-\x9f\u2028\u2029]{1,200}"
 PATH_PATTERN = rf"^(?:{_SEGMENT_PATTERN}/){{0,16}}{_SEGMENT_PATTERN}(?:(?<=\.md)|(?<=\.txt))\Z"
 """A path inside the working tree that is neither hidden nor a program."""
 SharedPath = Annotated[str, Meta(max_length=PATH_CHARS_MAX, pattern=PATH_PATTERN)]
+UNRECORDED_RULES = 2
+"""The version of the merge rules that applied before saves recorded it."""
+GUESSED_LINES_MAX = 1000
+"""A save that lists this many guessed lines may have removed all of its lines on a guess."""
 
 
 class FileSave(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -32,6 +36,10 @@ class FileSave(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The text that the writer started from, or None if the file did not exist."""
     text: Oid | None = None
     """None if the file was deleted."""
+    rules: Count = UNRECORDED_RULES
+    """The version of the merge rules under which it was made."""
+    guessed: Annotated[tuple[Count, ...], Meta(max_length=GUESSED_LINES_MAX)] = ()
+    """The numbers of the lines of `base` that it removes, but its writer may not have seen."""
 
 
 class FileOffer(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -251,7 +251,7 @@ class _Files:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> SharedList:
-        """List shared files and their sync state. Also reports what happened when a stale copy was written over a newer one."""
+        """List shared files and their sync state. Also reports conflicts, stale copies, and lines that a write may have removed by accident."""
     def log(
         self,
         file: str | PathLike[str],
@@ -265,11 +265,12 @@ class _Files:
         self,
         file: str | PathLike[str],
         *,
-        at: str,
+        at: str | None = ...,
+        removed_by: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> RestoredFile:
-        """Restore a shared file to an earlier save. The restore is recorded as a new save, so no history is lost."""
+        """Restore a shared file to an earlier save, or put back removed lines. The restore is recorded as a new save, so no history is lost."""
 
 class _Forge:
     def init(
@@ -1016,10 +1017,12 @@ class MethodGroup:
         *,
         claude: bool = ...,
         stop: bool = ...,
+        stamp: bool = ...,
+        no_stamp: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> SharedItems:
-        """Share text files between devices. Edits are merged line by line, so writing a file changes only the lines that were edited, on all devices."""
+        """Share text files between devices. Edits are merged line by line, so writing a file changes only the lines that were edited, on all devices. With `--stamp`, a write can remove only lines that its writer has seen."""
     def stats(
         self,
         *,

@@ -16,7 +16,8 @@ from waggle.core.files.merged_text import replay_saves
 from waggle.core.files.synchronizer import DELETION_DELAY_S, REPLACED_FILE_RETENTION_S
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
-from waggle.core.state.file_saves import FileSave, list_file_saves
+from waggle.core.state.file_modes import list_replayable_saves
+from waggle.core.state.file_saves import FileSave
 
 EVE = Agent(name="eve")
 
@@ -66,7 +67,7 @@ def test_any_arrival_order_gives_the_same_text(world: World) -> None:
     sync_devices(devices)
     sync_devices(devices)
     expected = replay_saves(
-        devices[0].space, list_file_saves(devices[0].space.refresh_view(), "MEMORY.md")
+        devices[0].space, list_replayable_saves(devices[0].space.refresh_view(), "MEMORY.md")
     )
     assert {device.read() for device in devices} == {expected}
     for device in devices:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from waggle.core.files import known_versions
 from waggle.core.files.known_versions import VersionStore, compress_text
-from waggle.core.files.textmerge.base_version import FileVersion
+from waggle.core.files.textmerge.versions import FileVersion
 
 
 def test_version_1_database_is_migrated(tmp_path: Path) -> None:

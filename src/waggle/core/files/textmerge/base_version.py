@@ -4,48 +4,44 @@ Editors do not report their base. It is taken to be the version that the file ha
 within the last day that differs least from the writer's text. A version that came from another
 device and was replaced before anyone read it does not qualify. A text that exactly equals an older
 version is a stale copy that was written again, and changes nothing.
+
+That is a guess, so a change names the lines that it removes although its writer may not have seen
+them. In a stamped file, nothing is removed on a guess: only the lines of the version that the
+writer's stamp names can go.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
-from functools import cached_property
 from typing import Literal
 
 from msgspec import Struct, structs
 
-from waggle.core.files.textmerge.lines import compute_line_keys, is_edit_of, split_lines
+from waggle.core.files.textmerge.lines import Key, remove_lines
 from waggle.core.files.textmerge.merge import Text
+from waggle.core.files.textmerge.seen_lines import find_possibly_unseen_lines
+from waggle.core.files.textmerge.stamp import compute_stamp, format_stamp
+from waggle.core.files.textmerge.versions import (
+    FileVersion,
+    compare_versions,
+    count_edited_lines,
+    find_lost_lines,
+    find_nearest_version,
+    find_removed_lines,
+    map_lines_to_continuations,
+)
 
 DAY_S = 24 * 3600
 UNDO_WINDOW_S = 120
 """How long the last save can be undone by writing the version before it."""
-_EDITED_LINE_WEIGHT = 0.5
-"""The weight of an edited line. An added or removed line weighs 1."""
-_PAIRS_MAX = 100
+THINKING_WINDOW_S = 300
+"""How long after a version was replaced an agent that had read it may still be about to write."""
 ChangeKind = Literal["changed", "new", "deleted", "old copy", "undone", "stale", "cut"]
 """How a text came about.
 
 `old copy` was edited from an older version. `stale` equals an older version and `cut` is truncated,
 and those two are not saves.
 """
-
-
-class FileVersion(Struct, frozen=True, dict=True):
-    """A text that the file had on this device."""
-
-    at: float
-    """In seconds since the epoch."""
-    text: Text
-    was_seen: bool = True
-    """Whether someone here could have started from it, because they wrote or read it."""
-
-    @cached_property
-    def line_keys(self) -> frozenset[tuple[str, str, int]]:
-        """The keys of its non-empty lines."""
-        lines, _ = split_lines(self.text or "")
-        return frozenset(key for key in compute_line_keys(lines) if key[0])
 
 
 class Reading(Struct, frozen=True):
@@ -55,6 +51,8 @@ class Reading(Struct, frozen=True):
     text: Text
     was_read: bool = False
     """Whether anyone read the previous text, as far as the file system can tell."""
+    stamp: str = ""
+    """The stamp that was split off the text, if any."""
 
 
 class TextChange(Struct, frozen=True):
@@ -64,6 +62,10 @@ class TextChange(Struct, frozen=True):
     base: Text
     text: Text
     kind: ChangeKind
+    guessed: frozenset[Key] = frozenset()
+    """The lines of `base` that it removes although its writer may not have seen them."""
+    kept: frozenset[Key] = frozenset()
+    """The lines that it leaves in the file although its writer may have meant to remove them."""
 
     @property
     def should_publish(self) -> bool:
@@ -72,7 +74,7 @@ class TextChange(Struct, frozen=True):
 
 
 def infer_changes_and_extend_history(
-    history: list[FileVersion], readings: Sequence[Reading]
+    history: list[FileVersion], readings: Sequence[Reading], *, is_stamped: bool = False
 ) -> Iterator[TextChange]:
     """Yield the change that each reading represents, in order, and append them to `history`.
 
@@ -82,128 +84,183 @@ def infer_changes_and_extend_history(
     """
     partial_writes: list[FileVersion] = []
     for index, reading in enumerate(readings):
-        text = reading.text
+        version = FileVersion(reading.at, reading.text, stamp=reading.stamp)
         if history and reading.was_read and not history[-1].was_seen:
             history[-1] = structs.replace(history[-1], was_seen=True)
-        if index + 1 < len(readings) and _is_partial_write(text, readings[index + 1].text):
-            if text:
-                partial_writes.append(FileVersion(reading.at, text))
+        if index + 1 < len(readings) and _is_partial_write(reading, readings[index + 1]):
+            if reading.text:
+                partial_writes.append(version)
             continue
-        last_text = history[-1].text if history else None
-        if text != last_text:
-            change = infer_change(history, reading)
+        last = history[-1] if history else FileVersion(0, None)
+        if (reading.text, reading.stamp) != (last.text, last.stamp):
+            change = infer_change(history, reading, is_stamped=is_stamped)
             yield change
             if change.should_publish:
-                history += [*partial_writes, FileVersion(reading.at, text)]
+                history += [*partial_writes, structs.replace(version, text=change.text)]
             else:
-                history[-1:-1] = [*partial_writes, FileVersion(reading.at, text)]
+                history[-1:-1] = [*partial_writes, version]
         partial_writes = []
 
 
-def _is_partial_write(text: Text, next_text: Text) -> bool:
-    return not text or (next_text is not None and next_text.startswith(text))
-
-
-def infer_change(history: Sequence[FileVersion], reading: Reading) -> TextChange:
-    """Return the change that a reading represents, given the file's versions, oldest first."""
+def _is_partial_write(reading: Reading, next_reading: Reading) -> bool:
     text = reading.text
-    at = reading.at
-    last = history[-1] if history else FileVersion(at, None)
-    if text is None:
-        return TextChange(at, last.text, None, "deleted")
-    if last.text and _is_truncated(last.text, text):
-        return TextChange(at, text, text, "cut")
-    recent = [version for version in history if at - version.at <= DAY_S or version is last]
-    seen = [version for version in recent if version.was_seen]
-    nearest = _find_nearest_version(seen or recent, text)
-    if nearest is None:
-        return TextChange(at, None, text, "new")
-    if nearest.text != text:
-        kind: ChangeKind = "changed" if nearest.text == last.text else "old copy"
-        return TextChange(at, nearest.text, text, kind)
-    if reading.was_read and _is_intentional_undo(history, FileVersion(at, text)):
-        return TextChange(at, last.text, text, "undone")
-    return TextChange(at, text, text, "stale")
+    if reading.stamp and (not text or text.endswith("\n")):
+        return False  # its writer got as far as the stamp
+    return not text or (next_reading.text is not None and next_reading.text.startswith(text))
 
 
-def _is_truncated(last_text: str, text: str) -> bool:
+def infer_change(
+    history: Sequence[FileVersion], reading: Reading, *, is_stamped: bool = False
+) -> TextChange:
+    """Return the change that a reading represents, given the file's versions, oldest first."""
+    last = history[-1] if history else FileVersion(reading.at, None)
+    if reading.text is None:
+        # Removing a file carries no stamp, so nothing shows which of its lines were seen.
+        guessed = last.line_keys if is_stamped else frozenset()
+        return TextChange(reading.at, last.text, None, "deleted", guessed=guessed)
+    written = FileVersion(reading.at, reading.text, stamp=reading.stamp)
+    if not reading.stamp and _is_truncated(last, reading.text):
+        return _infer_truncated_change(history, written)
+    if is_stamped:
+        return _infer_stamped_change(history, written)
+    return _guess_change(history, written, was_read=reading.was_read)
+
+
+def _is_truncated(last: FileVersion, text: str) -> bool:
     """Return whether a text is truncated: it is empty, or ends inside a previous line."""
+    if not last.text:
+        return False
     if not text.strip():
         return True
     tail = text.rpartition("\n")[2]
-    if not tail or not last_text.endswith("\n"):
+    if not tail or not last.text.endswith("\n"):
         return False
-    return any(line.startswith(tail) and line != tail for line in last_text.splitlines())
+    if last.stamp and format_stamp(last.stamp).startswith(tail):
+        return True
+    return any(line.startswith(tail) and line != tail for line in last.text.splitlines())
 
 
-def _find_nearest_version(history: Sequence[FileVersion], text: str) -> FileVersion | None:
-    """Return the version with the fewest changed lines. Ties go to an equal, then the latest."""
-    target = FileVersion(0, text)
-    rows = [
-        (len(version.line_keys ^ target.line_keys), version.text != text, -index, version)
-        for index, version in enumerate(history)
-        if version.text is not None
+def _infer_truncated_change(history: Sequence[FileVersion], written: FileVersion) -> TextChange:
+    """Return what a truncated text adds in its complete lines. It removes nothing."""
+    text = written.text or ""
+    complete = FileVersion(written.at, text[: text.rfind("\n") + 1])
+    if not _has_new_lines(history, complete):
+        return TextChange(written.at, text, text, "cut")
+    return _keep_unproven_lines(_find_likely_base(history, complete), complete, frozenset())
+
+
+def _has_new_lines(history: Sequence[FileVersion], written: FileVersion) -> bool:
+    """Return whether `written` has a line that the file has never had."""
+    return bool(written.line_keys.difference(*(version.line_keys for version in history)))
+
+
+# --- With a stamp --------------------------------------------------------------------------------
+
+
+def _infer_stamped_change(history: Sequence[FileVersion], written: FileVersion) -> TextChange:
+    """Return a change that removes only lines of the version that the writer's stamp names."""
+    # A writer may have started from another writer's text, before its stamp was renewed.
+    candidates = [version for version in history if version.stamp == written.stamp]
+    named = next(filter(_has_own_stamp, candidates), None)
+    if named is None:
+        return _keep_unproven_lines(_find_likely_base(history, written), written, frozenset())
+    # This guess only keeps the writer's old lines from being added again. It removes nothing.
+    nearest = find_nearest_version(candidates, written) or named
+    if nearest.text == written.text:
+        return TextChange(written.at, written.text, written.text, "stale")
+    return _keep_unproven_lines(nearest, written, named.line_keys)
+
+
+def _has_own_stamp(version: FileVersion) -> bool:
+    return bool(version.stamp) and version.stamp == compute_stamp(version.text or "")
+
+
+def _find_likely_base(history: Sequence[FileVersion], written: FileVersion) -> FileVersion:
+    """Return the version whose lines a text that can only add is not taken to add again."""
+    last = history[-1] if history else FileVersion(written.at, None)
+    nearest = find_nearest_version(history, written)
+    if nearest is None or last.text is None or nearest.text == written.text:
+        return last
+    # A text that lacks most of that version was not made from it, and means each of its lines.
+    if 2 * len(nearest.line_keys & written.line_keys) < len(nearest.line_keys):
+        return last
+    return nearest
+
+
+def _keep_unproven_lines(
+    base: FileVersion, written: FileVersion, proven: frozenset[Key]
+) -> TextChange:
+    """Return the change from `base` to `written`, which removes only `proven` lines."""
+    if base.text is None:
+        return TextChange(written.at, None, written.text, "new")
+    kept = find_removed_lines(base, written) - proven
+    base_text = base.text
+    if kept:
+        base_text = remove_lines(base_text, kept)
+    return TextChange(written.at, base_text, written.text, "changed", kept=kept)
+
+
+# --- Without a stamp -----------------------------------------------------------------------------
+
+
+def _guess_change(
+    history: Sequence[FileVersion], written: FileVersion, *, was_read: bool
+) -> TextChange:
+    """Return the change from the version that is nearest to `written`."""
+    at = written.at
+    text = written.text
+    nearest = find_nearest_version(_list_possible_bases(history, at - DAY_S), written)
+    if nearest is None:
+        return TextChange(at, None, text, "new")
+    last = history[-1]
+    if nearest.text == text:
+        if not was_read or not _is_intentional_undo(history, written):
+            return TextChange(at, text, text, "stale")
+        unseen = find_possibly_unseen_lines(history, written, find_lost_lines(last, written))
+        return TextChange(at, last.text, text, "undone", guessed=unseen)
+    lost = find_lost_lines(nearest, written)
+    unseen = find_possibly_unseen_lines(history, written, lost)
+    # Someone who types with autosave continues a line, and does not want its fragments back.
+    continued = map_lines_to_continuations(unseen, written.line_keys - nearest.line_keys)
+    if unseen.difference(continued) and (extended := _find_extended_version(history, written)):
+        return TextChange(at, extended.text, text, "old copy", kept=lost)
+    kind: ChangeKind = "changed" if nearest.text == last.text else "old copy"
+    return TextChange(at, nearest.text, text, kind, guessed=unseen)
+
+
+def list_versions_since(history: Sequence[FileVersion], since: float) -> Sequence[FileVersion]:
+    """Return the versions that were still current at the time `since`, or later."""
+    for index, version in enumerate(history):
+        if version.at >= since:
+            return history[max(index - 1, 0) :]
+    return history[-1:]
+
+
+def _list_possible_bases(history: Sequence[FileVersion], since: float) -> Sequence[FileVersion]:
+    recent = list_versions_since(history, since)
+    return [version for version in recent if version.was_seen] or recent
+
+
+def _find_extended_version(
+    history: Sequence[FileVersion], written: FileVersion
+) -> FileVersion | None:
+    """Return the largest version of the last few minutes to which `written` only adds."""
+    if not _has_new_lines(history, written):
+        return None
+    # An empty version would make an addition of every text, even of a file that is overwritten.
+    extended = [
+        version
+        for version in _list_possible_bases(history, written.at - THINKING_WINDOW_S)
+        if version.line_keys and not find_removed_lines(version, written)
     ]
-    best: FileVersion | None = None
-    best_weight = (float("inf"), True, 0, 0)
-    for distance, differs, order, version in sorted(rows, key=lambda row: row[:3]):
-        if distance * _EDITED_LINE_WEIGHT / 2 > best_weight[0]:
-            break  # even if all differences are edited lines, no further version can be nearer
-        weight = (
-            _compute_edit_distance(version, target, distance),
-            differs,
-            -_count_shared_tokens(version, target),
-            order,
-        )
-        if weight < best_weight:
-            best = version
-            best_weight = weight
-    return best
-
-
-def _compute_edit_distance(first: FileVersion, second: FileVersion, distance: int) -> float:
-    removed = first.line_keys - second.line_keys
-    added = second.line_keys - first.line_keys
-    if not removed or not added or len(removed) * len(added) >= _PAIRS_MAX:
-        return distance
-    # `distance` counts an edited line twice: as removed and as added.
-    return distance - (2 - _EDITED_LINE_WEIGHT) * _count_edited_lines(removed, added)
-
-
-def _count_shared_tokens(first: FileVersion, second: FileVersion) -> int:
-    """Count the tokens common to the removed and the added lines. It only breaks ties."""
-    removed = _count_tokens(first.line_keys - second.line_keys)
-    added = _count_tokens(second.line_keys - first.line_keys)
-    return (removed & added).total()
-
-
-def _count_tokens(keys: frozenset[tuple[str, str, int]]) -> Counter[str]:
-    tokens: Counter[str] = Counter()
-    for line, _, _ in keys:
-        tokens.update(line.split())
-    return tokens
-
-
-def _count_edited_lines(
-    removed: frozenset[tuple[str, str, int]], added: frozenset[tuple[str, str, int]]
-) -> int:
-    unmatched = sorted(added)
-    count = 0
-    for key in sorted(removed):
-        for added_key in unmatched:
-            if is_edit_of(key[0], added_key[0]):
-                unmatched.remove(added_key)
-                count += 1
-                break
-    return count
+    return find_nearest_version(extended, written)
 
 
 def _is_intentional_undo(history: Sequence[FileVersion], restored: FileVersion) -> bool:
     """Return whether an older text was intended: it edits lines, or promptly undoes a save."""
     last = history[-1]
-    removed = last.line_keys - restored.line_keys
-    added = restored.line_keys - last.line_keys
-    if _count_edited_lines(removed, added) == len(removed):
+    difference = compare_versions(last, restored)
+    if count_edited_lines(difference) == len(difference.removed):
         return True
     for previous in reversed(history[:-1]):
         if previous.text != last.text:

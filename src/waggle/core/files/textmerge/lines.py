@@ -1,4 +1,4 @@
-"""Line comparison, ignoring bullets, numbers and spacing. A wrapped paragraph is one line.
+"""Line comparison, ignoring bullets, numbers and spacing.
 
 Duplicate lines are distinguished by the heading above them and by their occurrence number.
 """
@@ -11,16 +11,9 @@ from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from waggle.core.files.textmerge.front_matter import find_front_matter_end
-
 Key = tuple[str, str, int]
 """A normalized line, the context that distinguishes it from equal lines, and its occurrence."""
 _LIST_MARKER = re.compile(r"\s*(?:(?:[-*+]|\d{1,9}[.)])(?:\s+|$))?")
-_BLOCK_START = re.compile(r"\s*([-*+] |\d{1,9}[.)] |#|\||>|```|~~~|</?\w|---|===|\[\^?\w{1,80}\]:)")
-"""Matches a line that never continues the paragraph above it."""
-_STANDALONE_LINE = re.compile(r"\s*(#|\||```|~~~|---)")
-_PROSE_CHARS = 45
-"""The minimum average length of a wrapped paragraph's lines, excluding the last."""
 
 
 class Layout(NamedTuple):
@@ -33,14 +26,14 @@ class Layout(NamedTuple):
 
 @lru_cache(64)
 def split_lines(text: str) -> tuple[Sequence[str], Layout]:
-    """Return the lines of a text, with wrapped paragraphs joined, and its layout."""
+    """Return the lines of a text and its layout."""
     has_bom = text.startswith("\ufeff")
     crlf = text.count("\r\n") * 2 > text.count("\n")
     text = text.removeprefix("\ufeff").replace("\r\n", "\n").removesuffix("\n")
     layout = Layout(has_bom, crlf)
     if not text:
         return (), layout
-    return tuple(_join_wrapped_paragraphs(text.split("\n"))), layout
+    return tuple(text.split("\n")), layout
 
 
 def join_lines(lines: Sequence[str], layout: Layout) -> str:
@@ -53,44 +46,16 @@ def join_lines(lines: Sequence[str], layout: Layout) -> str:
     return text
 
 
-def can_be_adjacent(above: str, below: str) -> bool:
-    """Return whether two lines can be adjacent without merging into one paragraph."""
-    if (
-        not above.strip()
-        or not below.strip()
-        or _STANDALONE_LINE.match(above)
-        or _BLOCK_START.match(below)
-    ):
-        return True
-    return not _is_wrapped_prose(f"{above}\n{below}".split("\n")[:-1])
+def remove_lines(text: str, keys: Collection[Key]) -> str:
+    """Return `text` without the lines that have one of `keys`."""
+    lines, layout = split_lines(text)
+    keyed_lines = zip(compute_line_keys(lines), lines, strict=True)
+    return join_lines([line for key, line in keyed_lines if key not in keys], layout)
 
 
-def _is_wrapped_prose(lines: Sequence[str]) -> bool:
-    """Return whether lines are long enough to be wrapped text that continues on the next line."""
-    return sum(map(len, lines)) >= _PROSE_CHARS * len(lines)
-
-
-def _join_wrapped_paragraphs(lines: list[str]) -> list[str]:
-    joined: list[str] = []
-    front_matter_end = find_front_matter_end(lines)
-    fenced = False
-    index = 0
-    while index < len(lines):
-        line = lines[index]
-        if line.lstrip().startswith(("```", "~~~")):
-            fenced = not fenced
-        end = index + 1
-        is_verbatim = fenced or index <= front_matter_end
-        if not is_verbatim and line.strip() and not _STANDALONE_LINE.match(line):
-            while end < len(lines) and lines[end].strip() and not _BLOCK_START.match(lines[end]):
-                end += 1
-        block = lines[index:end]
-        if _is_wrapped_prose(block[:-1]):
-            joined.append("\n".join(block))
-        else:
-            joined += block
-        index = end
-    return joined
+def is_fence(line: str) -> bool:
+    """Return whether `line` opens or closes a block of code."""
+    return line.lstrip().startswith(("```", "~~~"))
 
 
 @lru_cache(16384)
@@ -165,3 +130,18 @@ def is_edit_of(first: str, second: str) -> bool:
     if shorter < _LONG_PARAGRAPH_TOKENS:
         return False
     return (first_tokens & second_tokens).total() > _SIMILARITY_MIN * longer
+
+
+def find_continuation(old: str, new: str) -> str | None:
+    """Return what the normalized line `new` appends to `old`, or None if it lacks some of its text.
+
+    The state of a checkbox is ignored.
+    """
+    old = _CHECKBOX.sub("", old, count=1)
+    new = _CHECKBOX.sub("", new, count=1)
+    if not new.startswith(old):
+        return None
+    continuation = new.removeprefix(old)
+    if old[-1:].isdigit() and continuation[:1].isdigit():
+        return None  # another number, not a longer text
+    return continuation

@@ -8,27 +8,37 @@ deletes one.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
+from itertools import pairwise
 
 from waggle.core.files.textmerge.front_matter import find_front_matter_end, merge_front_matter
 from waggle.core.files.textmerge.lines import (
     Key,
-    can_be_adjacent,
     compute_line_keys,
     find_repeated_lines,
+    is_fence,
     join_lines,
     split_lines,
 )
-from waggle.core.files.textmerge.paragraphs import merge_paragraphs
+from waggle.core.files.textmerge.paragraphs import merge_paragraphs, merge_prose_lines
+from waggle.core.files.textmerge.wrapping import (
+    can_be_adjacent,
+    find_rewrapped_lines,
+    join_all_paragraphs,
+    join_rewrapped_paragraphs,
+)
 
-MERGE_RULES_VERSION = 2
-"""Increment this when the same saves would merge to a different text."""
+MERGE_RULES_VERSION = 3
+"""Increment this when the same saves would merge to a different text, and keep the old rules."""
+PARAGRAPH_RULES_VERSION = 2
+"""The rules of saves that record none. Under them, any run of long lines is a paragraph."""
 Text = str | None
 """None means that the file does not exist."""
 
 
-def merge_text(base: Text, current: Text, saved: Text) -> Text:
-    """Return `current` with the changes from `base` to `saved` applied.
+def merge_text(base: Text, current: Text, saved: Text, rules: int = MERGE_RULES_VERSION) -> Text:
+    """Return `current` with the changes from `base` to `saved` applied, under the given `rules`.
 
     A file that one side deleted and the other changed is restored in full.
     """
@@ -41,14 +51,29 @@ def merge_text(base: Text, current: Text, saved: Text) -> Text:
     base_lines, base_layout = split_lines(base or "")
     ours, our_layout = split_lines(current)
     theirs, their_layout = split_lines(saved)
+    base_lines, ours, theirs = _join_paragraphs(base_lines, ours, theirs, rules)
     base_front, base_body = _split_off_front_matter(base_lines)
     our_front, our_body = _split_off_front_matter(ours)
     their_front, their_body = _split_off_front_matter(theirs)
     lines = merge_front_matter(base_front, our_front, their_front)
-    lines += _merge_lines(base_body, our_body, their_body)
+    lines += _merge_lines(base_body, our_body, their_body, rules)
     if base and base_layout != their_layout:
         return join_lines(lines, their_layout)
     return join_lines(lines, our_layout)
+
+
+def _join_paragraphs(
+    base: Sequence[str], ours: Sequence[str], theirs: Sequence[str], rules: int
+) -> Sequence[Sequence[str]]:
+    """Return the three texts in the units that are merged: lines, or else whole paragraphs."""
+    versions = (base, ours, theirs)
+    if rules <= PARAGRAPH_RULES_VERSION:
+        return [join_all_paragraphs(lines) for lines in versions]
+    rewrapped = find_rewrapped_lines(base, ours) | find_rewrapped_lines(base, theirs)
+    changed_by_both = set(base).difference(ours, theirs)
+    if rewrapped.isdisjoint(changed_by_both):
+        return versions
+    return join_rewrapped_paragraphs(versions, rewrapped)
 
 
 def _split_off_front_matter(lines: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
@@ -60,12 +85,19 @@ def _index_by_key(lines: Sequence[str], repeated: set[str]) -> dict[Key, str]:
     return dict(zip(compute_line_keys(lines, repeated), lines, strict=True))
 
 
-def _merge_lines(base: Sequence[str], ours: Sequence[str], theirs: Sequence[str]) -> Sequence[str]:
+def _merge_lines(
+    base: Sequence[str], ours: Sequence[str], theirs: Sequence[str], rules: int
+) -> Sequence[str]:
     if ours in (base, theirs):
         return theirs
     if base == theirs:
         return ours
-    merged_paragraphs = merge_paragraphs(base, ours, theirs, _merge_lines)
+    merge_sentences = partial(_merge_lines, rules=PARAGRAPH_RULES_VERSION)
+    merged_paragraphs = merge_paragraphs(base, ours, theirs, merge_sentences)
+    if rules > PARAGRAPH_RULES_VERSION:
+        merged_paragraphs = (
+            merge_prose_lines(base, ours, theirs, merge_sentences) | merged_paragraphs
+        )
     ours = tuple(merged_paragraphs.get(line, line) for line in ours)
     theirs = tuple(merged_paragraphs.get(line, line) for line in theirs)
     repeated = find_repeated_lines((base, ours, theirs))
@@ -92,7 +124,17 @@ def _merge_lines(base: Sequence[str], ours: Sequence[str], theirs: Sequence[str]
         order += [key, *insertions.get(position, ())]
     inserted = {key for keys in insertions.values() for key in keys}
     kept_order = [key for key in order if key in kept_keys]
-    return _render_merged_lines(kept_order, inserted, base_lines, our_lines, their_lines)
+    paragraph_starts = kept_keys
+    if rules > PARAGRAPH_RULES_VERSION:
+        paragraph_starts = _find_paragraph_starts(our_lines) | _find_paragraph_starts(their_lines)
+    return _render_merged_lines(
+        kept_order, inserted, paragraph_starts, (base_lines, our_lines, their_lines)
+    )
+
+
+def _find_paragraph_starts(lines: Mapping[Key, str]) -> set[Key]:
+    """Return the lines that follow an empty line."""
+    return {key for above, key in pairwise(lines) if not above[0]}
 
 
 def _find_insertion_points(
@@ -197,10 +239,10 @@ def _is_skeleton_addition(key: Key, base_lines: Mapping[Key, str], other_keys: s
 def _render_merged_lines(
     order: Sequence[Key],
     inserted: set[Key],
-    base_lines: Mapping[Key, str],
-    our_lines: Mapping[Key, str],
-    their_lines: Mapping[Key, str],
+    paragraph_starts: Collection[Key],
+    versions: Sequence[Mapping[Key, str]],
 ) -> list[str]:
+    base_lines, our_lines, their_lines = versions
     lines: list[str] = []
     last: Key | None = None
     fenced = False
@@ -209,9 +251,10 @@ def _render_merged_lines(
         if is_blank and lines and not lines[-1].strip() and (key in inserted or last in inserted):
             continue  # both sides added an empty line
         line = _choose_variant(base_lines.get(key), our_lines.get(key), their_lines.get(key))
-        if lines and not (fenced or can_be_adjacent(lines[-1], line)):
+        is_new_paragraph = key in paragraph_starts and not fenced
+        if lines and is_new_paragraph and not can_be_adjacent(lines[-1], line):
             lines.append("")
-        if line.lstrip().startswith(("```", "~~~")):
+        if is_fence(line):
             fenced = not fenced
         lines.append(line)
         last = key

@@ -1,4 +1,4 @@
-"""Merge wrapped paragraphs. Each is compared as one line, and split into sentences to be merged."""
+"""Merge wrapped prose that both sides changed, sentence by sentence."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 
 from waggle.core.files.textmerge.lines import normalize_line
+from waggle.core.files.textmerge.wrapping import list_prose_lines
 
 _PAIRS_MAX = 400
 _SENTENCE_END = re.compile(r"(?<=[.!?])\s+")
@@ -22,26 +23,60 @@ def merge_paragraphs(
     `merge` receives sentences in place of lines, so that unchanged sentences are not duplicated.
     """
     wrapped = [line for line in base if "\n" in line]
-    if not wrapped:
+    merged: dict[str, str] = {}
+    for versions in _match_versions(wrapped, base, ours, theirs):
+        _, our_version, their_version = versions
+        sentences = merge(*map(_split_sentences, versions))
+        paragraph = _wrap_like(" ".join(filter(None, sentences)), our_version)
+        merged[our_version] = paragraph
+        merged[their_version] = paragraph
+    return merged
+
+
+def merge_prose_lines(
+    base: Sequence[str], ours: Sequence[str], theirs: Sequence[str], merge: LineMerger
+) -> dict[str, str]:
+    """Map both sides' versions of a line of prose to one, if they changed different sentences."""
+    changed_by_both = set(base).difference(ours, theirs)
+    if not changed_by_both:
         return {}
+    prose = [line for line in list_prose_lines(base) if line in changed_by_both]
+    merged: dict[str, str] = {}
+    for versions in _match_versions(prose, base, ours, theirs):
+        _, our_version, their_version = versions
+        base_sentences, our_sentences, their_sentences = map(_split_sentences, versions)
+        if set(base_sentences).difference(our_sentences, their_sentences):
+            continue  # a conflict, which is easier to see on two lines
+        sentences = merge(base_sentences, our_sentences, their_sentences)
+        line = _get_indent(our_version) + " ".join(filter(None, sentences))
+        merged[our_version] = line
+        merged[their_version] = line
+    return merged
+
+
+def _match_versions(
+    lines: Sequence[str], base: Sequence[str], ours: Sequence[str], theirs: Sequence[str]
+) -> list[tuple[str, str, str]]:
+    """Return each of `lines` that both sides changed, with our version and their version of it."""
+    if not lines:
+        return []
     base_keys = set(map(normalize_line, base))
     our_keys = set(map(normalize_line, ours))
     their_keys = set(map(normalize_line, theirs))
-    replaced = _exclude_lines(wrapped, our_keys | their_keys)
+    replaced = _exclude_lines(lines, our_keys | their_keys)
     our_additions = _exclude_lines(ours, base_keys | their_keys)
     their_additions = _exclude_lines(theirs, base_keys | our_keys)
-    merged: dict[str, str] = {}
     if len(replaced) * (len(our_additions) + len(their_additions)) > _PAIRS_MAX:
-        return merged
+        return []
+    matches = []
+    used: set[str] = set()
     for line in replaced:
-        our_version = _find_most_similar(line, our_additions, merged)
-        their_version = _find_most_similar(line, their_additions, merged)
+        our_version = _find_most_similar(line, our_additions, used)
+        their_version = _find_most_similar(line, their_additions, used)
         if our_version and their_version:
-            sentences = merge(*map(_split_sentences, (line, our_version, their_version)))
-            paragraph = _wrap_like(" ".join(filter(None, sentences)), our_version)
-            merged[our_version] = paragraph
-            merged[their_version] = paragraph
-    return merged
+            matches.append((line, our_version, their_version))
+            used |= {our_version, their_version}
+    return matches
 
 
 def _exclude_lines(lines: Sequence[str], normalized: set[str]) -> list[str]:

@@ -20,15 +20,20 @@ SETTLE_TIMEOUT_S = 3.0
 _POLL_INTERVAL_S = 0.1
 
 
+def may_share_files(context: Context) -> bool:
+    """Return whether the caller's device has ever shared a file, and the caller can reach it."""
+    if context.in_race or context.space_name != DEFAULT_SPACE:
+        return False
+    return os.path.exists(os.path.join(context.repository.store_dir, DATABASE_FILE))
+
+
 def sync_shared_files(context: Context, *, wait_until_stable: bool = False) -> None:
     """Save local edits to shared files and write incoming ones, if any files are shared.
 
     If the sync daemon is running, it does this instead. `wait_until_stable` waits for files that
     were just written. Errors become warnings and do not fail the command.
     """
-    if context.in_race or context.space_name != DEFAULT_SPACE:
-        return
-    if not os.path.exists(os.path.join(context.repository.store_dir, DATABASE_FILE)):
+    if not may_share_files(context):
         return
     from waggle.core.files.watcher import open_synchronizer
 

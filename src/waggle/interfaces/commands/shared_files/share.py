@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing
+from functools import partial
 from typing import Annotated
 
 from waggle.base.errors import WaggleError
@@ -23,24 +24,41 @@ from waggle.core.files.disk import (
 )
 from waggle.core.files.history import (
     find_concurrent_edits,
+    find_save_index,
     list_changed_lines,
-    read_version,
 )
-from waggle.core.files.known_versions import VersionStore
+from waggle.core.files.known_versions import FileState, VersionStore
 from waggle.core.files.merged_text import (
+    UnreadableTextError,
     build_edit_draft,
     compute_merged_text,
+    replay_saves,
 )
 from waggle.core.files.path_rules import require_shareable, resolve_shared_path
+from waggle.core.files.removals import restore_removed_lines
+from waggle.core.files.textmerge.merge import Text
+from waggle.core.files.wanted_text import load_wanted_text
 from waggle.core.files.watcher import require_main_worktree
 from waggle.core.log.journal.wakeup import is_daemon_running
-from waggle.core.state.file_saves import FileSave, StoredSave, list_file_saves, list_saved_paths
+from waggle.core.state.file_modes import ReplayableSave, list_replayable_saves, load_stamp_history
+from waggle.core.state.file_saves import FileSave, list_file_saves, list_saved_paths
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
+from waggle.interfaces.commands.shared_files import stamps
+from waggle.interfaces.commands.shared_files.doubts import (
+    FileDoubts,
+    describe_kept_lines,
+    describe_removal,
+    find_doubts,
+    find_doubts_or_warn,
+    format_path_argument,
+    format_restore_step,
+)
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 
 FileArg = Annotated[str, arg("FILE", "a shared file")]
 MAX_ROWS_SHOWN = 20
+MAX_SUGGESTIONS_SHOWN = 3
 
 
 class SharedItems(Model, frozen=True, kw_only=True):
@@ -51,6 +69,12 @@ class SharedItems(Model, frozen=True, kw_only=True):
     """Whether a sync daemon is watching them."""
     empty: tuple[str, ...] = ()
     """The paths that were just shared but hold no file to share yet."""
+    stamped: tuple[str, ...] = ()
+    """The items whose files have stamps on all devices."""
+    stamp_pending: tuple[str, ...] = ()
+    """The files whose stamp has not been added, or removed, on this disk yet."""
+    suggested: tuple[str, ...] = ()
+    """Commands that stamp the files from which a save has removed lines on a guess."""
 
 
 def _format_shared_items(result: SharedItems) -> Iterator[str]:
@@ -59,6 +83,14 @@ def _format_shared_items(result: SharedItems) -> Iterator[str]:
         if result.items
         else "no files are shared on this device"
     )
+    if result.stamped:
+        yield f"stamped: {format_truncated_list(result.stamped, 9)}"
+    for path in result.stamp_pending:
+        yield (
+            f"warning: the stamp of {sanitize_line(path)} has not changed on this disk yet. "
+            "`waggle files` shows why. If `waggle up` is older than this version, restart it."
+        )
+    yield from _format_suggestions(result.suggested)
     for path in result.empty:
         yield f"note: there is no .md or .txt file at {sanitize_line(path)} yet"
     if result.items and not result.node:
@@ -66,6 +98,25 @@ def _format_shared_items(result: SharedItems) -> Iterator[str]:
             "Run `waggle up` to watch them. Otherwise `waggle sync` and `waggle files` pick up "
             "changes."
         )
+
+
+def _format_suggestions(commands: Sequence[str]) -> Iterator[str]:
+    for command in commands[:MAX_SUGGESTIONS_SHOWN]:
+        yield (
+            "note: lines were removed on a guess. If several agents rewrite that file, run "
+            f"`{sanitize_line(command, len(command))}`."
+        )
+
+
+def _suggest_stamps(context: Context, doubts: FileDoubts) -> tuple[str, ...]:
+    """Return the commands that stamp each file without a stamp that has lost lines on a guess."""
+    db = context.space.refresh_view()
+    paths = {removal.path for removal in doubts.removed if removal.reason == "guess"}
+    return tuple(
+        f"waggle share --stamp {format_path_argument(context, path)}"
+        for path in sorted(paths)
+        if not load_stamp_history(db, path).is_stamped
+    )
 
 
 @operation(
@@ -82,16 +133,21 @@ def share(
     *,
     claude: Annotated[bool, opt("also share Claude Code's memory for this repository")] = False,
     stop: Annotated[bool, opt("stop sharing the paths, but keep the files")] = False,
+    stamp: Annotated[
+        bool, opt("end each file with a line that names its version, on all devices")
+    ] = False,
+    no_stamp: Annotated[bool, opt("remove that line again, on all devices")] = False,
 ) -> SharedItems:
     """Share text files between devices.
 
     Edits are merged line by line, so writing a file changes only the lines that were edited, on all
-    devices.
+    devices. With `--stamp`, a write can remove only lines that its writer has seen.
     """
     if context.space_name != DEFAULT_SPACE:
         raise WaggleError(
             "invalid", "files can only be shared in the space main", "Omit `--space`."
         )
+    _require_one_mode(has_paths=bool(paths) or claude, flags=(stop, stamp, no_stamp))
     if claude:
         from waggle.interfaces.commands.shared_files import claude_memory
         from waggle.isolation.onboarding.claude_memory import MEMORY_DIR
@@ -104,25 +160,63 @@ def share(
         claude_memory.require_compatible_settings(context.repository)
     if claude and not stop:
         claude_memory.start_sharing(context.repository, context.environ)
-    with closing(VersionStore(context.space.store_dir)) as known_texts:
-        for path in relative_paths:
+    items = _update_shared_paths(context, relative_paths, stop=stop)
+    disk = SharedFiles(context.repository.work_tree or "", context.space.store_dir)
+    if stop:
+        stamps.remove_stamps_from_unshared_files(context, disk, relative_paths, items)
+    if claude and stop:
+        claude_memory.stop_sharing(context.repository, context.environ)
+    sync_shared_files(context, wait_until_stable=True)
+    if stamp or no_stamp:
+        # The edits so far were made without a stamp, so they are saved under the old mode first.
+        stamps.record_modes(context, relative_paths, stamp=stamp)
+        sync_shared_files(context, wait_until_stable=True)
+    return _describe_shared_items(context, disk, items, () if stop else relative_paths)
+
+
+def _update_shared_paths(context: Context, paths: Sequence[str], *, stop: bool) -> list[str]:
+    """Start or `stop` sharing `paths` on this device, and return all that it shares."""
+    with closing(VersionStore(context.space.store_dir)) as store:
+        for path in paths:
             if not stop:
-                known_texts.add_shared_path(path)
-            elif not known_texts.remove_shared_path(path):
+                store.add_shared_path(path)
+            elif not store.remove_shared_path(path):
                 raise WaggleError(
                     "not_found",
                     f"{path} is not shared",
                     "Run `waggle files` to list the shared files.",
                 )
-        items = known_texts.list_shared_paths()
-    if claude and stop:
-        claude_memory.stop_sharing(context.repository, context.environ)
-    sync_shared_files(context, wait_until_stable=True)
-    disk = SharedFiles(context.repository.work_tree or "", context.space.store_dir)
+        return store.list_shared_paths()
+
+
+def _require_one_mode(*, has_paths: bool, flags: tuple[bool, bool, bool]) -> None:
+    """Raise `usage` unless the flags `--stop`, `--stamp` and `--no-stamp` make sense."""
+    if sum(flags) > 1:
+        raise WaggleError(
+            "usage",
+            "--stop, --stamp and --no-stamp exclude each other",
+            "Nothing was changed. Pass only one of them.",
+        )
+    if any(flags[1:]) and not has_paths:
+        raise WaggleError(
+            "usage",
+            "no file was named whose stamp should change",
+            "Nothing was changed. Name one, as in `waggle share --stamp MEMORY.md`.",
+        )
+
+
+def _describe_shared_items(
+    context: Context, disk: SharedFiles, items: Sequence[str], added: Sequence[str]
+) -> SharedItems:
+    pending = stamps.wait_for_stamps(context, disk, added)
+    db = context.space.refresh_view()
     return SharedItems(
         items=tuple(items),
         node=is_daemon_running(context.space.store_dir),
-        empty=() if stop else tuple(path for path in relative_paths if not disk.list_files([path])),
+        empty=tuple(path for path in added if not disk.list_files([path])),
+        stamped=tuple(path for path in items if load_stamp_history(db, path).is_stamped),
+        stamp_pending=tuple(pending),
+        suggested=_suggest_stamps(context, find_doubts_or_warn(context)),
     )
 
 
@@ -148,6 +242,8 @@ class FileRow(Model, frozen=True, kw_only=True):
     waits: str = ""
     """What it is waiting for."""
     saves: int = 0
+    stamped: bool = False
+    """Whether its last line should name its version. It does on this disk if `state` is `same`."""
 
 
 class SharedFileNotice(Model, frozen=True, kw_only=True):
@@ -181,6 +277,9 @@ class SharedList(Model, frozen=True, kw_only=True):
     """Lines that several devices changed concurrently. All versions are kept."""
     news: tuple[SharedFileNotice, ...]
     node: bool
+    doubts: FileDoubts = FileDoubts()
+    suggested: tuple[str, ...] = ()
+    """Commands that stamp the files from which a save has removed lines on a guess."""
 
 
 def _format_files(result: SharedList) -> Iterator[str]:
@@ -190,7 +289,8 @@ def _format_files(result: SharedList) -> Iterator[str]:
     for row in result.files:
         reason = f": {sanitize_line(row.waits)}" if row.waits else ""
         state = "up to date" if row.state == "same" else row.state
-        yield f"{sanitize_line(row.path)}  {state}{reason}, {format_count(row.saves, 'save')}"
+        mode = ", stamped" if row.stamped else ""
+        yield f"{sanitize_line(row.path)}  {state}{reason}, {format_count(row.saves, 'save')}{mode}"
     for conflict in result.twice:
         numbers, devices = (
             ", ".join(map(str, conflict.lines)),
@@ -200,6 +300,14 @@ def _format_files(result: SharedList) -> Iterator[str]:
             f"{sanitize_line(conflict.path)}  line {numbers}: versions of one line, edited "
             f"concurrently by {devices}. Delete the wrong one."
         )
+    for kept in result.doubts.kept:
+        yield f"{sanitize_line(kept.path)}  {describe_kept_lines(kept)}"
+    for removal in result.doubts.removed[:MAX_ROWS_SHOWN]:
+        yield f"{removal.at}  {sanitize_line(removal.path)}: {describe_removal(removal)}"
+        yield f"  {format_restore_step(removal)}"
+    if omitted := result.doubts.removed[MAX_ROWS_SHOWN:]:
+        yield f"… {format_count(len(omitted), 'earlier removal')}: `waggle files --json`"
+    yield from _format_suggestions(result.suggested)
     for notice in result.news[-MAX_ROWS_SHOWN:]:
         yield f"{notice.at}  {sanitize_line(notice.path)}: {sanitize_line(notice.words)}"
     if not result.node:
@@ -213,45 +321,15 @@ def _format_files(result: SharedList) -> Iterator[str]:
 def files(context: Context) -> SharedList:
     """List shared files and their sync state.
 
-    Also reports what happened when a stale copy was written over a newer one.
+    Also reports conflicts, stale copies, and lines that a write may have removed by accident.
     """
     require_main_worktree(context.repository)
     sync_shared_files(context, wait_until_stable=True)
-    db = context.space.refresh_view()
-    with closing(VersionStore(context.space.store_dir)) as known_texts:
-        items, local_files, pending, notices = (
-            known_texts.list_shared_paths(),
-            known_texts.load_file_states(),
-            known_texts.load_pending_disk_readings(),
-            known_texts.list_notices(),
-        )
-        rows, concurrent_edits = [], list[ConcurrentLine]()
-        for path in sorted({*local_files, *list_saved_paths(db)}):
-            if not find_shared_root(path, items):
-                continue
-            local_file, text = (
-                local_files.get(path),
-                compute_merged_text(context.space, known_texts, path),
-            )
-            if text is None and (
-                local_file is None or not (local_file.text or local_file.blocked_reason)
-            ):
-                continue
-            concurrent_edits += (
-                ConcurrentLine(path=path, lines=conflict.lines, devices=conflict.by)
-                for conflict in find_concurrent_edits(context.space, path, text)
-            )
-            wait_reason = local_file.blocked_reason if local_file else ""
-            behind = local_file is None or local_file.text != text
-            state = "waiting" if wait_reason else "changed" if path in pending else "same"
-            rows.append(
-                FileRow(
-                    path=path,
-                    state="behind" if behind and state == "same" else state,
-                    waits=wait_reason,
-                    saves=len(list_file_saves(db, path)),
-                )
-            )
+    with closing(VersionStore(context.space.store_dir)) as store:
+        items = store.list_shared_paths()
+        notices = store.list_notices()
+        rows, concurrent_edits = _describe_files(context, store)
+        doubts = find_doubts(context, store)
     return SharedList(
         items=tuple(items),
         files=tuple(rows),
@@ -265,7 +343,51 @@ def files(context: Context) -> SharedList:
             for notice in notices
         ),
         node=is_daemon_running(context.space.store_dir),
+        doubts=doubts,
+        suggested=_suggest_stamps(context, doubts),
     )
+
+
+def _describe_files(
+    context: Context, store: VersionStore
+) -> tuple[list[FileRow], list[ConcurrentLine]]:
+    """Return the state of each shared file, and the lines that were edited concurrently."""
+    space = context.space
+    db = space.refresh_view()
+    items = store.list_shared_paths()
+    local_files = store.load_file_states()
+    pending = store.load_pending_disk_readings()
+    rows = []
+    concurrent_edits = []
+    for path in sorted({*local_files, *list_saved_paths(db)}):
+        if not find_shared_root(path, items):
+            continue
+        local = local_files.get(path, FileState(None, 0, ""))
+        wanted = load_wanted_text(space, store, path)
+        if wanted.merged is None and not (local.text or local.blocked_reason):
+            continue
+        concurrent_edits += [
+            ConcurrentLine(path=path, lines=conflict.lines, devices=conflict.by)
+            for conflict in find_concurrent_edits(space, path, wanted.merged)
+        ]
+        find_secrets = partial(space.scan_for_secrets, place=path)
+        if local.blocked_reason:
+            state = "waiting"
+        elif path in pending:
+            state = "changed"
+        elif local.text != wanted.render_for_disk(local.text, find_secrets):
+            state = "behind"
+        else:
+            state = "same"
+        row = FileRow(
+            path=path,
+            state=state,
+            waits=local.blocked_reason,
+            saves=len(list_file_saves(db, path)),
+            stamped=wanted.stamps.is_stamped,
+        )
+        rows.append(row)
+    return rows, concurrent_edits
 
 
 class SaveRow(Model, frozen=True, kw_only=True):
@@ -278,6 +400,8 @@ class SaveRow(Model, frozen=True, kw_only=True):
     removed: int
     lines: tuple[str, ...]
     """The first changed lines, prefixed with + or -."""
+    guessed: int = 0
+    """How many of the removed lines its writer may not have seen."""
 
 
 class SaveList(Model, frozen=True, kw_only=True):
@@ -292,9 +416,10 @@ MAX_LINES_SHOWN = 6
 
 def _format_saves(result: SaveList) -> Iterator[str]:
     for save in result.saves:
+        guessed = f" ({save.guessed} on a guess)" if save.guessed else ""
         yield (
             f"{shorten_id(save.id)}  {save.at}  {shorten_id(save.device)}  +{save.added} "
-            f"-{save.removed}"
+            f"-{save.removed}{guessed}"
         )
         yield from (f"  {sanitize_line(line, 160)}" for line in save.lines)
 
@@ -310,9 +435,9 @@ def files_log(context: Context, file: FileArg, *, limit: LimitOpt = MAX_ROWS_SHO
     )
 
 
-def _load_saves(context: Context, file: str) -> tuple[str, list[StoredSave]]:
+def _load_saves(context: Context, file: str) -> tuple[str, list[ReplayableSave]]:
     path = _to_work_tree_path(context, file)
-    history = list_file_saves(context.space.refresh_view(), path)
+    history = list_replayable_saves(context.space.refresh_view(), path)
     if not history:
         raise WaggleError(
             "not_found",
@@ -322,7 +447,7 @@ def _load_saves(context: Context, file: str) -> tuple[str, list[StoredSave]]:
     return path, history
 
 
-def _build_save_row(context: Context, save: StoredSave) -> SaveRow:
+def _build_save_row(context: Context, save: ReplayableSave) -> SaveRow:
     added, removed = list_changed_lines(context.space, save)
     lines = [*(f"- {line}" for line in removed), *(f"+ {line}" for line in added)]
     return SaveRow(
@@ -332,6 +457,7 @@ def _build_save_row(context: Context, save: StoredSave) -> SaveRow:
         added=len(added),
         removed=len(removed),
         lines=tuple(lines[:MAX_LINES_SHOWN]),
+        guessed=len(save.guessed),
     )
 
 
@@ -342,9 +468,15 @@ class RestoredFile(Model, frozen=True, kw_only=True):
     at: str
     changed: bool
     durable: Durable = Durable()
+    only_removed: bool = False
+    """Whether only the lines that the save `at` had removed were put back."""
 
 
 def _format_restored(result: RestoredFile) -> Iterator[str]:
+    if result.only_removed:
+        outcome = "now has" if result.changed else "already has"
+        yield f"{result.path} {outcome} the lines that save {shorten_id(result.at)} removed"
+        return
     outcome = "was restored to" if result.changed else "already matches"
     yield (
         f"{result.path} {outcome} save {shorten_id(result.at)}; `waggle files log` still has "
@@ -363,20 +495,49 @@ def files_restore(
     context: Context,
     file: FileArg,
     *,
-    at: Annotated[str, opt("the id of the save (see `waggle files log`)", "SAVE")],
+    at: Annotated[str | None, opt("the id of the save (see `waggle files log`)", "SAVE")] = None,
+    removed_by: Annotated[
+        str | None, opt("only put back the lines that this save removed", "SAVE")
+    ] = None,
 ) -> RestoredFile:
-    """Restore a shared file to an earlier save.
+    """Restore a shared file to an earlier save, or put back removed lines.
 
     The restore is recorded as a new save, so no history is lost.
     """
+    if (at is None) == (removed_by is None):
+        raise WaggleError(
+            "usage",
+            "exactly one of --at and --removed-by is required",
+            "Nothing was restored. Pass one of them, with a save from `waggle files log FILE`.",
+        )
     sync_shared_files(context, wait_until_stable=True)
     path, history = _load_saves(context, file)
-    save_id, text = read_version(context.space, path, history, at)
-    with closing(VersionStore(context.space.store_dir)) as known_texts:
-        current_text = compute_merged_text(context.space, known_texts, path)
+    index = find_save_index(path, history, at or removed_by or "")
+    with closing(VersionStore(context.space.store_dir)) as store:
+        current_text = compute_merged_text(context.space, store, path)
+        if removed_by is None:
+            text = replay_saves(context.space, history[: index + 1])
+        else:
+            text = _put_back_lines(context, store, path, history[index])
     if text != current_text:
         key = context.get_stored_idempotency_key()
         draft = build_edit_draft(context.space, FileSave, path, (current_text, text), key)
         context.space.append(draft, context.agent)
         sync_shared_files(context, wait_until_stable=True)
-    return RestoredFile(path=path, at=save_id, changed=text != current_text)
+    return RestoredFile(
+        path=path,
+        at=history[index].id,
+        changed=text != current_text,
+        only_removed=removed_by is not None,
+    )
+
+
+def _put_back_lines(context: Context, store: VersionStore, path: str, save: ReplayableSave) -> Text:
+    try:
+        return restore_removed_lines(context.space, store, path, save)
+    except UnreadableTextError as error:
+        raise WaggleError(
+            "not_found",
+            f"the text of save {shorten_id(save.id)} is not on this device, or is not text",
+            "Nothing was restored. Run `waggle sync` and try again.",
+        ) from error

@@ -26,6 +26,10 @@ from waggle.core.sync.replication_status import load_remote_statuses
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.members.output import AgentShape, list_agents
 from waggle.interfaces.commands.operation import Tool, encode_result, operation
+from waggle.interfaces.commands.shared_files.doubts import (
+    find_doubts_or_warn,
+    format_doubts_for_agent,
+)
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 from waggle.interfaces.commands.status import overview
 from waggle.interfaces.commands.status.delegation import build_delegated_section
@@ -209,6 +213,17 @@ def build_task_conflicts_section(db: sqlite3.Connection) -> Section:
     )
 
 
+def build_shared_files_section(context: Context) -> Section:
+    """Return the lines of shared files that a write may have removed or kept against its intent."""
+    lines = format_doubts_for_agent(find_doubts_or_warn(context))
+    return Section(
+        name="shared files to check",
+        lines=tuple(lines[:LINES_MAX]),
+        total=len(lines),
+        more="waggle files",
+    )
+
+
 def build_facts_section(db: sqlite3.Connection) -> Section:
     """Return the newest facts that are current and not in conflict."""
     return Section(
@@ -378,6 +393,7 @@ def _collect_for_standalone_agent(context: Context) -> PrimeParts:
         build_unvoted_candidates_section(unvoted),
         build_fact_conflicts_section(db),
         build_task_conflicts_section(db),
+        build_shared_files_section(context),
         build_facts_section(db),
         build_agents_section(list(agents.values())),
     ]

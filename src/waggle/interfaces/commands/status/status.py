@@ -87,6 +87,7 @@ from waggle.interfaces.commands.queue_notices import (
     list_older_devices,
     load_cached_notices,
 )
+from waggle.interfaces.commands.shared_files import doubts
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 from waggle.interfaces.commands.status.assignments import (
     Assignment,
@@ -245,6 +246,7 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """Since when a remote has kept a running worker waiting, in milliseconds since the epoch."""
     last_sync: LastSync | None = None
     """When this device last synced; None if there is nothing to sync with."""
+    files: doubts.FileDoubts = doubts.FileDoubts()
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -267,6 +269,7 @@ def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
     yield from _format_races([race for race in result.open_races if race.finding.needs_person])
     yield from format_pending_decisions(result.work) if result.work else ()
     yield from format_notices(result.notices)
+    yield from doubts.format_doubts_for_status(result.files)
     for notice in result.host_notices:
         yield from format_host_notice(notice, HOST_LINES_MAX)
     yield from format_effect_tasks(result.effects[:ROWS_MAX])
@@ -404,6 +407,7 @@ def status(context: Context) -> StatusShape:
         host_notices=load_host_notices(space.store_dir),
         blocked=block.reason if block else None,
         remote_stalled_ms=find_stall_start_ms(space.store_dir),
+        files=doubts.find_doubts_or_warn(context),
     )
 
 

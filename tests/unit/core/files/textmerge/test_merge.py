@@ -7,7 +7,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from waggle.core.files.textmerge.base_version import (
-    FileVersion,
     Reading,
     TextChange,
     infer_change,
@@ -15,6 +14,7 @@ from waggle.core.files.textmerge.base_version import (
 )
 from waggle.core.files.textmerge.conflicts import SavedChange, find_line_conflicts
 from waggle.core.files.textmerge.merge import merge_text
+from waggle.core.files.textmerge.versions import FileVersion
 
 LINES = st.lists(st.sampled_from("abcdefghij"), unique=True, max_size=8)
 ANY = st.one_of(

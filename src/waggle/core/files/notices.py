@@ -1,0 +1,39 @@
+"""What the user is told about a write that did not take effect as it was written."""
+
+from __future__ import annotations
+
+from waggle.base.utils.text import format_count
+from waggle.core.files.textmerge.base_version import TextChange
+from waggle.core.files.textmerge.merge import Text
+
+
+def format_change_notice(change: TextChange, current_text: Text) -> str:
+    """Return the notice that the user should see about a change, or an empty string."""
+    if change.kept:
+        count = format_count(len(change.kept), "line")
+        return (
+            f"{count} kept that a writer may not have seen. If you meant to delete or replace "
+            "them, delete them again."
+        )
+    if change.should_publish:
+        return ""
+    written_lines = _collect_nonempty_lines(change.text)
+    current_lines = _collect_nonempty_lines(current_text)
+    if restored := current_lines - written_lines:
+        count = format_count(len(restored), "line")
+        cause = "an outdated copy" if change.kind == "stale" else "a truncated copy"
+        return (
+            f"{count} restored after {cause} was written. If you meant to delete them, delete "
+            "them again."
+        )
+    if change.kind == "stale" and (deleted := written_lines - current_lines):
+        count = format_count(len(deleted), "deleted line")
+        return (
+            f"{count} left out after an outdated copy was written. If you meant to add them, "
+            "read the file and add them again."
+        )
+    return ""
+
+
+def _collect_nonempty_lines(text: Text) -> set[str]:
+    return {line.strip() for line in (text or "").splitlines()} - {""}

@@ -1,0 +1,132 @@
+"""Which shared files carry a stamp, and under which rules each of their saves was made."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Mapping, Sequence
+from typing import Annotated, ClassVar
+
+from msgspec import Meta, Struct
+
+from waggle.core.log.format.entry import Body, Entry
+from waggle.core.log.view.view import Tables
+from waggle.core.state.file_saves import PATH_CHARS_MAX, UNRECORDED_RULES, FileSave, StoredSave
+
+
+class FileMode(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """Whether all devices keep a stamp in a shared file, or in the files of a directory."""
+
+    KIND: ClassVar[str] = "file.mode"
+    UNINVITED_ACTION: ClassVar[str] = "change shared files"
+    TEXTS: ClassVar[tuple[str, ...]] = ("path",)
+    path: Annotated[str, Meta(min_length=1, max_length=PATH_CHARS_MAX)]
+    stamp: bool
+
+
+class FileModeFold:
+    """The fold of modes and of what saves record about themselves. See view/folds.py."""
+
+    name = "file_modes"
+    version = 1
+    kinds: tuple[type[Body], ...] = (FileMode, FileSave)
+    schema = """
+CREATE TABLE file_mode(path TEXT, at INTEGER, id TEXT, stamp INTEGER NOT NULL,
+  PRIMARY KEY(path, at, id)) WITHOUT ROWID;
+CREATE TABLE file_save_rules(id TEXT PRIMARY KEY, rules INTEGER NOT NULL, guessed TEXT NOT NULL)
+  WITHOUT ROWID;
+"""
+    digest_queries_by_table: Mapping[str, str] = {
+        "file_mode": "SELECT * FROM file_mode ORDER BY path, at, id",
+        "file_save_rules": "SELECT * FROM file_save_rules ORDER BY id",
+    }
+
+    def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
+        """Store a batch of modes and saves."""
+        modes = []
+        saves = []
+        for entry in entries:
+            body = entry.body
+            if isinstance(body, FileMode):
+                modes.append((body.path, entry.at, entry.id, body.stamp))
+            elif isinstance(body, FileSave):
+                saves.append((entry.id, body.rules, " ".join(map(str, body.guessed))))
+        tables.db.executemany("INSERT OR IGNORE INTO file_mode VALUES(?,?,?,?)", modes)
+        tables.db.executemany("INSERT OR IGNORE INTO file_save_rules VALUES(?,?,?)", saves)
+
+
+FILE_MODE_FOLD = FileModeFold()
+
+
+class StampHistory(Struct, frozen=True):
+    """When a file's stamp was turned on and off."""
+
+    changes: tuple[tuple[int, bool], ...]
+    """The timestamp and the new setting of each change, oldest first."""
+
+    @property
+    def is_stamped(self) -> bool:
+        """Whether the file has a stamp now."""
+        return bool(self.changes) and self.changes[-1][1]
+
+    @property
+    def may_hold_stamps(self) -> bool:
+        """Whether a copy of it can have a stamp. In any other file, such a line is just text."""
+        return any(is_on for _, is_on in self.changes)
+
+    def was_stamped_at(self, timestamp: int) -> bool:
+        """Return whether the stamp was turned on at `timestamp`."""
+        earlier = tuple(change for change in self.changes if change[0] <= timestamp)
+        return StampHistory(earlier).is_stamped
+
+
+def load_stamp_history(db: sqlite3.Connection, path: str) -> StampHistory:
+    """Return the modes that were set for `path` or for a directory that contains it."""
+    rows = db.execute(
+        "SELECT at, stamp FROM file_mode"
+        " WHERE path = ?1 OR substr(?1, 1, length(path) + 1) = path || '/' ORDER BY at, id",
+        (path,),
+    )
+    return StampHistory(tuple((timestamp, bool(is_on)) for timestamp, is_on in rows))
+
+
+class ReplayableSave(StoredSave, frozen=True):
+    """A save with all that is needed to read and merge it."""
+
+    rules: int
+    """The rules under which it is merged: the newest that it or an earlier save was made under.
+
+    The saves of older devices thus replay to the same text as before, until the first newer save.
+    After that, the old rules would only duplicate lines again.
+    """
+    guessed: tuple[int, ...]
+    may_hold_stamps: bool
+    """Whether stamps are removed from its texts. An older device saves them like any line."""
+    ignored_stamp: bool
+    """Whether an older device made it while the stamp was on, and so guessed its base."""
+
+
+def list_replayable_saves(db: sqlite3.Connection, path: str) -> list[ReplayableSave]:
+    """Return all saves of a file, in an order that is the same on all devices."""
+    stamps = load_stamp_history(db, path)
+    rows = db.execute(
+        "SELECT id, at, replica, base, text, rules, guessed"
+        " FROM file_save JOIN file_save_rules USING(id) WHERE path=? ORDER BY at, id",
+        (path,),
+    )
+    saves = []
+    newest_rules = UNRECORDED_RULES
+    for save_id, timestamp, replica, base, text, rules, guessed in rows:
+        newest_rules = max(newest_rules, rules)
+        save = ReplayableSave(
+            id=save_id,
+            at=timestamp,
+            replica=replica,
+            base=base,
+            text=text,
+            rules=newest_rules,
+            guessed=tuple(map(int, guessed.split())),
+            may_hold_stamps=stamps.may_hold_stamps,
+            ignored_stamp=rules <= UNRECORDED_RULES and stamps.was_stamped_at(timestamp),
+        )
+        saves.append(save)
+    return saves

@@ -1,0 +1,182 @@
+"""What `files`, `status` and `prime` say about writes whose intent waggle could not know."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import sqlite3
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from typing import TYPE_CHECKING
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_count,
+    format_timestamp,
+    format_truncated_list,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.shared_files.scan import may_share_files
+
+if TYPE_CHECKING:
+    from waggle.core.files.known_versions import VersionStore
+    from waggle.core.files.removals import Removal
+
+LINES_LISTED_MAX = 20
+STATUS_ROWS_MAX = 3
+_PATH_BYTES = 80
+_LINE_BYTES = 60
+_NUMBERS_SHOWN_MAX = 6
+
+
+class RemovedLines(Model, frozen=True, kw_only=True):
+    """Lines that a save removed from a shared file, perhaps by accident."""
+
+    path: str
+    save: str
+    at: str
+    device: str
+    reason: str
+    """`guess` (its writer may not have seen them), `most` (they were most of the file) or
+    `overwritten` (front matter that its writer had not seen got another value)."""
+    count: int
+    lines: tuple[str, ...]
+    """The first of them."""
+    restore: str
+    """The command that puts them back and keeps all other changes."""
+
+
+class KeptLines(Model, frozen=True, kw_only=True):
+    """Lines of a stamped file that a write lacked, but whose deletion its stamp did not prove."""
+
+    path: str
+    lines: tuple[int, ...]
+    """Their line numbers on this device."""
+
+
+class FileDoubts(Model, frozen=True, kw_only=True):
+    """The recent writes to shared files that a person should look at."""
+
+    removed: tuple[RemovedLines, ...] = ()
+    """Newest first."""
+    kept: tuple[KeptLines, ...] = ()
+
+
+def find_doubts_or_warn(context: Context) -> FileDoubts:
+    """Return the doubts for a command that is about something else. Errors become warnings."""
+    if not may_share_files(context):
+        return FileDoubts()
+    from waggle.core.files.known_versions import VersionStore
+
+    try:
+        with closing(VersionStore(context.space.store_dir)) as store:
+            return find_doubts(context, store)
+    except (WaggleError, OSError, sqlite3.Error) as error:
+        context.emit("warning", f"shared files were not checked for lost lines: {error}")
+        return FileDoubts()
+
+
+def find_doubts(context: Context, store: VersionStore) -> FileDoubts:
+    """Return the doubts about all files that this device shares."""
+    from waggle.core.files.disk import find_shared_root
+    from waggle.core.files.history import number_kept_lines
+    from waggle.core.files.known_versions import REPORT_WINDOW_S
+    from waggle.core.files.removals import find_removals
+    from waggle.core.state.file_saves import list_saved_paths
+
+    since_s = context.runtime.now_ms() / 1000 - REPORT_WINDOW_S
+    shared_paths = store.list_shared_paths()
+    removals: list[tuple[str, Removal]] = []
+    for path in list_saved_paths(context.space.refresh_view()):
+        if find_shared_root(path, shared_paths):
+            removals += [
+                (path, item) for item in find_removals(context.space, store, path, since_s)
+            ]
+    removals.sort(key=lambda row: row[1].save.at, reverse=True)
+    return FileDoubts(
+        removed=tuple(_describe_removal(context, path, removal) for path, removal in removals),
+        kept=tuple(
+            KeptLines(path=path, lines=numbers)
+            for path, numbers in number_kept_lines(store, since_s).items()
+            if find_shared_root(path, shared_paths)
+        ),
+    )
+
+
+def _describe_removal(context: Context, path: str, removal: Removal) -> RemovedLines:
+    save = removal.save
+    lines = removal.lines
+    argument = format_path_argument(context, path)
+    return RemovedLines(
+        path=path,
+        save=save.id,
+        at=format_timestamp(save.at),
+        device=save.replica,
+        reason=removal.reason,
+        count=len(lines),
+        lines=tuple(lines[:LINES_LISTED_MAX]),
+        restore=f"waggle files restore {argument} --removed-by {shorten_id(save.id)}",
+    )
+
+
+def format_path_argument(context: Context, path: str) -> str:
+    """Return the shared file `path` as an argument for a command in the caller's directory."""
+    root = os.path.realpath(context.repository.work_tree or "")
+    relative = os.path.relpath(os.path.join(root, path), os.path.realpath(context.cwd))
+    if relative.startswith("-"):
+        relative = f"./{relative}"
+    return shlex.quote(relative)
+
+
+def describe_removal(removal: RemovedLines) -> str:
+    """Return what a save removed, without the file's name."""
+    count = format_count(removal.count, "line")
+    if removal.reason == "most":
+        return f"a save removed most of the file ({count})"
+    example = quote_untrusted(removal.lines[0], _LINE_BYTES)
+    if removal.count > 1:
+        example = f"{example}, …"
+    return f"a save removed {count} that its writer may not have seen: {example}"
+
+
+def format_restore_step(removal: RemovedLines) -> str:
+    return f"if that was not meant, run `{sanitize_line(removal.restore, len(removal.restore))}`"
+
+
+def describe_kept_lines(kept: KeptLines) -> str:
+    """Return which lines are in conflict and how to resolve that, without the file's name."""
+    numbers = format_truncated_list([str(number) for number in kept.lines], _NUMBERS_SHOWN_MAX)
+    return (
+        f"conflict: a write lacked line {numbers}, but its stamp does not show that its writer "
+        "saw that. To delete a line, read the file again and keep its last line."
+    )
+
+
+def format_doubts_for_status(doubts: FileDoubts) -> Iterator[str]:
+    """Yield the newest doubts, as rows of `status`."""
+    for removal in doubts.removed[:STATUS_ROWS_MAX]:
+        yield f"removed  {sanitize_line(removal.path)}: {describe_removal(removal)}"
+        yield f"  {format_restore_step(removal)}"
+    for kept in doubts.kept[:STATUS_ROWS_MAX]:
+        count = format_count(len(kept.lines), "line")
+        path = sanitize_line(kept.path)
+        yield f"conflict {path}: {count} kept that a write lacked; see `waggle files`"
+    omitted = len(doubts.removed[STATUS_ROWS_MAX:]) + len(doubts.kept[STATUS_ROWS_MAX:])
+    if omitted:
+        yield f"… {omitted} more in shared files: `waggle files`"
+
+
+def format_doubts_for_agent(doubts: FileDoubts) -> Sequence[str]:
+    """Return one line for each doubt, in which all text from writers is quoted."""
+    lines = []
+    for removal in doubts.removed:
+        path = quote_untrusted(removal.path, _PATH_BYTES)
+        lines.append(f"{path}: {describe_removal(removal)}; {format_restore_step(removal)}")
+    for kept in doubts.kept:
+        path = quote_untrusted(kept.path, _PATH_BYTES)
+        lines.append(f"{path}: {describe_kept_lines(kept)}")
+    return lines

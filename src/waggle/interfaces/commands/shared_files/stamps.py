@@ -1,0 +1,74 @@
+"""Turns stamps on and off for all devices, and checks that the files on this disk follow."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+
+from waggle.base.utils.text import sanitize_line
+from waggle.core.files.disk import SharedFiles, UnshareableFileError, find_shared_root
+from waggle.core.files.textmerge.stamp import split_off_stamp
+from waggle.core.log.journal.wakeup import is_daemon_running
+from waggle.core.log.space import Draft
+from waggle.core.state.file_modes import FileMode, load_stamp_history
+from waggle.core.state.file_saves import list_saved_paths
+from waggle.interfaces.commands.context import Context
+
+DAEMON_WAIT_S = 6.0
+"""The longest that `share` waits for the sync daemon to add or remove stamps."""
+_POLL_INTERVAL_S = 0.1
+
+
+def record_modes(context: Context, shared_paths: Sequence[str], *, stamp: bool) -> None:
+    """Record for all devices whether `shared_paths` have stamps, unless the log says so already."""
+    db = context.space.refresh_view()
+    drafts = []
+    for shared_path in shared_paths:
+        inside = [path for path in list_saved_paths(db) if find_shared_root(path, [shared_path])]
+        modes = {load_stamp_history(db, path).is_stamped for path in (shared_path, *inside)}
+        if modes != {stamp}:
+            drafts.append(Draft(body=FileMode(path=shared_path, stamp=stamp)))
+    if drafts:
+        context.space.append_all(drafts, context.agent)
+
+
+def wait_for_stamps(context: Context, disk: SharedFiles, shared_paths: Sequence[str]) -> list[str]:
+    """Give the sync daemon time to add or remove stamps, and return the files that it has not."""
+    deadline = time.monotonic() + DAEMON_WAIT_S
+    while True:
+        outdated = [path for path in disk.list_files(shared_paths) if _lags(context, disk, path)]
+        is_late = time.monotonic() >= deadline
+        if not outdated or is_late or not is_daemon_running(context.space.store_dir):
+            return sorted(outdated)
+        with context.space.snapshots.suspend():
+            time.sleep(_POLL_INTERVAL_S)
+
+
+def _lags(context: Context, disk: SharedFiles, path: str) -> bool:
+    """Return whether a file lacks the stamp that it should have, or has one that it should not."""
+    stamps = load_stamp_history(context.space.refresh_view(), path)
+    if not stamps.may_hold_stamps:
+        return False
+    try:
+        _, stamp = split_off_stamp(disk.read(path))
+    except UnshareableFileError:
+        return stamps.is_stamped
+    return bool(stamp) != stamps.is_stamped
+
+
+def remove_stamps_from_unshared_files(
+    context: Context, disk: SharedFiles, stopped: Sequence[str], still_shared: Sequence[str]
+) -> None:
+    """Remove the stamps from the files under the `stopped` paths. Errors become warnings."""
+    db = context.space.refresh_view()
+    for path in sorted(disk.list_files(stopped)):
+        if find_shared_root(path, still_shared) or not load_stamp_history(db, path).may_hold_stamps:
+            continue
+        try:
+            disk.remove_stamps_from_file(path)
+        except (OSError, UnshareableFileError) as error:
+            context.emit(
+                "warning",
+                f"{sanitize_line(path)} is no longer shared, but its stamp was not removed: "
+                f"{error}. Delete the line that starts with `<!-- waggle`.",
+            )
