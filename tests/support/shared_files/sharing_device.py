@@ -11,7 +11,12 @@ from waggle.core.files.disk import SharedFiles
 from waggle.core.files.known_versions import VersionStore
 from waggle.core.files.merged_text import compute_merged_text
 from waggle.core.files.reader import SharedFileReader
+from waggle.core.files.removals import find_removals
 from waggle.core.files.synchronizer import FileSynchronizer
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft
+from waggle.core.state.file_modes import FileMode
+from waggle.core.state.file_saves import FileSave
 
 
 class SharingDevice:
@@ -65,6 +70,23 @@ class SharingDevice:
     def get_merged_text(self, name: str = "MEMORY.md") -> str | None:
         """Return the text that results from all saves."""
         return compute_merged_text(self.space, self.store, name)
+
+    def set_stamp(self, name: str = "MEMORY.md", *, is_on: bool = True) -> None:
+        """Turn a stamp on or off for all devices."""
+        self.space.append(Draft(body=FileMode(path=name, stamp=is_on)), Agent(name="person"))
+
+    def save_as_older_version(self, base: str | None, text: str) -> None:
+        """Append a save as version 0.12.0 does, which records no rules and knows no stamps."""
+        texts = {"base": base, "text": text}
+        content = {name: value.encode() for name, value in texts.items() if value is not None}
+        oids = {name: self.space.objects.write_blob(data) for name, data in content.items()}
+        draft = Draft(body=FileSave(path="MEMORY.md", **oids), content=content)
+        self.space.append(draft, Agent(name="files"))
+
+    def list_removals(self, name: str = "MEMORY.md") -> list[tuple[str, list[str]]]:
+        """Return the reason and the lines of each removal that is reported."""
+        removals = find_removals(self.space, self.store, name, since_s=0)
+        return [(removal.reason, removal.lines) for removal in removals]
 
     def list_notices(self) -> list[str]:
         return [notice.message for notice in self.store.list_notices()]

@@ -146,7 +146,7 @@ def _infer_truncated_change(history: Sequence[FileVersion], written: FileVersion
     complete = FileVersion(written.at, text[: text.rfind("\n") + 1])
     if not _has_new_lines(history, complete):
         return TextChange(written.at, text, text, "cut")
-    return _keep_unproven_lines(_find_likely_base(history, complete), complete, frozenset())
+    return _infer_additions(history, complete)
 
 
 def _has_new_lines(history: Sequence[FileVersion], written: FileVersion) -> bool:
@@ -163,12 +163,14 @@ def _infer_stamped_change(history: Sequence[FileVersion], written: FileVersion) 
     candidates = [version for version in history if version.stamp == written.stamp]
     named = next(filter(_has_own_stamp, candidates), None)
     if named is None:
-        return _keep_unproven_lines(_find_likely_base(history, written), written, frozenset())
+        return _infer_additions(history, written)
     # This guess only keeps the writer's old lines from being added again. It removes nothing.
     nearest = find_nearest_version(candidates, written) or named
     if nearest.text == written.text:
         return TextChange(written.at, written.text, written.text, "stale")
-    return _keep_unproven_lines(nearest, written, named.line_keys)
+    unproven = find_removed_lines(nearest, written) - named.line_keys
+    base = named if unproven else nearest
+    return TextChange(written.at, base.text, written.text, "changed", kept=unproven)
 
 
 def _has_own_stamp(version: FileVersion) -> bool:
@@ -187,13 +189,12 @@ def _find_likely_base(history: Sequence[FileVersion], written: FileVersion) -> F
     return nearest
 
 
-def _keep_unproven_lines(
-    base: FileVersion, written: FileVersion, proven: frozenset[Key]
-) -> TextChange:
-    """Return the change from `base` to `written`, which removes only `proven` lines."""
+def _infer_additions(history: Sequence[FileVersion], written: FileVersion) -> TextChange:
+    """Return a change that adds the new lines of `written` and removes nothing."""
+    base = _find_likely_base(history, written)
     if base.text is None:
         return TextChange(written.at, None, written.text, "new")
-    kept = find_removed_lines(base, written) - proven
+    kept = find_removed_lines(base, written)
     base_text = base.text
     if kept:
         base_text = remove_lines(base_text, kept)

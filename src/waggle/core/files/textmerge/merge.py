@@ -19,6 +19,7 @@ from waggle.core.files.textmerge.lines import (
     find_repeated_lines,
     is_fence,
     join_lines,
+    normalize_line,
     split_lines,
 )
 from waggle.core.files.textmerge.paragraphs import merge_paragraphs, merge_prose_lines
@@ -101,6 +102,9 @@ def _merge_lines(
     ours = tuple(merged_paragraphs.get(line, line) for line in ours)
     theirs = tuple(merged_paragraphs.get(line, line) for line in theirs)
     repeated = find_repeated_lines((base, ours, theirs))
+    if rules > PARAGRAPH_RULES_VERSION:
+        # Two writers that add `- done` under their own headings have added two lines.
+        repeated |= _find_lines_added_by_both(base, ours, theirs)
     base_lines = _index_by_key(base, repeated)
     our_lines = _index_by_key(ours, repeated)
     their_lines = _index_by_key(theirs, repeated)
@@ -130,6 +134,14 @@ def _merge_lines(
     return _render_merged_lines(
         kept_order, inserted, paragraph_starts, (base_lines, our_lines, their_lines)
     )
+
+
+def _find_lines_added_by_both(
+    base: Sequence[str], ours: Sequence[str], theirs: Sequence[str]
+) -> set[str]:
+    """Return the normalized lines that both sides have and the base lacks."""
+    in_both = set(map(normalize_line, ours)).intersection(map(normalize_line, theirs))
+    return in_both.difference(map(normalize_line, base))
 
 
 def _find_paragraph_starts(lines: Mapping[Key, str]) -> set[Key]:

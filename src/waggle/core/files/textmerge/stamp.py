@@ -33,9 +33,9 @@ def add_stamp(text: Text) -> Text:
     text = remove_stamps(text)
     if text is None:
         return None
-    newline = "\r\n" if "\r\n" in text else "\n"
     if text and not text.endswith("\n"):
-        text += newline
+        text += "\r\n" if "\r\n" in text else "\n"
+    newline = "\r\n" if text.endswith("\r\n") else "\n"
     return f"{text}{format_stamp(compute_stamp(text))}{newline}"
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import textwrap
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -13,7 +15,7 @@ from waggle.core.files.textmerge.base_version import (
     infer_changes_and_extend_history,
 )
 from waggle.core.files.textmerge.conflicts import SavedChange, find_line_conflicts
-from waggle.core.files.textmerge.merge import merge_text
+from waggle.core.files.textmerge.merge import PARAGRAPH_RULES_VERSION, merge_text
 from waggle.core.files.textmerge.versions import FileVersion
 
 LINES = st.lists(st.sampled_from("abcdefghij"), unique=True, max_size=8)
@@ -86,6 +88,38 @@ def test_edits_to_two_sentences_of_a_paragraph_are_merged() -> None:
     )
 
 
+def render_log(*numbers: int) -> str:
+    return "".join(
+        f"09:00 finished the nightly export of batch {n} without errors\n" for n in numbers
+    )
+
+
+def test_lines_that_two_devices_append_to_a_log_stand_once() -> None:
+    merged = merge_text(render_log(1, 2, 3), render_log(1, 2, 3, 4), render_log(1, 2, 3, 5))
+    assert merged == render_log(1, 2, 3, 4, 5)
+
+
+def test_saves_under_the_earlier_rules_merge_as_they_did() -> None:
+    """The expected text is what version 0.12.0 computes: the log as one paragraph, twice."""
+    texts = (render_log(1, 2, 3), render_log(1, 2, 3, 4), render_log(1, 2, 3, 5))
+    merged = merge_text(*texts, PARAGRAPH_RULES_VERSION)
+    assert merged == render_log(1, 2, 3, 4, 1, 2, 3, 5)
+
+
+PROSE = (
+    "The hive stands at the southern end of the garden, near the old wall. It has two entrances, "
+    "of which the lower one is closed in October. Nobody opens it in winter, not even for a look."
+)
+
+
+@pytest.mark.parametrize(("old_width", "new_width"), [(60, 80), (80, 55), (500, 60), (60, 500)])
+def test_rewrapped_paragraph_takes_an_edit_without_doubling(old_width: int, new_width: int) -> None:
+    base = f"{textwrap.fill(PROSE, old_width)}\n"
+    rewrapped = f"{textwrap.fill(PROSE, new_width)}\n"
+    merged = merge_text(base, rewrapped, base.replace("two", "three")) or ""
+    assert merged.split() == PROSE.replace("two", "three").split()
+
+
 def test_line_endings_and_the_byte_order_mark_are_kept() -> None:
     base = "\ufeffa\r\nb\r\n"
     assert merge_text(base, base + "c\r\n", "a\nx\nb\n") == "a\nx\nb\nc\n"
@@ -136,6 +170,43 @@ def test_older_copy_is_the_base_of_an_edit_to_it() -> None:
         [FileVersion(0, "a\n"), FileVersion(1, "a\nb\n"), FileVersion(2, "a\nb\nc\n")], "a\nx\n"
     )
     assert (change.base, change.kind) == ("a\n", "old copy")
+
+
+@pytest.mark.parametrize("common", ["", "## Today\n", "- status: done\n"])
+def test_write_that_only_adds_to_a_recent_version_keeps_the_newer_lines(common: str) -> None:
+    """The first version is days old. What counts is how long ago it was replaced."""
+    ann = f"- a\n{common}- TODO: renew the certificate\n"
+    history = [FileVersion(-500_000, "- a\n"), FileVersion(900, ann)]
+    (change,) = classify_writes(history, f"- a\n{common}- TODO: order jars\n")
+    assert merge_text(change.base, ann, change.text) == f"{ann}- TODO: order jars\n"
+
+
+@pytest.mark.parametrize(
+    ("newest", "written", "guessed"),
+    [
+        ("- a\n- TODO: b\n", "- a\n- TODO: c\n", ["TODO: b"]),
+        ("- a\n- deploy\n", "- a\n- deploy the docs\n", ["deploy"]),
+        ("- a\n- [ ] b\n", "- a\n- [x] b\n", []),
+        ("- a\n- b\n", "- c\n- b\n", []),
+    ],
+)
+def test_removal_is_recorded_if_its_writer_may_not_have_seen_the_line(
+    newest: str, written: str, guessed: list[str]
+) -> None:
+    (change,) = classify_writes([FileVersion(0, "- a\n"), FileVersion(1, newest)], written)
+    assert merge_text(change.base, newest, change.text) == written
+    assert [key[0] for key in change.guessed] == guessed
+
+
+def test_rewrapping_a_new_paragraph_neither_doubles_nor_removes_it() -> None:
+    narrow, wide = (f"# Hive\n\n{textwrap.fill(PROSE, width)}\n" for width in (50, 70))
+    (change,) = classify_writes([FileVersion(0, "# Hive\n"), FileVersion(990, narrow)], wide)
+    assert (change.base, change.guessed) == (narrow, frozenset())
+
+
+def test_truncated_text_keeps_the_lines_that_it_adds() -> None:
+    (change,) = classify_writes([FileVersion(0, "one\ntwo\nthree\n")], "new\none\ntw")
+    assert merge_text(change.base, "one\ntwo\nthree\n", change.text) == "new\none\ntwo\nthree\n"
 
 
 def test_unread_version_with_the_same_deletions_is_not_the_base() -> None:
