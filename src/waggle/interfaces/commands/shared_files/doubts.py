@@ -151,8 +151,8 @@ def describe_kept_lines(kept: KeptLines) -> str:
     """Return which lines are in conflict and how to resolve that, without the file's name."""
     numbers = format_truncated_list([str(number) for number in kept.lines], _NUMBERS_SHOWN_MAX)
     return (
-        f"conflict: a write lacked line {numbers}, but its stamp does not show that its writer "
-        "saw that. To delete a line, read the file again and keep its last line."
+        f"conflict in line {numbers}: a write lacked this text, but its writer may not have seen "
+        "it, so it was kept. To delete it, read the file again, and keep its last line."
     )
 
 
