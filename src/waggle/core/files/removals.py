@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import cached_property
+from contextlib import suppress
+from functools import cache, cached_property
 from itertools import groupby
 from typing import Literal
 
@@ -15,11 +16,13 @@ from waggle.core.files.merged_text import (
     UnreadableTextError,
     compute_merged_text,
     merge_saves,
+    read_blob_text,
     read_save_texts,
 )
 from waggle.core.files.textmerge.front_matter import find_front_matter_end
 from waggle.core.files.textmerge.lines import Key, compute_line_keys, remove_lines
 from waggle.core.files.textmerge.merge import Text, merge_text
+from waggle.core.files.textmerge.stamp import remove_stamps
 from waggle.core.files.textmerge.versions import FileVersion, find_lost_lines
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.file_modes import ReplayableSave, list_replayable_saves
@@ -75,14 +78,18 @@ class _SavedEdit(Struct, frozen=True, dict=True):
     @property
     def removes_half(self) -> bool:
         """Whether it may have removed at least half of the lines of a file that still exists."""
+        if not self.missing_lines:
+            return False
         line_count = len(set(self.base.lines) - {""})
-        return self.saved.text is not None and 2 * len(self.missing_lines) >= line_count > 0
+        return self.saved.text is not None and 2 * len(self.missing_lines) >= line_count
 
     @property
     def is_overwrite(self) -> bool:
         """Whether it replaced at least half of the file with a similar amount of text."""
+        if not self.removes_half:
+            return False
         added = set(self.saved.lines).difference(self.base.lines, [""])
-        return self.removes_half and 2 * len(added) >= len(self.missing_lines)
+        return 2 * len(added) >= len(self.missing_lines)
 
 
 def find_removals(
@@ -90,12 +97,7 @@ def find_removals(
 ) -> list[Removal]:
     """Return the doubtful removals since `since_s` whose lines are still gone, newest first."""
     saves = list_replayable_saves(space.refresh_view(), path)
-    edits = []
-    for index, save in list(enumerate(saves))[-SAVES_MAX:]:
-        if timestamp_to_millis(save.at) >= since_s * 1000 and (
-            edit := _read_edit(space, index, save)
-        ):
-            edits.append(edit)
+    edits = _read_recent_edits(space, saves, since_s)
     if not edits:
         return []
     routine = _find_routine_overwrites(edits)
@@ -118,12 +120,24 @@ def find_removals(
     return removals
 
 
-def _read_edit(space: LocalSpace, index: int, save: ReplayableSave) -> _SavedEdit | None:
-    try:
-        base, saved = read_save_texts(space, save)
-    except UnreadableTextError:  # such a save has no effect yet
-        return None
-    return _SavedEdit(index, save, FileVersion(0, base), FileVersion(0, saved))
+def _read_recent_edits(
+    space: LocalSpace, saves: Sequence[ReplayableSave], since_s: float
+) -> list[_SavedEdit]:
+    """Return the latest of `saves` with their texts, oldest first."""
+
+    @cache  # the base of a save is usually the text of the one before
+    def read_version(oid: str | None) -> FileVersion:
+        text = read_blob_text(space, oid)
+        return FileVersion(0, remove_stamps(text) if saves[0].may_hold_stamps else text)
+
+    edits = []
+    for index, save in list(enumerate(saves))[-SAVES_MAX:]:
+        if timestamp_to_millis(save.at) >= since_s * 1000:
+            with suppress(UnreadableTextError):  # such a save has no effect yet
+                edits.append(
+                    _SavedEdit(index, save, read_version(save.base), read_version(save.text))
+                )
+    return edits
 
 
 def _find_routine_overwrites(edits: Sequence[_SavedEdit]) -> set[int]:
