@@ -26,7 +26,7 @@ FOLDS = (
         "core.state.effects:EFFECT_FOLD",
     ),
     ("facts", 2, "48b55f29", "fact.assert fact.retract", "core.state.facts:FACT_FOLD"),
-    ("file_modes", 1, "89d0234f", "file.mode file.save", "core.state.file_modes:FILE_MODE_FOLD"),
+    ("file_modes", 1, "bbd04bc3", "file.mode file.save", "core.state.file_modes:FILE_MODE_FOLD"),
     ("files", 2, "7307c89e", "file.offer file.save", "core.state.file_saves:FILE_FOLD"),
     ("members", 2, "28e7236e", "agent.join agent.leave", "core.state.members:MEMBER_FOLD"),
     ("pauses", 1, "518ceb9b", "work.pause", "core.state.pauses:PAUSE_FOLD"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache, cached_property
-from itertools import groupby
+from itertools import groupby, pairwise
 from typing import Literal
 
 from msgspec import Struct
@@ -34,6 +34,8 @@ MASS_REMOVAL_MIN = 3
 """A save that removes this many lines, and more than half of all, removes most of a file."""
 ROUTINE_OVERWRITES_MIN = 3
 """After this many overwrites in a row by one device, a file counts as one that is overwritten."""
+ROUTINE_UPDATES_MIN = 5
+"""After this many updates of one line in a row by one device, the line counts as a field."""
 RemovalReason = Literal["guess", "most", "overwritten"]
 """The writer may not have seen the lines, they were most of the file, or a later value won."""
 
@@ -69,6 +71,11 @@ class _SavedEdit(Struct, frozen=True, dict=True):
         return set(self.base.lines).difference(self.saved.lines, [""])
 
     @cached_property
+    def added_lines(self) -> set[str]:
+        """The lines of the text that the base lacks verbatim."""
+        return set(self.saved.lines).difference(self.base.lines, [""])
+
+    @cached_property
     def lost_keys(self) -> frozenset[Key]:
         """The lines that it removed."""
         if not self.missing_lines:
@@ -86,10 +93,16 @@ class _SavedEdit(Struct, frozen=True, dict=True):
     @property
     def is_overwrite(self) -> bool:
         """Whether it replaced at least half of the file with a similar amount of text."""
-        if not self.removes_half:
-            return False
-        added = set(self.saved.lines).difference(self.base.lines, [""])
-        return 2 * len(added) >= len(self.missing_lines)
+        return self.removes_half and 2 * len(self.added_lines) >= len(self.missing_lines)
+
+    def updates(self, previous: _SavedEdit) -> bool:
+        """Return whether it only replaces lines, among them one that its device has just saved."""
+        return (
+            self.save.replica == previous.save.replica
+            and bool(self.missing_lines)
+            and len(self.added_lines) == len(self.missing_lines)
+            and not self.missing_lines.isdisjoint(previous.added_lines)
+        )
 
 
 def find_removals(
@@ -97,14 +110,19 @@ def find_removals(
 ) -> list[Removal]:
     """Return the doubtful removals since `since_s` whose lines are still gone, newest first."""
     saves = list_replayable_saves(space.refresh_view(), path)
-    edits = _read_recent_edits(space, saves, since_s)
-    if not edits:
+    old_count = sum(timestamp_to_millis(save.at) < since_s * 1000 for save in saves)
+    start = max(old_count, len(saves) - SAVES_MAX)
+    if start == len(saves):
         return []
-    routine = _find_routine_overwrites(edits)
+    # A few earlier saves show whether the first of these only continue a routine.
+    edits = _read_edits(space, saves, max(start - ROUTINE_UPDATES_MIN, 0))
+    routine = _find_routine_overwrites(edits) | _find_routine_updates(edits)
     present = FileVersion(0, merge_saves(space, store, path, saves)).line_keys
     removed_later: set[str] = set()
     removals = []
     for edit in reversed(edits):
+        if edit.index < start:
+            break
         candidates = []
         if edit.index not in routine:
             candidates.append(_judge_edit(edit))
@@ -120,10 +138,8 @@ def find_removals(
     return removals
 
 
-def _read_recent_edits(
-    space: LocalSpace, saves: Sequence[ReplayableSave], since_s: float
-) -> list[_SavedEdit]:
-    """Return the latest of `saves` with their texts, oldest first."""
+def _read_edits(space: LocalSpace, saves: Sequence[ReplayableSave], start: int) -> list[_SavedEdit]:
+    """Return the saves from the index `start` on, with their texts."""
 
     @cache  # the base of a save is usually the text of the one before
     def read_version(oid: str | None) -> FileVersion:
@@ -131,12 +147,9 @@ def _read_recent_edits(
         return FileVersion(0, remove_stamps(text) if saves[0].may_hold_stamps else text)
 
     edits = []
-    for index, save in list(enumerate(saves))[-SAVES_MAX:]:
-        if timestamp_to_millis(save.at) >= since_s * 1000:
-            with suppress(UnreadableTextError):  # such a save has no effect yet
-                edits.append(
-                    _SavedEdit(index, save, read_version(save.base), read_version(save.text))
-                )
+    for index, save in enumerate(saves[start:], start):
+        with suppress(UnreadableTextError):  # such a save has no effect yet
+            edits.append(_SavedEdit(index, save, read_version(save.base), read_version(save.text)))
     return edits
 
 
@@ -154,8 +167,19 @@ def _find_routine_overwrites(edits: Sequence[_SavedEdit]) -> set[int]:
             continue
         for edit in series[1:]:
             is_whole = edit.base.line_keys.isdisjoint(edit.saved.line_keys)
-            if is_whole or len(series) >= ROUTINE_OVERWRITES_MIN:
+            is_small = len(edit.missing_lines) < MASS_REMOVAL_MIN
+            if (is_whole and is_small) or len(series) >= ROUTINE_OVERWRITES_MIN:
                 routine.add(edit.index)
+    return routine
+
+
+def _find_routine_updates(edits: Sequence[_SavedEdit]) -> set[int]:
+    """Return the saves of a device that keeps updating one field, such as a time in a report."""
+    routine = set()
+    for is_update, group in groupby(pairwise(edits), lambda pair: pair[1].updates(pair[0])):
+        indexes = [edit.index for _, edit in group]
+        if is_update and len(indexes) >= ROUTINE_UPDATES_MIN:
+            routine.update(indexes[1:])
     return routine
 
 

@@ -34,7 +34,7 @@ from waggle.core.files.textmerge.base_version import (
     infer_changes_and_extend_history,
 )
 from waggle.core.files.textmerge.merge import Text
-from waggle.core.files.textmerge.stamp import remove_stamps, split_off_stamp
+from waggle.core.files.textmerge.stamp import add_stamp, split_off_stamp
 from waggle.core.files.textmerge.versions import FileVersion
 from waggle.core.files.wanted_text import WantedText, load_wanted_text
 from waggle.core.log.format.entry import Agent
@@ -270,15 +270,17 @@ class FileSynchronizer:
             self._set_blocked_reason(path, reason)
             return
         version = FileVersion(now, text, was_seen=False)
+        is_only_stamp = False
         if wanted.stamps.may_hold_stamps:
+            is_only_stamp = add_stamp(state.text) == add_stamp(text)
             body, stamp = split_off_stamp(text)
             version = structs.replace(version, text=body, stamp=stamp)
         try:
-            self._swap_file(path, text, version)
+            self._swap_file(path, text, version, keep_time=is_only_stamp)
         except (OSError, UnshareableFileError) as error:
             self._set_blocked_reason(path, f"it cannot be written: {error}")
 
-    def _swap_file(self, path: str, text: Text, version: FileVersion) -> None:
+    def _swap_file(self, path: str, text: Text, version: FileVersion, *, keep_time: bool) -> None:
         """Swap a file with `text`, and record that as `version`.
 
         The swap is recorded first. After a crash, the record shows that waggle wrote the text and
@@ -290,8 +292,7 @@ class FileSynchronizer:
         staged_name = f"{int(now * 1000)}-{os.getpid()}-{self._write_count}"
         replaced = ReplacedFile(staged_name, path, now, text)
         if text is not None:
-            is_only_stamp = remove_stamps(previous_text) == remove_stamps(text)
-            self.files.stage_text(path, text, replaced.name, keep_time=is_only_stamp)
+            self.files.stage_text(path, text, replaced.name, keep_time=keep_time)
         self._signal_crash_point("prepared")
         with self.reader.lock:
             if self.reader.has_pending_reading(path):

@@ -6,11 +6,17 @@ import sqlite3
 from collections.abc import Mapping, Sequence
 from typing import Annotated, ClassVar
 
-from msgspec import Meta, Struct
+from msgspec import Meta, Struct, structs
 
 from waggle.core.log.format.entry import Body, Entry
 from waggle.core.log.view.view import Tables
-from waggle.core.state.file_saves import PATH_CHARS_MAX, UNRECORDED_RULES, FileSave, StoredSave
+from waggle.core.state.file_saves import (
+    PATH_CHARS_MAX,
+    UNRECORDED_RULES,
+    FileSave,
+    StoredSave,
+    list_file_saves,
+)
 
 
 class FileMode(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -32,12 +38,12 @@ class FileModeFold:
     schema = """
 CREATE TABLE file_mode(path TEXT, at INTEGER, id TEXT, stamp INTEGER NOT NULL,
   PRIMARY KEY(path, at, id)) WITHOUT ROWID;
-CREATE TABLE file_save_rules(id TEXT PRIMARY KEY, rules INTEGER NOT NULL, guessed TEXT NOT NULL)
-  WITHOUT ROWID;
+CREATE TABLE file_save_rules(path TEXT, id TEXT, rules INTEGER NOT NULL, guessed TEXT NOT NULL,
+  PRIMARY KEY(path, id)) WITHOUT ROWID;
 """
     digest_queries_by_table: Mapping[str, str] = {
         "file_mode": "SELECT * FROM file_mode ORDER BY path, at, id",
-        "file_save_rules": "SELECT * FROM file_save_rules ORDER BY id",
+        "file_save_rules": "SELECT * FROM file_save_rules ORDER BY path, id",
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
@@ -49,9 +55,9 @@ CREATE TABLE file_save_rules(id TEXT PRIMARY KEY, rules INTEGER NOT NULL, guesse
             if isinstance(body, FileMode):
                 modes.append((body.path, entry.at, entry.id, body.stamp))
             elif isinstance(body, FileSave):
-                saves.append((entry.id, body.rules, " ".join(map(str, body.guessed))))
+                saves.append((body.path, entry.id, body.rules, " ".join(map(str, body.guessed))))
         tables.db.executemany("INSERT OR IGNORE INTO file_mode VALUES(?,?,?,?)", modes)
-        tables.db.executemany("INSERT OR IGNORE INTO file_save_rules VALUES(?,?,?)", saves)
+        tables.db.executemany("INSERT OR IGNORE INTO file_save_rules VALUES(?,?,?,?)", saves)
 
 
 FILE_MODE_FOLD = FileModeFold()
@@ -108,25 +114,23 @@ class ReplayableSave(StoredSave, frozen=True):
 def list_replayable_saves(db: sqlite3.Connection, path: str) -> list[ReplayableSave]:
     """Return all saves of a file, in an order that is the same on all devices."""
     stamps = load_stamp_history(db, path)
-    rows = db.execute(
-        "SELECT id, at, replica, base, text, rules, guessed"
-        " FROM file_save JOIN file_save_rules USING(id) WHERE path=? ORDER BY at, id",
-        (path,),
-    )
+    stored_saves = list_file_saves(db, path)
+    # This is read second, so it also has the saves that another process has just folded.
+    rows = db.execute("SELECT id, rules, guessed FROM file_save_rules WHERE path=?", (path,))
+    recorded = {save_id: (rules, guessed) for save_id, rules, guessed in rows}
     saves = []
     newest_rules = UNRECORDED_RULES
-    for save_id, timestamp, replica, base, text, rules, guessed in rows:
+    for stored in stored_saves:
+        if stored.id not in recorded:
+            continue  # another process has just stopped accepting its log
+        rules, guessed = recorded[stored.id]
         newest_rules = max(newest_rules, rules)
         save = ReplayableSave(
-            id=save_id,
-            at=timestamp,
-            replica=replica,
-            base=base,
-            text=text,
+            **structs.asdict(stored),
             rules=newest_rules,
             guessed=tuple(map(int, guessed.split())),
             may_hold_stamps=stamps.may_hold_stamps,
-            ignored_stamp=rules <= UNRECORDED_RULES and stamps.was_stamped_at(timestamp),
+            ignored_stamp=rules <= UNRECORDED_RULES and stamps.was_stamped_at(stored.at),
         )
         saves.append(save)
     return saves

@@ -8,9 +8,10 @@ from contextlib import closing
 import pytest
 from tests.support.shared_files.sharing_device import SharingDevice, sync_devices
 
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.files.disk import read_text_file
 from waggle.core.files.merged_text import read_blob_text
-from waggle.core.files.removals import restore_removed_lines
+from waggle.core.files.removals import find_removals, restore_removed_lines
 from waggle.core.files.synchronizer import DELETION_DELAY_S
 from waggle.core.files.textmerge.stamp import add_stamp
 from waggle.core.state.file_modes import list_replayable_saves
@@ -130,13 +131,15 @@ def test_removal_on_a_guess_is_reported_everywhere_and_can_be_undone(devices):
     assert sorted(restored.splitlines()) == ["- b", "- port: 2", "- port: 3"]
 
 
-@pytest.mark.parametrize("header", ["", "# Heartbeat\n"])
+@pytest.mark.parametrize("header", ["", "# Heartbeat\n", "# Report\nhost: hub\nrole: build\n"])
 def test_file_that_one_writer_overwrites_is_replaced_without_a_report(devices, header):
     device, _ = devices
-    for number in range(5):
+    for number in range(6):
         write_and_save(device, f"{header}alive at {number}\n")
         assert device.read() == f"{header}alive at {number}\n"
     assert device.list_removals() == []
+    last_saved_s = timestamp_to_millis(list_saves(device)[-1].at) / 1000
+    assert find_removals(device.space, device.store, "MEMORY.md", last_saved_s - 1) == []
     assert device.list_notices() == []
 
 

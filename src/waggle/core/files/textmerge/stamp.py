@@ -13,8 +13,8 @@ from waggle.core.files.textmerge.lines import is_fence
 from waggle.core.files.textmerge.merge import Text
 
 _PREFIX = "<!-- waggle "
-_STAMP = re.compile(rf"[ \t]*{_PREFIX}([0-9a-f]{{12}}) -->[ \t]*(?:\r?\n)?")
-"""Matches at the start of a line. Text follows it if a writer has dropped its line break."""
+_STAMP = re.compile(rf"[ \t]*{_PREFIX}([0-9a-f]{{6,64}}) -->[ \t]*(?:\r?\n)?")
+"""Matches at the start of a line, even if a writer has miscopied it or dropped its line break."""
 _LINE = re.compile(r"[^\n]*\n|[^\n]+")
 
 

@@ -55,21 +55,21 @@ def _compute_nonempty_keys(lines: Sequence[str]) -> frozenset[Key]:
     return frozenset(key for key in compute_line_keys(lines) if key[0])
 
 
-class Difference(NamedTuple):
+class LineDifference(NamedTuple):
     """The non-empty lines that only one of two texts has. A rewrapped paragraph is one line."""
 
     removed: frozenset[Key]
     added: frozenset[Key]
 
 
-def compare_versions(old: FileVersion, new: FileVersion) -> Difference:
+def compare_versions(old: FileVersion, new: FileVersion) -> LineDifference:
     """Return how `new` differs from `old`, apart from the wrapping of paragraphs."""
     old_keys = old.line_keys
     new_keys = new.line_keys
     if rewrapped := find_rewrapped_lines(old.lines, new.lines):
         joined = join_rewrapped_paragraphs((old.lines, new.lines), rewrapped)
         old_keys, new_keys = map(_compute_nonempty_keys, joined)
-    return Difference(old_keys - new_keys, new_keys - old_keys)
+    return LineDifference(old_keys - new_keys, new_keys - old_keys)
 
 
 def find_removed_lines(old: FileVersion, new: FileVersion) -> frozenset[Key]:
@@ -136,7 +136,7 @@ def find_nearest_version(history: Sequence[FileVersion], target: FileVersion) ->
     return history[min(candidates, key=weigh_version)]
 
 
-def _weigh_difference(difference: Difference) -> float:
+def _weigh_difference(difference: LineDifference) -> float:
     removed, added = difference
     distance = len(removed) + len(added)
     if len(removed) * len(added) >= _PAIRS_MAX:
@@ -145,7 +145,7 @@ def _weigh_difference(difference: Difference) -> float:
     return distance - (2 - _EDITED_LINE_WEIGHT) * count_edited_lines(difference)
 
 
-def _count_shared_tokens(difference: Difference) -> int:
+def _count_shared_tokens(difference: LineDifference) -> int:
     """Count the tokens common to the removed and the added lines. It only breaks ties."""
     if not difference.removed or not difference.added:
         return 0
@@ -159,7 +159,7 @@ def _count_tokens(keys: Collection[Key]) -> Counter[str]:
     return tokens
 
 
-def count_edited_lines(difference: Difference) -> int:
+def count_edited_lines(difference: LineDifference) -> int:
     """Count the removed lines of which an added line looks like an edited version."""
     unmatched = sorted(difference.added)
     count = 0

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 import sqlite3
 from collections.abc import Iterator, Sequence
 from contextlib import closing
@@ -125,6 +124,8 @@ def _describe_removal(context: Context, path: str, removal: Removal) -> RemovedL
 
 def format_path_argument(context: Context, path: str) -> str:
     """Return the shared file `path` as an argument for a command in the caller's directory."""
+    import shlex
+
     root = os.path.realpath(context.repository.work_tree or "")
     relative = os.path.relpath(os.path.join(root, path), os.path.realpath(context.cwd))
     if relative.startswith("-"):
@@ -156,24 +157,33 @@ def describe_kept_lines(kept: KeptLines) -> str:
     )
 
 
+def _select_one_removal_per_file(doubts: FileDoubts) -> list[RemovedLines]:
+    """Return each file's newest removal of most of its lines, or else its newest removal."""
+    by_path: dict[str, RemovedLines] = {}
+    for removal in sorted(doubts.removed, key=lambda removal: removal.reason != "most"):
+        by_path.setdefault(removal.path, removal)
+    return list(by_path.values())
+
+
 def format_doubts_for_status(doubts: FileDoubts) -> Iterator[str]:
-    """Yield the newest doubts, as rows of `status`."""
-    for removal in doubts.removed[:STATUS_ROWS_MAX]:
+    """Yield the most urgent doubts, as rows of `status`."""
+    removals = _select_one_removal_per_file(doubts)[:STATUS_ROWS_MAX]
+    for removal in removals:
         yield f"removed  {sanitize_line(removal.path)}: {describe_removal(removal)}"
         yield f"  {format_restore_step(removal)}"
     for kept in doubts.kept[:STATUS_ROWS_MAX]:
         count = format_count(len(kept.lines), "line")
         path = sanitize_line(kept.path)
         yield f"conflict {path}: {count} kept that a write lacked; see `waggle files`"
-    omitted = len(doubts.removed[STATUS_ROWS_MAX:]) + len(doubts.kept[STATUS_ROWS_MAX:])
+    omitted = len(doubts.removed) - len(removals) + len(doubts.kept[STATUS_ROWS_MAX:])
     if omitted:
         yield f"… {omitted} more in shared files: `waggle files`"
 
 
 def format_doubts_for_agent(doubts: FileDoubts) -> Sequence[str]:
-    """Return one line for each doubt, in which all text from writers is quoted."""
+    """Return the most urgent doubts as lines in which all text from writers is quoted."""
     lines = []
-    for removal in doubts.removed:
+    for removal in _select_one_removal_per_file(doubts):
         path = quote_untrusted(removal.path, _PATH_BYTES)
         lines.append(f"{path}: {describe_removal(removal)}; {format_restore_step(removal)}")
     for kept in doubts.kept:

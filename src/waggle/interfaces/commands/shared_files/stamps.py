@@ -34,14 +34,14 @@ def record_modes(context: Context, shared_paths: Sequence[str], *, stamp: bool) 
 
 def wait_for_stamps(context: Context, disk: SharedFiles, shared_paths: Sequence[str]) -> list[str]:
     """Give the sync daemon time to add or remove stamps, and return the files that it has not."""
-    deadline = time.monotonic() + DAEMON_WAIT_S
-    while True:
-        outdated = [path for path in disk.list_files(shared_paths) if _lags(context, disk, path)]
-        is_late = time.monotonic() >= deadline
-        if not outdated or is_late or not is_daemon_running(context.space.store_dir):
-            return sorted(outdated)
+    lagging = sorted(disk.list_files(shared_paths))
+    for _ in range(int(DAEMON_WAIT_S / _POLL_INTERVAL_S)):
+        lagging = [path for path in lagging if _lags(context, disk, path)]
+        if not lagging or not is_daemon_running(context.space.store_dir):
+            break
         with context.space.snapshots.suspend():
             time.sleep(_POLL_INTERVAL_S)
+    return lagging
 
 
 def _lags(context: Context, disk: SharedFiles, path: str) -> bool:

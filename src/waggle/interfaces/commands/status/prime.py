@@ -215,11 +215,11 @@ def build_task_conflicts_section(db: sqlite3.Connection) -> Section:
 
 def build_shared_files_section(context: Context) -> Section:
     """Return the lines of shared files that a write may have removed or kept against its intent."""
-    lines = format_doubts_for_agent(find_doubts_or_warn(context))
+    doubts = find_doubts_or_warn(context)
     return Section(
         name="shared files to check",
-        lines=tuple(lines[:LINES_MAX]),
-        total=len(lines),
+        lines=tuple(format_doubts_for_agent(doubts)[:LINES_MAX]),
+        total=len(doubts.removed) + len(doubts.kept),
         more="waggle files",
     )
 
