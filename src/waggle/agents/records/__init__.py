@@ -1,6 +1,7 @@
 """The kinds of entry that agents' runs write, with their folds and queries.
 
 runs             agents' attempts and their checkpoints
+rival_runs       when the other attempts at a task ran
 remarks          review comments that sent candidates back
 steering         messages to running agents, and requests that they stop
 agent_questions  agents' questions to the operator, and the answers

@@ -20,6 +20,9 @@ question_terms.py    the lead, attempts, check and schema of a question
 answers.py           which answers a change or an effect was based on
 facts.py             facts, with their time and author
 fact_writes.py       which facts a new one supersedes
+fact_keys.py         the keys of facts that differ only in case or spacing
+fact_search.py       searches facts and lines of files together
+search_terms.py      splits text and questions into words
 fact_import.py       imports facts in batches
 fact_lines.py        the format of their import and export
 members.py           which agents have joined or left

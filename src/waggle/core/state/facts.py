@@ -106,9 +106,10 @@ def _row_to_fact(row: Row) -> Fact:
 # is superseded. Triggers would be three times as slow, because each opens a savepoint, which makes
 # FTS5 flush its pending data. FTS5 also flushes whenever a rowid is lower than the previous one.
 
-_INDEX_SCHEMA = """
+TOKENIZER = "unicode61 remove_diacritics 2"
+_INDEX_SCHEMA = f"""
 CREATE VIRTUAL TABLE fact_index USING fts5(entity, attribute, value, content='',
-  tokenize='unicode61 remove_diacritics 2');
+  tokenize='{TOKENIZER}');
 """
 """With `content=''`, the index stores no second copy of the text."""
 FACTS = Registers(
@@ -174,7 +175,7 @@ def resolve_fact_id(db: sqlite3.Connection, entity: str, attribute: str, prefix:
 
 QUERY_CHARS_MAX = 1024
 QUERY_TERMS_MAX = 32
-_RANK = "bm25(fact_index, 4.0, 2.0, 1.0)"
+COLUMN_WEIGHTS = "4.0, 2.0, 1.0"
 """A match in the entity name weighs most, then the attribute name, then the value."""
 
 
@@ -192,21 +193,46 @@ def search_facts(db: sqlite3.Connection, query: str, limit: int) -> list[SearchH
     The cost grows with the number of matches, because all are ranked. Raises `invalid` like
     `build_match_expression`.
     """
-    ranking_sql = f"SELECT rowid AS n, {_RANK} AS rank FROM fact_index WHERE fact_index MATCH ?"
+    rank = f"bm25(fact_index, {COLUMN_WEIGHTS})"
+    ranking_sql = f"SELECT rowid AS n, {rank} AS rank FROM fact_index WHERE fact_index MATCH ?"
     matches = FACTS.list_ranked_writes(db, ranking_sql, (build_match_expression(query),), limit)
-    return [SearchHit(fact=fact, conflict=conflict) for fact, conflict in matches]
+    return [SearchHit(fact=fact, conflict=conflict) for _, fact, conflict in matches]
+
+
+def find_indexed_rows(db: sqlite3.Connection, expression: str) -> set[int]:
+    """Return the row numbers of the heads that match an FTS5 `expression`, even if hidden."""
+    rows = db.execute("SELECT rowid FROM fact_index WHERE fact_index MATCH ?", (expression,))
+    return {number for (number,) in rows}
+
+
+def list_ranked_facts(
+    db: sqlite3.Connection, ranks: Mapping[int, float], limit: int
+) -> list[tuple[float, SearchHit]]:
+    """Return the `limit` facts with the lowest `ranks`, which are given by row number."""
+    ranking_sql = "SELECT CAST(key AS INTEGER) AS n, value AS rank FROM json_each(?)"
+    matches = FACTS.list_ranked_writes(
+        db, ranking_sql, (msgspec.json.encode(ranks).decode(),), limit
+    )
+    return [(rank, SearchHit(fact=fact, conflict=conflict)) for rank, fact, conflict in matches]
 
 
 def build_match_expression(query: str) -> str:
-    """Return the FTS5 expression for a query, with each word as a quoted prefix, never as syntax.
+    """Return the FTS5 expression for all words of `query` as prefixes. Raises `invalid`."""
+    return " ".join(f"{quote_phrase(word)}*" for word in split_query(query))
 
-    Inside a string only the quote is special, and a NUL would end the expression. Raises `invalid`
-    if the query is empty or too long.
-    """
+
+def quote_phrase(text: str) -> str:
+    """Return `text` as an FTS5 string, inside which only the quote is special."""
+    return '"' + text.replace('"', '""') + '"'
+
+
+def split_query(query: str) -> list[str]:
+    """Return the words of `query`. Raises `invalid` if it is empty or too long."""
     if len(query) > QUERY_CHARS_MAX:
         raise _make_query_error(
             f"the search has {len(query)} characters; the limit is {QUERY_CHARS_MAX}"
         )
+    # A NUL would end an FTS5 expression.
     terms = [word for word in query.replace("\0", " ").split() if any(map(str.isalnum, word))]
     if not terms:
         raise _make_query_error(f"the search {query!r} contains no letters or digits")
@@ -214,7 +240,7 @@ def build_match_expression(query: str) -> str:
         raise _make_query_error(
             f"the search has {len(terms)} words; the limit is {QUERY_TERMS_MAX}"
         )
-    return " ".join('"' + term.replace('"', '""') + '"*' for term in terms)
+    return terms
 
 
 def _make_query_error(message: str) -> WaggleError:

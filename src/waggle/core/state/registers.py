@@ -35,6 +35,7 @@ from waggle.core.log.view.view import (
 ALWAYS = 2**63 - 1
 """The `until` of a head, which nothing supersedes."""
 _HEAD = f"until = {ALWAYS}"
+_LAST_CHAR = "\U0010ffff"
 RECENT_WRITES_MAX = 200
 """How many of the most recently received writes `list_recent_unconflicted_values` considers."""
 Row = tuple[str, str, str, str | None, str | None, str, int, int]
@@ -109,6 +110,14 @@ def hash_value(value: str | None) -> int:
     return int.from_bytes(digest, "big", signed=True)
 
 
+def _build_hidden_sql(alias: str) -> str:
+    """Return the condition that another attempt made the write `alias`."""
+    # The first test is only a shortcut, which SQLite prepares once for all rows.
+    return f"""({alias}.writer IN {build_name_id_sql("SELECT writer FROM rival_run")}
+  AND EXISTS(SELECT 1 FROM rival_run {build_name_join_sql("w", f"{alias}.writer")}
+    WHERE w.text = rival_run.writer AND {alias}.at BETWEEN since AND rival_run.until))"""
+
+
 class Registers(Generic[W]):
     """The registers of one kind of subject, stored in tables with a common name prefix.
 
@@ -132,8 +141,8 @@ class Registers(Generic[W]):
             f"SELECT {_COLUMNS} FROM {name} f INDEXED BY {name}_head {joins} WHERE f.{_HEAD}"
         )
         self._select_ranked = (
-            f"SELECT r.conflict, {_COLUMNS} FROM ({{}}) q JOIN {name} f ON f.n = q.n {joins}"
-            " ORDER BY q.rank, f.id LIMIT ?"
+            f"SELECT q.rank, r.conflict, {_COLUMNS} FROM ({{}}) q JOIN {name} f ON f.n = q.n"
+            f" {joins} ORDER BY q.rank, f.id LIMIT ?"
         )
 
     @property
@@ -165,13 +174,44 @@ CREATE TABLE {name}_awaited(register INTEGER, id TEXT, until INTEGER NOT NULL,
             f" JOIN {name}_register r ON r.n = register ORDER BY id, subject, attribute",
         }
 
+    # --- What an attempt sees --------------------------------------------------------------------
+    # An agent reads as if the other attempts at its task had written nothing. The caller defines
+    # `rival_run`, with the `writer` of each and the timestamps `since` and `until` between which it
+    # ran. Agents of other tasks have the same names, so a name alone would hide too much.
+
     @property
     def hide_other_agents_writes_sql(self) -> str:
-        """The SQL that hides the other racing agents' writes from a sandboxed agent."""
+        """The SQL that hides the other attempts' writes, and the conflicts that they cause."""
+        name = self._name
+        writes = f"temp.{name} WHERE register = r.n"
         return f"""
-CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < began()
-  OR writer NOT IN {build_name_id_sql("SELECT value FROM json_each(rivals())")};
+CREATE TEMP VIEW {name} AS {self._build_visible_writes_sql()};
+CREATE TEMP VIEW {name}_register AS SELECT n, subject, attribute,
+  (SELECT count(DISTINCT mark) > 1 FROM {writes} AND {_HEAD}) AS conflict
+FROM main.{name}_register r WHERE EXISTS(SELECT 1 FROM {writes});
 """
+
+    def _build_visible_writes_sql(self) -> str:
+        """Return the query for the visible writes. One that only hidden ones supersede is a head.
+
+        A write's extra data must be a JSON array whose second item is the ids that it supersedes.
+        """
+        table = f"main.{self._name}"
+        return f"""SELECT n, id, register, at, writer, mark, value, said,
+  CASE WHEN until < {ALWAYS} AND EXISTS(SELECT 1 FROM {table} h
+    WHERE h.register = f.register AND h.at = f.until AND {_build_hidden_sql("h")})
+  THEN (SELECT coalesce(min(s.at), {ALWAYS}) FROM {table} s, json_each(s.said, '$[1]') j
+    WHERE s.register = f.register AND j.value = f.id AND NOT {_build_hidden_sql("s")})
+  ELSE until END AS until
+FROM {table} f WHERE NOT {_build_hidden_sql("f")}"""
+
+    def has_visible_value(
+        self, db: sqlite3.Connection, rival_runs_sql: str, parameters: Sequence[str]
+    ) -> bool:
+        """Return whether an attempt sees any current value, given the query for its `rival_run`."""
+        query = f"""WITH rival_run AS ({rival_runs_sql})
+          SELECT 1 FROM ({self._build_visible_writes_sql()}) WHERE {_HEAD} AND value IS NOT NULL"""
+        return db.execute(f"{query} LIMIT 1", parameters).fetchone() is not None
 
     # --- Folding ---------------------------------------------------------------------------------
 
@@ -348,8 +388,28 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         return concurrent, count
 
     def count_registers(self, db: sqlite3.Connection) -> int:
-        """Count the registers that were ever written to. Registers are never deleted."""
-        return query_int(db, f"SELECT coalesce(max(n), 0) FROM {self._name}_register")
+        """Count the registers that were ever written to."""
+        return query_int(db, f"SELECT count(*) FROM {self._name}_register")
+
+    def list_subjects(self, db: sqlite3.Connection, prefix: str, limit: int) -> list[str]:
+        """Return the first `limit` subjects that start with `prefix`."""
+        rows = db.execute(
+            f"SELECT DISTINCT subject FROM {self._name}_register"
+            " WHERE subject BETWEEN ? AND ? ORDER BY subject LIMIT ?",
+            (prefix, prefix + _LAST_CHAR, limit),
+        )
+        return [subject for (subject,) in rows]
+
+    def list_attributes(
+        self, db: sqlite3.Connection, subject: str, prefix: str, limit: int
+    ) -> list[str]:
+        """Return the first `limit` attributes of `subject` that start with `prefix`."""
+        rows = db.execute(
+            f"SELECT attribute FROM {self._name}_register"
+            " WHERE subject = ? AND attribute BETWEEN ? AND ? ORDER BY attribute LIMIT ?",
+            (subject, prefix, prefix + _LAST_CHAR, limit),
+        )
+        return [attribute for (attribute,) in rows]
 
     def list_recent_unconflicted_values(self, db: sqlite3.Connection, limit: int) -> list[W]:
         """Return the current values that have no conflict, latest first.
@@ -452,16 +512,35 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         )
         return [write_id for (write_id,) in rows]
 
+    def list_unindexed_texts(self, db: sqlite3.Connection, glob_class: str) -> list[IndexedText]:
+        """Return the heads in which the search index misses words.
+
+        They have a character of `glob_class`, or have left the index because a hidden write
+        supersedes them.
+        """
+        name = self._name
+        # GLOB is slow, so it is spared the texts that have only ASCII.
+        query = f"""SELECT n, subject, attribute, value FROM (
+            SELECT f.n, subject, attribute, f.value, stored.until,
+              subject || attribute || f.value AS text
+            FROM {name} f JOIN main.{name} stored ON stored.n = f.n
+            JOIN main.{name}_register r ON r.n = f.register
+            WHERE f.{_HEAD} AND f.value IS NOT NULL)
+          WHERE until < {ALWAYS} OR (length(text) < length(CAST(text AS BLOB)) AND text GLOB ?)"""
+        return db.execute(query, (f"*{glob_class}*",)).fetchall()
+
     def list_ranked_writes(
         self, db: sqlite3.Connection, ranking_sql: str, parameters: Sequence[str], limit: int
-    ) -> list[tuple[W, bool]]:
-        """Return writes in rank order, each with whether its register has a conflict.
+    ) -> list[tuple[float, W, bool]]:
+        """Return writes in order, each with its rank and whether its register has a conflict.
 
         `ranking_sql` is a query on the caller's own index that takes `parameters` and returns `n`
         and `rank`. The lowest rank comes first, and ids break ties.
         """
         rows = db.execute(self._select_ranked.format(ranking_sql), (*parameters, limit))
-        return [(self._make_write(tuple(row)), bool(conflict)) for conflict, *row in rows]
+        return [
+            (rank, self._make_write(tuple(row)), bool(conflict)) for rank, conflict, *row in rows
+        ]
 
     def _group_into_registers(
         self, rows: Iterable[Row]

@@ -207,7 +207,7 @@ class _Fact:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> FactHits:
-        """Search facts by entity, attribute and value."""
+        """Search facts and shared files. Facts that have all words in their entity, attribute or value come first, then such lines of this device's shared files, and then partial matches. Words are also found inside text without spaces, such as Chinese, Japanese or Thai."""
     def conflicts(
         self,
         *,

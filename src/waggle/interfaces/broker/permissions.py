@@ -19,7 +19,7 @@ from urllib.parse import quote
 
 from msgspec import Struct
 
-from waggle.agents.records import agent_questions, remarks, runs, steering
+from waggle.agents.records import agent_questions, remarks, rival_runs, runs, steering
 from waggle.base.errors import AmbiguousError, NotFoundError, WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX
@@ -81,6 +81,7 @@ class SandboxedAgent(Struct, frozen=True, kw_only=True):
 
 _FILTERED_MODULES = (
     runs,
+    rival_runs,
     agent_questions,
     facts,
     tasks,
@@ -126,6 +127,7 @@ class RestrictedSpace(LocalSpace):
             )
             sql_functions = {
                 "viewer": lambda: self.viewer,
+                "race_task": lambda: self.race_task,
                 "began": self._get_race_start_time,
                 "rivals": self._encode_other_agents_as_json,
                 "results": self._encode_own_candidate_ids,

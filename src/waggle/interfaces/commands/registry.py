@@ -21,7 +21,7 @@ OPERATIONS = {
     "fact add": "interfaces.commands.facts.facts:fact_add",
     "fact get": "interfaces.commands.facts.facts:fact_get",
     "fact history": "interfaces.commands.facts.facts:fact_history",
-    "fact search": "interfaces.commands.facts.facts:fact_search",
+    "fact search": "interfaces.commands.facts.search:fact_search",
     "fact conflicts": "interfaces.commands.facts.facts:fact_conflicts",
     "fact retract": "interfaces.commands.facts.facts:fact_retract",
     "fact import": "interfaces.commands.facts.import_export:fact_import",

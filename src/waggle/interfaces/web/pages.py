@@ -23,7 +23,8 @@ from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.answer_status import list_latest_answers, update_cached_tasks
 from waggle.interfaces.commands.chain_status import ChainSummary, list_chains
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.facts.facts import fact_conflicts, fact_search
+from waggle.interfaces.commands.facts.facts import fact_conflicts
+from waggle.interfaces.commands.facts.search import fact_search
 from waggle.interfaces.commands.forge_links import LinkedTask, list_active_linked_tasks
 from waggle.interfaces.commands.landing.land import next_
 from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfinished_tasks
@@ -381,14 +382,14 @@ def _summarize_track_record(name: str, judged: Sequence[JudgedCandidate]) -> Age
 def build_facts_page(context: Context, request: PageRequest) -> PageView:
     """Build the fact search page, with conflicting facts first."""
     terms = request.get_query_param("find").split()
-    hits = fact_search(context, tuple(terms), limit=ROWS_MAX).hits if terms else None
+    found = fact_search(context, tuple(terms), limit=ROWS_MAX) if terms else None
     return PageView(
         template="facts.html",
         title="Facts",
         nav="facts",
         values={
             "find": request.get_query_param("find"),
-            "hits": hits,
+            "found": found,
             "conflicts": fact_conflicts(context),
         },
     )

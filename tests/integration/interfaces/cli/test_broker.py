@@ -399,6 +399,32 @@ def test_other_agents_are_hidden_until_own_candidate_is_published(race: Brokered
     assert {row["candidates"] for row in rows} == {0}
 
 
+def test_facts_read_as_if_the_other_attempt_had_written_none(race: BrokeredRace) -> None:
+    race.workspace.json("fact", "add", "hive", "door", "south")
+    race.workspace.json("fact", "add", "hive", "roof", "flat")
+    reads = (
+        "prime", "fact conflicts", "fact get hive", "fact history hive", "fact search south",
+        "fact search hive", "fact search 南边", "fact search which door", "fact get HIVE",
+        "fact get hive DOOR", "fact get queen",
+    )  # fmt: skip
+
+    def read_all(slot: int) -> list[list[str]]:
+        outcomes = (race.run_over_socket(slot, *read.split()) for read in reads)
+        return [sorted((ran.out + ran.err).splitlines()) for ran in outcomes]
+
+    before = read_all(BEN)
+    for fact in (
+        "hive door 在南边 --supersedes all",
+        "hive roof steep",
+        "Hive door x",
+        "Queen a b",
+    ):
+        assert race.run_over_socket(ANN, "fact", "add", *fact.split()).status == 0
+
+    assert read_all(BEN) == before
+    assert all(own != other for own, other in zip(read_all(ANN), before, strict=True))
+
+
 def publish_with_briefing(race: BrokeredRace, slot: int) -> str:
     """Publish a candidate whose report and review contain the marker, and return its id."""
     space, published = race.context.space, race.publish(slot)

@@ -217,6 +217,48 @@ def test_search_covers_only_current_values(fact_store: Workspace) -> None:
     assert "db host: tea" in fact_store.waggle("fact", "search", "te").out
 
 
+def test_partial_matches_are_kept_apart_from_full_ones(fact_store: Workspace) -> None:
+    add_host_fact(fact_store, "ann", "db-1")
+    found = fact_store.json("fact", "search", "where is the db server?")
+    assert found["hits"] == []
+    assert [partial["hit"]["fact"]["value"] for partial in found["partial_hits"]] == ["db-1"]
+    assert "nothing has all the words" in fact_store.waggle("fact", "search", "db server").out
+    assert "partial" not in fact_store.waggle("fact", "search", "db host").out
+
+
+def test_search_covers_only_what_is_shared_of_files(fact_store: Workspace) -> None:
+    secret = "ghp_" + "a1B2c3D4e5F6g7H8i9J0k1L2m3N4o5P6q7R8"
+    memory = fact_store.repo_root / "MEMORY.md"
+    memory.write_text(f"# Notes\n\nthe kiln is hot\nkiln token {secret}\n")
+    for name in ("former.md", "private.md"):
+        (fact_store.repo_root / name).write_text("kiln\n")
+    fact_store.waggle("share", "MEMORY.md", "former.md")
+    fact_store.waggle("share", "--stop", "former.md")
+    with memory.open("a") as file:
+        file.write(f"{'far ' * 200}kiln {'away ' * 200}\n")
+
+    found = fact_store.json("fact", "search", "kiln")
+
+    short, long = found["file_hits"]
+    assert (found["hits"], found["partial_hits"]) == ([], [])
+    assert short == {"path": "MEMORY.md", "line": 3, "text": "the kiln is hot"}
+    assert "far kiln away" in long["text"]
+    assert len(long["text"]) < 500
+    assert fact_store.waggle("fact", "search", "hot").out == "MEMORY.md:3: the kiln is hot\n"
+
+
+def test_keys_that_differ_in_case_or_spacing_are_named(fact_store: Workspace) -> None:
+    add_host_fact(fact_store, "ann", "db-1")
+    assert expect_error(fact_store, "fact", "get", "DB")["message"].endswith("has a value: db")
+    assert expect_error(fact_store, "fact", "get", "db", "Host")["message"].endswith(": db host")
+    added = fact_store.json("fact", "add", "D B", "host", "db-2")
+    assert added["similar_keys"] == [{"entity": "db", "attribute": "host"}]
+    assert not added["register"]["conflict"]
+    assert "has a value: 'D B' host" in fact_store.waggle("fact", "get", "db", "host").out
+    fact_store.json("fact", "retract", "D B", "host")
+    assert fact_store.json("fact", "get", "db", "host")["similar_keys"] == []
+
+
 def test_repeated_key_returns_the_first_write(fact_store: Workspace) -> None:
     first = add_host_fact(fact_store, "ann", "db-1", "--key", "k1")
     add_host_fact(fact_store, "bob", "db-2", "--supersedes", "all")

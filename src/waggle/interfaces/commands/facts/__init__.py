@@ -1,5 +1,6 @@
 """Commands for facts.
 
-facts          adds, retracts, reads and searches facts
+facts          adds, retracts and reads facts
+search         searches facts and shared files
 import_export  reads and writes facts as JSON Lines
 """

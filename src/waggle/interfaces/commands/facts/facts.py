@@ -8,13 +8,15 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Annotated
 
+from msgspec import field
+
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import MILLIS_MAX, make_timestamp
 from waggle.base.utils.ids import SEEN_ID_CHARS
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_timestamp, sanitize_line, shorten_id
 from waggle.core.log.format.entry import format_writer
-from waggle.core.state import facts
+from waggle.core.state.fact_keys import list_similar_keys
 from waggle.core.state.fact_writes import (
     load_register,
     parse_superseded_ids,
@@ -23,6 +25,7 @@ from waggle.core.state.fact_writes import (
 from waggle.core.state.facts import (
     FACTS,
     SUPERSEDES_MAX,
+    TERM_CHARS_MAX,
     Fact,
     FactAssert,
     FactBody,
@@ -72,6 +75,25 @@ class RegisterShape(Model, frozen=True, kw_only=True):
     """Limited to the number that one write can supersede."""
     seen: str
     """The value to pass to `--supersedes` to replace exactly these heads."""
+
+
+class FactKey(Model, frozen=True, kw_only=True):
+    """The name of an entity, and of one of its attributes unless all are meant."""
+
+    entity: str
+    attribute: str | None
+
+
+def _find_similar_keys(context: Context, entity: str, attribute: str | None) -> list[FactKey]:
+    keys = list_similar_keys(context.space.refresh_view(), entity, attribute)
+    return [FactKey(entity=subject, attribute=name) for subject, name in keys]
+
+
+def _format_similar_keys(keys: Iterable[FactKey]) -> Iterator[str]:
+    for key in keys:
+        names = filter(None, (key.entity, key.attribute))
+        quoted = shlex.join(sanitize_line(name, TERM_CHARS_MAX) for name in names)
+        yield f"a key that differs only in case or spacing has a value: {quoted}"
 
 
 def build_fact_model(fact: Fact) -> FactShape:
@@ -185,6 +207,8 @@ class FactWritten(Model, frozen=True, kw_only=True):
     """None if this device's own log is not accepted here."""
     notes: list[str]
     durable: Durable = Durable()
+    similar_keys: list[FactKey] = field(default_factory=list)
+    """Other keys with a value that differ only in case or spacing."""
 
 
 def _validate_and_resolve_superseded(
@@ -196,11 +220,12 @@ def _validate_and_resolve_superseded(
     return resolve_superseded_fact_ids(context.space, context.writer, entity, attribute, names)
 
 
-def _build_not_found_error(entity: str, attribute: str | None) -> WaggleError:
+def _build_not_found_error(context: Context, entity: str, attribute: str | None) -> WaggleError:
     subject = entity if attribute is None else f"{entity} {attribute}"
+    similar = _format_similar_keys(_find_similar_keys(context, entity, attribute))
     return WaggleError(
         "not_found",
-        f"there are no facts about {subject}",
+        "; ".join([f"there are no facts about {subject}", *similar]),
         "Names must match exactly. Search with `waggle fact search WORDS`.",
     )
 
@@ -225,6 +250,7 @@ def _write_fact(context: Context, body: FactBody) -> FactWritten:
         fact=build_fact_model(fact),
         register=register,
         notes=list(format_conflict_help(register)) if register and register.conflict else [],
+        similar_keys=_find_similar_keys(context, body.entity, body.attribute),
     )
 
 
@@ -236,6 +262,7 @@ def _format_written_fact(result: FactWritten) -> Iterator[str]:
         f"{sanitize_line(fact.attribute)} {outcome}"
     )
     yield from result.notes
+    yield from _format_similar_keys(result.similar_keys)
 
 
 @operation(
@@ -248,9 +275,9 @@ def _format_written_fact(result: FactWritten) -> Iterator[str]:
         "`supersedes`.",
         arguments=(
             Arg("entity", "the subject"),
-            Arg("attribute", "its property"),
-            Arg("value"),
-            Arg("source", "where it comes from"),
+            Arg("attribute", "a property"),
+            Arg("value", "as text"),
+            Arg("source", "its origin"),
             Arg("supersedes", "`seen` from fact_get"),
         ),
     ),
@@ -302,7 +329,7 @@ def fact_retract(
     """
     chosen = _validate_and_resolve_superseded(context, entity, attribute, supersedes)
     if load_register(context.space, entity, attribute) is None:
-        raise _build_not_found_error(entity, attribute)
+        raise _build_not_found_error(context, entity, attribute)
     body = FactRetract(entity=entity, attribute=attribute, source=source, supersedes=chosen)
     return _write_fact(context, body)
 
@@ -313,6 +340,8 @@ class FactsKnown(Model, frozen=True, kw_only=True):
     entity: str
     as_of: str | None
     registers: list[RegisterShape]
+    similar_keys: list[FactKey] = field(default_factory=list)
+    """Other keys with a value that differ only in case or spacing."""
 
 
 def _format_entity(result: FactsKnown) -> Iterator[str]:
@@ -320,6 +349,7 @@ def _format_entity(result: FactsKnown) -> Iterator[str]:
     yield f"{sanitize_line(result.entity)}{as_of}"
     for register in result.registers:
         yield from format_register(register)
+    yield from _format_similar_keys(result.similar_keys)
 
 
 @operation(
@@ -328,13 +358,12 @@ def _format_entity(result: FactsKnown) -> Iterator[str]:
     show=_format_entity,
     reads=True,
     tool=Tool(
-        "Get an entity's facts, their authors and any conflicts.",
+        "Get an entity's facts and conflicts.",
         arguments=(
             Arg("entity", "the subject"),
             Arg("attribute", "default all"),
-            Arg("as_of", "a past time, UTC"),
+            Arg("as_of", "past UTC time"),
         ),
-        depth=1,
     ),
     in_race="freely",
 )
@@ -360,11 +389,12 @@ def fact_get(
         if attribute or register.has_conflict or register.latest_head.value is not None
     ]
     if not visible:
-        raise _build_not_found_error(entity, attribute)
+        raise _build_not_found_error(context, entity, attribute)
     return FactsKnown(
         entity=entity,
         as_of=None if at is None else format_timestamp(at),
         registers=[build_register_model(register) for register in visible],
+        similar_keys=_find_similar_keys(context, entity, attribute),
     )
 
 
@@ -397,8 +427,11 @@ def fact_history(
     """Show an entity's fact history, newest first."""
     history = FACTS.list_history(context.space.refresh_view(), entity, attribute, limit or -1)
     if not history:
-        raise _build_not_found_error(entity, attribute)
+        raise _build_not_found_error(context, entity, attribute)
     return FactHistory(facts=[build_fact_model(fact) for fact in history])
+
+
+# The result types of `fact search` are here because released pickles name this module.
 
 
 class FactHit(Model, frozen=True, kw_only=True):
@@ -408,48 +441,33 @@ class FactHit(Model, frozen=True, kw_only=True):
     conflict: bool
 
 
+class FileHit(Model, frozen=True, kw_only=True):
+    """A matching line of a shared file."""
+
+    path: str
+    line: int
+    """Its number in the shared text, which lacks the lines that were kept back as secrets."""
+    text: str
+    """A long line is cut to the part around its first match."""
+
+
+class PartialHit(Model, frozen=True, kw_only=True):
+    """Either a fact or a line that has only some of the words."""
+
+    hit: FactHit | None = None
+    file_hit: FileHit | None = None
+
+
 class FactHits(Model, frozen=True, kw_only=True):
     """Search results, best match first."""
 
     hits: list[FactHit]
-
-
-def _format_search_hits(result: FactHits) -> Iterator[str]:
-    if not result.hits:
-        yield "no matches; try fewer words or a prefix"
-    for hit in result.hits:
-        fact = hit.fact
-        mark = "  (in conflict)" if hit.conflict else ""
-        yield (
-            f"{sanitize_line(fact.entity)} {sanitize_line(fact.attribute)}: "
-            f"{format_fact_value(fact)}{mark}"
-        )
-
-
-@operation(
-    "fact search",
-    example="waggle fact search staging host",
-    show=_format_search_hits,
-    reads=True,
-    tool=Tool(
-        "Search facts; all words must match.",
-        arguments=(Arg("words", "words or prefixes"), Arg("limit", "default 20")),
-    ),
-    in_race="freely",
-)
-def fact_search(
-    context: Context,
-    words: Annotated[
-        tuple[str, ...], arg("WORDS...", "words or prefixes, all of which must match")
-    ],
-    *,
-    limit: Annotated[int, opt("the maximum number of results", "N", minimum=1, maximum=1000)] = 20,
-) -> FactHits:
-    """Search facts by entity, attribute and value."""
-    hits = facts.search_facts(context.space.refresh_view(), " ".join(words), limit)
-    return FactHits(
-        hits=[FactHit(fact=build_fact_model(hit.fact), conflict=hit.conflict) for hit in hits]
-    )
+    """The facts that have all words."""
+    file_hits: list[FileHit] = field(default_factory=list)
+    """The lines of shared files that have all words."""
+    partial_hits: list[PartialHit] = field(default_factory=list)
+    more: bool = False
+    """Whether the limit left out a fact or a line that has all words."""
 
 
 class FactConflicts(Model, frozen=True, kw_only=True):
