@@ -13,6 +13,7 @@ syscalls.py        system calls that Python lacks: atomic exchange and exclusive
 notifier.py        waits for changes in directories
 synchronizer.py    one pass over all files: saves local changes and writes incoming ones
 secret_lines.py    lines that stay on this device
+shared_lines.py    the lines of all shared files, for a search
 watcher.py         synchronizes as soon as a file changes, alongside the sync daemon
 textmerge          merges concurrent edits of a text, as pure functions
 """
