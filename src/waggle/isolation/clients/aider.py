@@ -67,6 +67,7 @@ AIDER = Client(
     ),
     auto_test_args=lambda test: ("--auto-test", "--test-cmd", test),
     resume_args=("--restore-chat-history",),
+    runs_commands=False,
     command_prefixes="/!",
     environ={"AIDER_MESSAGE_FILE": "/dev/stdin", "COLUMNS": "1000"},
     source="https://aider.chat/docs/config/options.html",

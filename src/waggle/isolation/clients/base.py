@@ -67,6 +67,8 @@ class Client(Struct, frozen=True, kw_only=True):
     """Arguments that allow everything, for use in a sandbox."""
     unsandboxed_args: Callable[[Sequence[str]], tuple[str, ...]] = lambda _tests: ()
     """Builds the arguments that allow file edits and the given tests, or raises if none do."""
+    runs_commands: bool = True
+    """Whether its model can choose commands to run and files to read."""
     no_nesting_args: tuple[str, ...] = ()
     """Arguments that switch off the client's own sandbox, if `sandboxed_args` do not."""
     auto_test_args: Callable[[str], tuple[str, ...]] = lambda _test: ()
