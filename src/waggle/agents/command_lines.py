@@ -302,6 +302,17 @@ def build_launch(
     return Launch(argv=(command.argv[0], *arguments), stdin=stdin, env=env)
 
 
+def can_call_waggle(command: AgentCommand, *, sandboxed: bool, tests: Sequence[str]) -> bool:
+    """Return whether a client that `build_launch` starts is known to be allowed to run `waggle`."""
+    if sandboxed:
+        return True
+    if command.acp:
+        return bool(tests)
+    if not command.preset:
+        return False
+    return any("waggle" in arg for arg in get_client(command.client).unsandboxed_args(tests))
+
+
 def find_configured_client(command: AgentCommand) -> str | None:
     """Return the client whose settings and login `command` needs, even behind `env` or `npx`."""
     if command.client or os.path.basename(command.argv[0]) not in _LAUNCHERS:

@@ -19,6 +19,7 @@ streams             reads an agent's standard output and standard error
 client_sandbox      starts one in a sandbox with those settings
 denied_hosts        the hosts that the network allow-list denied to a run
 instructions        the instructions that clients get after the task
+memory_note         what a queue's agent is told about facts and shared files
 task_text           the text that agents see, and the candidates made for another
 answer_budget       fits answers into a prompt, and passes the others as files
 answer_copies       gives an agent its copies of those files

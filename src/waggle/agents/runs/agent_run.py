@@ -15,6 +15,7 @@ from waggle.agents.runs.checkpointer import Checkpointer
 from waggle.agents.runs.conversation import Conversation
 from waggle.agents.runs.denied_hosts import DeniedHosts
 from waggle.agents.runs.launcher import build_program_start_and_stdin, build_run_env_vars
+from waggle.agents.runs.memory_note import SharedMemory, find_shared_memory
 from waggle.agents.runs.run_context import RunContext, RunOptions, build_agent_identity
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
 from waggle.agents.runs.steering import RunBriefing, Steering
@@ -57,6 +58,8 @@ class AgentRun:
 
     on_finished: Callable[[], None] | None = None
     """Called when the agent has exited and has no news to get, before its final checkpoint."""
+    _memory = SharedMemory()
+    """The facts and shared files that there were when the agent last started."""
 
     def __init__(  # noqa: PLR0913 - the arguments are independent
         self,
@@ -242,6 +245,7 @@ class AgentRun:
     ) -> ProcessEnd:
         briefing = self.steering.build_briefing(self._planned_prompt)
         self.prompt = briefing.prompt
+        self._memory = find_shared_memory(self.space, self.run, tree.tree)
         try:
             start, stdin = await asyncio.to_thread(
                 self._build_start_and_stdin, tree, gateway, services, briefing, restart=restart
@@ -344,6 +348,7 @@ class AgentRun:
             prompt=prompt,
             session=self.conversation.session_id,
             variables=build_run_env_vars(self.space.name, self.run, self.by, self.prompt, home),
+            memory=self._memory,
             other_tasks=self.other_tasks,
             schema=self.schema,
             attachments=briefing.attachments,

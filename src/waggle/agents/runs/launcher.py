@@ -13,9 +13,11 @@ from waggle.agents.records.runs import Run
 from waggle.agents.runs import answer_copies, schema_options
 from waggle.agents.runs.client_sandbox import wrap_client_command
 from waggle.agents.runs.instructions import describe_answer_format, describe_services
+from waggle.agents.runs.memory_note import SharedMemory, describe_shared_memory
 from waggle.agents.runs.reports import REPORT_FILE
 from waggle.core.log.format.entry import Agent
 from waggle.core.state.tasks import Task
+from waggle.isolation.clients import get_client
 from waggle.isolation.sandbox.base import ProgramStart
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
 from waggle.isolation.sandbox.services.run import ServiceRun
@@ -43,6 +45,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     broker: str,
     gateway: NetworkGateway,
     services: ServiceRun,
+    memory: SharedMemory,
     other_tasks: str = "",
     attachments: Sequence[str] = (),
     schema: str | None = None,
@@ -68,18 +71,19 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     command, instruction = schema_options.add_schema_option(command, schema, test_env.sandbox, tree)
     if instruction:
         prompt += f"\n- {instruction}"
-    if other_tasks:
-        variables = {**variables, "WAGGLE_OTHER_TASKS": other_tasks}
-        if command.output_format:  # a plain command may search its prompt for keywords
-            context += f"\n\n{other_tasks}"
+    sandboxed = test_env.sandbox.capabilities.runs_unattended
+    tests = tuple(dict.fromkeys([*tests, *(strip_leading_cd(directory, test) for test in tests)]))
+    memory_note = _build_memory_note(command, memory, directory, tests, sandboxed=sandboxed)
+    notes = {"WAGGLE_MEMORY": memory_note, "WAGGLE_OTHER_TASKS": other_tasks}
+    notes = {name: note for name, note in notes.items() if note}
+    if command.output_format:  # a plain command may search its prompt for keywords
+        context += "".join(f"\n\n{note}" for note in notes.values())
     launch = command_lines.build_launch(
         command,
         _replace_nul(prompt) + context,
-        sandboxed=test_env.sandbox.capabilities.runs_unattended,
+        sandboxed=sandboxed,
         can_nest=test_env.sandbox.supports_nesting,
-        tests=tuple(
-            dict.fromkeys([*tests, *(strip_leading_cd(directory, test) for test in tests)])
-        ),
+        tests=tests,
         session=session,
     )
     start = wrap_client_command(
@@ -88,7 +92,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
         tree,
         command,
         launch.argv,
-        variables={**launch.env, **variables},
+        variables={**launch.env, **variables, **notes},
         gateway=gateway,
         services=services,
         broker=broker,
@@ -96,6 +100,22 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     )
     logins.add_warnings(describe_missing_files(test_env.sandbox, tree, task, prompt))
     return start, launch.stdin
+
+
+def _build_memory_note(
+    command: command_lines.AgentCommand,
+    memory: SharedMemory,
+    directory: str,
+    tests: Sequence[str],
+    *,
+    sandboxed: bool,
+) -> str:
+    """Return the note on `memory`, with only the instructions that `command` can follow."""
+    if not get_client(command.client).runs_commands:
+        return ""
+    is_plain = command.output_format is None  # nothing restricts what it runs
+    can_call = is_plain or command_lines.can_call_waggle(command, sandboxed=sandboxed, tests=tests)
+    return describe_shared_memory(memory, directory, can_call_waggle=can_call)
 
 
 def build_run_env_vars(space: str, run: Run, by: Agent, prompt: str, home: str) -> dict[str, str]:
