@@ -12,6 +12,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
+from bench.shared_files.notes import STAMP_LINE, strip_stamp
 from waggle.base.git.locate import find_repository
 from waggle.core.files.merged_text import read_blob_text
 from waggle.core.log.space import LocalSpace
@@ -26,7 +27,8 @@ TIMEOUT_S = 120.0
 class Devices:
     """The two clones, with helpers that run commands in them."""
 
-    def __init__(self, directory: Path, text: str) -> None:
+    def __init__(self, directory: Path, text: str, *, stamp: bool) -> None:
+        self.has_stamp = stamp
         self.runtime = directory / "run"
         self.runtime.mkdir(parents=True)
         hub = directory / "hub.git"
@@ -41,8 +43,11 @@ class Devices:
                 self._git(clone, "push", "-q", "origin", "HEAD:main")
             self.waggle(clone, "init")
         (self.clones[0] / FILE).write_text(text, "utf-8")
-        for clone in self.clones:
-            self.waggle(clone, "share", FILE)
+        if stamp:  # the second device must learn this from the log
+            self.waggle(self.clones[0], "share", "--stamp", FILE)
+        else:
+            self.waggle(self.clones[0], "share", FILE)
+        self.waggle(self.clones[1], "share", FILE)
 
     def _git(self, directory: Path, *args: str) -> None:
         subprocess.run(("git", *args), cwd=directory, check=True, capture_output=True)
@@ -75,7 +80,7 @@ class Devices:
             yield
 
     def wait_until_settled(self) -> str:
-        """Wait until both files are equal and fully saved, and return their text."""
+        """Wait until both files are equal, saved and, if required, stamped. Return the text."""
         deadline = time.monotonic() + TIMEOUT_S
         while True:
             states = [
@@ -84,9 +89,10 @@ class Devices:
                 for file_status in self.waggle(clone, "files")["files"]
             ]
             if len(states) == len(self.clones) and len({*states}) == 1:
-                texts = {(clone / FILE).read_text("utf-8") for clone in self.clones}
-                if len(texts) == 1:
-                    return texts.pop()
+                texts = [(clone / FILE).read_text("utf-8") for clone in self.clones]
+                lacks_stamp = self.has_stamp and not all(map(STAMP_LINE.search, texts))
+                if len({*map(strip_stamp, texts)}) == 1 and not lacks_stamp:
+                    return texts[0]
             if time.monotonic() > deadline:
                 raise TimeoutError(f"the devices did not converge: {states}")
             time.sleep(1)

@@ -9,16 +9,20 @@ import re
 import threading
 from collections import Counter
 from random import Random
+from typing import Literal
 
 from msgspec import Struct
 
 MARK = re.compile(r"\[k\d+\.\d+\]")
+STAMP_LINE = re.compile(r"^<!-- waggle \w+ -->\n?", re.MULTILINE)
 SECTIONS = ("Facts", "Rules", "People", "Open")
 LINES_MAX = 60
 """A writer that sees more lines than this deletes some."""
 _VOCABULARY = """pear plum fig lime salt river stone cloud north south early late green amber
 quick slow
 server token cache build test deploy retry queue branch commit label owner sprint budget"""
+Outcome = Literal["after_renewal", "refused_after_change", "refused_without_change", "failed_turn"]
+"""What is counted besides lines. The page of this benchmark defines each."""
 
 
 class EditRecord:
@@ -29,7 +33,9 @@ class EditRecord:
         self.written: dict[str, str] = {}
         """The writer of each marker."""
         self.deleted: set[str] = set()
-        self.turns = Counter[str]()
+        self.edits = Counter[str]()
+        """The number of completed edits of each writer."""
+        self.outcomes = Counter[Outcome]()
         self._count = 0
         self._lock = threading.Lock()
 
@@ -42,11 +48,16 @@ class EditRecord:
 
     def record_edit(self, writer: str, old_text: str, new_text: str) -> None:
         """Record that a writer changed `old_text` to `new_text`. Both may be fragments."""
-        before, after = {*MARK.findall(old_text)}, {*MARK.findall(new_text)}
+        before, after = find_marks(old_text), find_marks(new_text)
         with self._lock:
-            self.turns[writer] += 1
+            self.edits[writer] += 1
             self.written.update(dict.fromkeys(after - before, writer))
             self.deleted |= before - after
+
+    def count_outcome(self, outcome: Outcome) -> None:
+        """Count one occurrence of `outcome`."""
+        with self._lock:
+            self.outcomes[outcome] += 1
 
     def evaluate(self, text: str) -> Verdict:
         """Compare the final text with the record."""
@@ -68,6 +79,16 @@ class Verdict(Struct, frozen=True, kw_only=True):
     doubled: list[str]
     back: list[str]
     """The lines that were deleted but are still present."""
+
+
+def find_marks(text: str) -> set[str]:
+    """Return the markers in `text`."""
+    return set(MARK.findall(text))
+
+
+def strip_stamp(text: str) -> str:
+    """Return `text` without the line that `share --stamp` adds."""
+    return STAMP_LINE.sub("", text)
 
 
 def create_initial_text(account: EditRecord) -> str:
