@@ -24,5 +24,6 @@ BENCHMARKS = {
     "projects": ("projects", "races in third-party projects, without configuration"),
     "clients": ("clients", "real coding clients against a scripted model"),
     "shared-files": ("shared_files", "lines lost when several programs edit one file"),
+    "file-traces": ("file_traces", "seeded edits of a shared file, beside git's merge and a CRDT"),
 }
 """The module and the description of each benchmark, by name."""
