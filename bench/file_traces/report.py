@@ -58,7 +58,8 @@ FIGURES = (
     Figure(
         "Lines overwritten before any scan in `no-daemon`", ("no-daemon",), "overwritten", "written"
     ),
-    Figure("Surplus copies in `log`, against its lines", ("log",), "surplus", "written"),
+    Figure("Lines written in `log`", ("log",), "written"),
+    Figure("Surplus copies of them", ("log",), "surplus"),
     Figure("Surplus copies in all workloads", _ALL, "surplus", zero_for=_WAGGLE),
     Figure("Removals undone in `lone-agent`", ("lone-agent",), "undone", "removed", ("stamp",)),
     Figure("Removals undone in `lone-editor`", ("lone-editor",), "undone", "removed"),
