@@ -36,6 +36,8 @@ UNDO_WINDOW_S = 120
 """How long the last save can be undone by writing the version before it."""
 THINKING_WINDOW_S = 300
 """How long after a version was replaced an agent that had read it may still be about to write."""
+_COINCIDENCES_MAX = 2
+"""How many equal lines two writers are expected to add independently, beside their own."""
 ChangeKind = Literal["changed", "new", "deleted", "old copy", "undone", "stale", "cut"]
 """How a text came about.
 
@@ -218,15 +220,18 @@ def _guess_change(
         if not was_read or not _is_intentional_undo(history, written):
             return TextChange(at, text, text, "stale")
         unseen = find_possibly_unseen_lines(history, written, find_lost_lines(last, written))
-        return TextChange(at, last.text, text, "undone", guessed=unseen)
+        return TextChange(at, last.text, text, "undone", guessed=frozenset(unseen))
     lost = find_lost_lines(nearest, written)
     unseen = find_possibly_unseen_lines(history, written, lost)
+    likely_unseen = {key for key, count in unseen.items() if count <= _COINCIDENCES_MAX}
     # Someone who types with autosave continues a line, and does not want its fragments back.
-    continued = map_lines_to_continuations(unseen, written.line_keys - nearest.line_keys)
-    if unseen.difference(continued) and (extended := _find_extended_version(history, written)):
+    continued = map_lines_to_continuations(likely_unseen, written.line_keys - nearest.line_keys)
+    if likely_unseen.difference(continued) and (
+        extended := _find_extended_version(history, written)
+    ):
         return TextChange(at, extended.text, text, "old copy", kept=lost)
     kind: ChangeKind = "changed" if nearest.text == last.text else "old copy"
-    return TextChange(at, nearest.text, text, kind, guessed=unseen)
+    return TextChange(at, nearest.text, text, kind, guessed=frozenset(unseen))
 
 
 def list_versions_since(history: Sequence[FileVersion], since: float) -> Sequence[FileVersion]:

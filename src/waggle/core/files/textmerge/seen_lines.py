@@ -11,34 +11,38 @@ from collections.abc import Collection, Sequence
 from waggle.core.files.textmerge.lines import Key
 from waggle.core.files.textmerge.versions import FileVersion
 
-_COINCIDENCES_MAX = 2
-"""How many equal lines two writers may add independently, beside a line of their own."""
 _STRUCTURE_PREFIXES = ("#", "```", "~~~", "---", "|---")
 """Writers often add the same heading or delimiter, so these lines show nothing."""
 
 
 def find_possibly_unseen_lines(
     history: Sequence[FileVersion], written: FileVersion, lines: Collection[Key]
-) -> frozenset[Key]:
-    """Return those of `lines` that a version lacks from which `written` may have started."""
+) -> dict[Key, int]:
+    """Return those of `lines` that a version lacks from which `written` may have started.
+
+    Lines that arrived together with such a line rule nothing out. Two writers may have used one
+    template, or a scan may have found several writes at once. Each result therefore comes with the
+    number of those lines that `written` has, which makes it likelier that its writer saw it.
+    """
     if not lines:
-        return frozenset()
+        return {}
     origins = _map_lines_to_first_version(history)
     evidence = {
         key
         for key in written.line_keys
         if key in origins and not key[0].startswith(_STRUCTURE_PREFIXES)
     }
-    unseen: set[Key] = set()
+    unseen: dict[Key, int] = {}
     for version in history:
-        unexplained = evidence - version.line_keys
-        if version.text is None or len(unexplained) > _COINCIDENCES_MAX:
+        lacking = set(lines) - version.line_keys
+        if version.text is None or not lacking:
             continue
-        for key in set(lines) - version.line_keys:
-            # Lines that arrived together with this one may be a template that both writers used.
-            if all(origins[other] == origins[key] for other in unexplained):
-                unseen.add(key)
-    return frozenset(unseen)
+        unexplained = evidence - version.line_keys
+        later_origins = {origins[key] for key in unexplained}
+        for key in lacking:
+            if later_origins <= {origins[key]}:
+                unseen[key] = min(len(unexplained), unseen.get(key, len(unexplained)))
+    return unseen
 
 
 def _map_lines_to_first_version(history: Sequence[FileVersion]) -> dict[Key, int]:

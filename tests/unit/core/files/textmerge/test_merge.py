@@ -198,6 +198,14 @@ def test_removal_is_recorded_if_its_writer_may_not_have_seen_the_line(
     assert [key[0] for key in change.guessed] == guessed
 
 
+def test_lines_that_one_scan_found_together_do_not_prove_each_other() -> None:
+    """Bob read the file with three new lines, which no scan saw before Ann added a fourth."""
+    read_by_bob = render_list([*"abcd"])
+    history = [FileVersion(0, "- a\n"), FileVersion(990, f"{read_by_bob}- TODO: Ann\n")]
+    (change,) = classify_writes(history, f"{read_by_bob}- TODO: Bob\n")
+    assert [key[0] for key in change.guessed] == ["TODO: Ann"]
+
+
 def test_rewrapping_a_new_paragraph_neither_doubles_nor_removes_it() -> None:
     narrow, wide = (f"# Hive\n\n{textwrap.fill(PROSE, width)}\n" for width in (50, 70))
     (change,) = classify_writes([FileVersion(0, "# Hive\n"), FileVersion(990, narrow)], wide)
