@@ -116,3 +116,8 @@ def _match_segments(segments: Sequence[_Segment], names: Sequence[str]) -> bool:
         elif counts:
             counts = range(counts[0], len(names) + 1)
     return len(names) in counts
+
+
+def escape_ignore_pattern(path: str) -> str:
+    """Return the .gitignore pattern that matches only `path`, relative to the root."""
+    return "/" + re.sub(r"([][*?\\ ])", r"\\\1", path)

@@ -6,6 +6,7 @@
   draft_prompt    the prompt for the agent that drafts .waggle.toml
   installer       edits the files that a client declares; plans all changes before making any
   claude_memory   point Claude Code's memory at a shared directory
+  shared_excludes hide shared files from git
 
 Edits are pure functions on text. For every text without the block, `remove(add(text)) == text`.
 """

@@ -30,6 +30,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import ZERO_OID, Git, GitFailedError
 from waggle.base.utils.files import read_file, read_first_bytes, remove_if_present, write_file
+from waggle.base.utils.globs import escape_ignore_pattern
 from waggle.base.utils.spelling import ignores_case
 from waggle.isolation.worktree import lfs
 from waggle.isolation.worktree.commits import open_common_git, to_display_path
@@ -342,16 +343,20 @@ def copy_user_timestamps(repository: Repository, worktree: Worktree) -> None:
 
 
 def exclude_paths(tree: Worktree, paths: Iterable[str], *, fresh: bool) -> None:
-    """Exclude `paths` from the agent's work.
+    """Exclude `paths` from the agent's work; see `exclude_patterns`."""
+    exclude_patterns(tree, [escape_ignore_pattern(path) for path in paths], fresh=fresh)
+
+
+def exclude_patterns(tree: Worktree, patterns: Sequence[str], *, fresh: bool) -> None:
+    """Exclude what the ignore `patterns` match from the agent's work.
 
     In a `fresh` tree they are also added to the agent's own exclude file. Later that would be
     unsafe, because the agent could have replaced the file with a symlink.
     """
-    patterns = [re.sub(r"([][*?\\ ])", r"\\\1", path) for path in paths]
     agent_excludes = os.path.join(tree.tree, ".git", "info", "exclude")
     for name in (tree.excludes, agent_excludes) if fresh else (tree.excludes,):
         with open(name, "a", encoding="utf-8", errors="surrogateescape") as file:
-            file.writelines(f"/{pattern}\n" for pattern in patterns)
+            file.writelines(f"{pattern}\n" for pattern in patterns)
 
 
 # --- Test runs -------------------------------------------------------------------------------
