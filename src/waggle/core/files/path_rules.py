@@ -56,5 +56,5 @@ def require_shareable(repository: Repository, path: str, environ: Mapping[str, s
             "invalid",
             f"git tracks {path}, so switching branches would look like an edit; `git rm -r "
             f"--cached {path}` untracks it and keeps the files",
-            f"Untrack it, add `/{path}` to .gitignore, and try again.",
+            "Untrack it, commit that, and try again.",
         )

@@ -55,6 +55,7 @@ from waggle.interfaces.commands.shared_files.doubts import (
     format_restore_step,
 )
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
+from waggle.isolation.onboarding.shared_excludes import update_shared_excludes
 
 FileArg = Annotated[str, arg("FILE", "a shared file")]
 MAX_ROWS_SHOWN = 20
@@ -186,7 +187,9 @@ def _update_shared_paths(context: Context, paths: Sequence[str], *, stop: bool) 
                     f"{path} is not shared",
                     "Run `waggle files` to list the shared files.",
                 )
-        return store.list_shared_paths()
+        shared_paths = store.list_shared_paths()
+    update_shared_excludes(context.repository, shared_paths, partial(context.emit, "warning"))
+    return shared_paths
 
 
 def _require_one_mode(*, has_paths: bool, flags: tuple[bool, bool, bool]) -> None:
