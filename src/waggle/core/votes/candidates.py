@@ -213,17 +213,18 @@ class CandidateOrigin(Struct, frozen=True):
     base: str | None
     is_from_worker: bool
     """Whether a worker of the queue made it."""
+    at: int = 0
 
 
 def get_origin(db: sqlite3.Connection, candidate: str) -> CandidateOrigin:
     """Return a candidate's author, commit and base. Raise `not_found` if it is unknown."""
     rows = db.execute(
-        "SELECT a.text, commit_id, base, worker_status FROM candidate c "
+        "SELECT a.text, commit_id, base, worker_status, at FROM candidate c "
         f"{build_name_join_sql('a', 'c.author')} WHERE c.id = ?",
         (resolve_id(db, candidate),),
     )
-    author, commit, base, worker_status = rows.fetchone()
-    return CandidateOrigin(author, commit, base, worker_status != WorkerStatus.NONE)
+    author, commit, base, worker_status, at = rows.fetchone()
+    return CandidateOrigin(author, commit, base, worker_status != WorkerStatus.NONE, at)
 
 
 def read_summary(db: sqlite3.Connection, candidate: str) -> str:
