@@ -13,6 +13,7 @@ from msgspec import Meta, Struct
 
 from waggle.core.log.format.entry import Body, Count, Entry, Id, Oid
 from waggle.core.log.view.view import Tables
+from waggle.core.state.file_offers import drop_repeated_saves
 
 PATH_CHARS_MAX = 512
 _SEGMENT_PATTERN = r"(?!\.)[^/\\\x00-\x1f\x7f-\x9f\u2028\u2029]{1,200}"
@@ -106,7 +107,7 @@ def list_file_saves(db: sqlite3.Connection, path: str) -> list[StoredSave]:
     rows = db.execute(
         "SELECT id, at, replica, base, text FROM file_save WHERE path=? ORDER BY at, id", (path,)
     )
-    return [StoredSave(*row) for row in rows]
+    return drop_repeated_saves(db, path, [StoredSave(*row) for row in rows])
 
 
 def list_saved_paths(db: sqlite3.Connection) -> list[str]:
