@@ -63,6 +63,8 @@ class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
     """Where `waggle try` serves the candidate."""
     wants_answer: bool = False
     """Whether the event belongs to a race on a question."""
+    is_shared_only: bool = False
+    """At the end of a run: whether its agent has edited shared files and nothing else."""
 
 
 PHASE_BY_EVENT: dict[EventName, WorkPhase] = {

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
 
+from waggle.isolation.sandbox import mounts
+
 AGENT = """\
 import json, os
 directory = json.load(open(".claude/settings.local.json"))["autoMemoryDirectory"]
@@ -93,3 +95,62 @@ def test_symlinks_left_by_an_agent_are_not_followed(workspace: Workspace) -> Non
     workspace.race("--agent", workspace.write_agent("linker", links), "--test", TEST, "--no-box")
     assert workspace.json("apply")["shared"] == []
     assert (workspace.repo_root / "notes/a.md").read_text() == "- a\n"
+
+
+LEARN = "open('notes/a.md', 'a').write('- {}\\n')\n"
+
+
+def share_notes(workspace: Workspace) -> Path:
+    workspace.json("init")
+    workspace.write({"notes/a.md": "- a\n"})
+    workspace.json("share", "notes")
+    return workspace.repo_root / "notes/a.md"
+
+
+@pytest.mark.parametrize("case", ["mounted", "not ignored", "unsandboxed"])
+def test_an_agent_gets_the_shared_files_and_cannot_commit_them(
+    workspace: Workspace, case: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    workspace.commit({".gitignore": "!*.md\n" if case == "not ignored" else ""})
+    notes = share_notes(workspace)
+    workspace.write({"notes/old.md": "- old\n"})
+    workspace.json("files")
+    if case == "mounted":
+        monkeypatch.setattr(mounts, "COPIED_FILES_MAX", 0)
+    script = (
+        f"import os\n{LEARN.format('b')}open('calc.py', 'w').write({FIX!r})\n"
+        "open('notes/new.md', 'w').write('- new\\n')\nos.remove('notes/old.md')\n"
+        "assert not os.system('git add -f . && git commit -qm Fix')\n"
+    )
+    options = ["--no-box"] if case == "unsandboxed" else []
+    raced = workspace.race("--agent", workspace.write_agent("a", script), "--test", TEST, *options)
+    assert not raced.result["kept"]
+    applied = workspace.json("apply")
+    assert applied["paths"] == ["calc.py"]
+    assert applied["shared"] == ["notes/a.md", "notes/new.md", "notes/old.md"]
+    assert notes.read_text() == "- a\n- b\n"
+
+
+def test_a_note_finishes_a_race_only_if_nothing_asks_for_a_change(workspace: Workspace) -> None:
+    notes = share_notes(workspace)
+    writer = ("--agent", workspace.write_agent("writer", LEARN.format("b")))
+    assert workspace.race(*writer, "--test", TEST, status=10).result["winner"] is None
+    raced = workspace.race(*writer, "--agent", workspace.write_fixer(), "--test", "true").result
+    assert (bool(raced["winner"]["commit"]), raced["rivals"]) == (True, [])
+    assert notes.read_text() == "- a\n"
+
+    raced = workspace.race(*writer, "--test", "true", "--land").result
+    assert (raced["runs"][0]["status"], raced["passed"]) == ("done", False)
+    assert raced["task"] not in [task["id"] for task in workspace.json("task", "list")["tasks"]]
+    assert notes.read_text() == "- a\n- b\n"
+
+
+def test_a_merge_of_two_candidates_has_the_edits_of_both(workspace: Workspace) -> None:
+    notes = share_notes(workspace)
+    agents = []
+    for name in "xy":
+        script = f"{LEARN.format(name)}open('{name}.py', 'w').write('')\n"
+        agents += ["--agent", f"{name}={workspace.write_agent(name, script)}"]
+    workspace.race(*agents, "--test", "true")
+    workspace.json("apply", workspace.json("combine", "x", "y")["candidate"])
+    assert notes.read_text() == "- a\n- x\n- y\n"

@@ -32,6 +32,7 @@ from waggle.agents.reviews.answer_jury import (
 )
 from waggle.agents.reviews.comparison import compare_candidates, warn_if_not_compared
 from waggle.agents.reviews.hidden_tests import HiddenTests, load_hidden_tests, save_hidden_tests
+from waggle.agents.reviews.shared_only_results import finish_shared_only_task
 from waggle.agents.runs import uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.client_sandbox import create_login_manager
@@ -59,6 +60,7 @@ from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.testrunner.suites import baselines
 from waggle.testrunner.suites.baseline_check import check_baseline
+from waggle.testrunner.suites.suite_run import SuiteRun
 from waggle.testrunner.suites.suite_runner import SuiteRunner, clean_up_killed_runs
 from waggle.testrunner.suites.untested import describe_untested_parts
 
@@ -183,6 +185,7 @@ class Race:
                 await self._decide_question()
             else:
                 await self._compare_candidates()
+                await self._finish_if_shared_only()
         finally:
             self._baseline_task.cancel()
             await asyncio.wait({self._baseline_task})
@@ -463,6 +466,13 @@ class Race:
             self.distinguishing_tests = await compare_candidates(
                 self._suite, self.task, lambda message: self._emit("finals", message=message)
             )
+
+    async def _finish_if_shared_only(self) -> None:
+        async def run_base_tests(_run: Run) -> SuiteRun:
+            return (await self._suite.test_commit(self.task.body.base or "", "base")).suite
+
+        if not any(run.is_pending for run in select_runs(self.space, self.task, ())):
+            await finish_shared_only_task(self.space, self.task.id, run_base_tests, self.on_event)
 
     async def _decide_question(self) -> None:
         """Do what the rule asks for, until it chooses or needs something that this race lacks."""

@@ -13,6 +13,7 @@ answer_check       runs a question's check on a conclusion
 check_errors       why such a check gave no verdict on this device
 answer_vote        asks a judge for its votes on answers
 judge_material     a task and its answers as their judge sees them
+shared_only_results  finishes a task whose agent has only edited shared files
 task_changes       separates one task's changes from those of other tasks
 instruction_files  files in a candidate that a reviewer must not obey
 """

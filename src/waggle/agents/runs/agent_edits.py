@@ -1,37 +1,36 @@
-"""Agents' edits to their copies of shared files, which are applied together with a candidate.
+"""A run's own copies of the shared files, and its agent's edits to them.
 
-A run gets copies of the files that git ignores. Their initial content is saved where the agent
-cannot reach it, so its own changes can be identified however long it works.
+The initial content of the copies is saved where the agent cannot reach it, so its own changes can
+be identified however long it works. edit_offers.py takes them to the log.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator
 from contextlib import closing, suppress
-from difflib import unified_diff
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from waggle.base.utils.files import write_file
-from waggle.base.utils.ids import get_writer_replica
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.runs import edit_offers
+from waggle.agents.runs.edit_offers import FileEdits, format_edited_paths
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import remove_if_present, write_file
 from waggle.base.utils.spelling import StoredNames
-from waggle.core.files.disk import SharedFiles, UnshareableFileError, read_text_file
+from waggle.core.files.disk import SharedFiles, UnshareableFileError, find_shared_root, is_shareable
 from waggle.core.files.known_versions import DB_FILE, VersionStore
-from waggle.core.files.merged_text import UnreadableTextError, build_edit_draft, read_blob_text
 from waggle.core.files.secret_lines import strip_secret_lines
 from waggle.core.files.textmerge.merge import Text, merge_text
-from waggle.core.log.format.entry import Agent, Body
-from waggle.core.log.space import Draft
-from waggle.core.state.file_saves import (
-    FileOffer,
-    FileSave,
-    has_candidate_file_edits,
-    list_candidate_file_edits,
-)
-from waggle.core.votes import candidates
+from waggle.isolation.onboarding.shared_excludes import build_exclude_patterns
+from waggle.isolation.sandbox import mounts
+from waggle.isolation.worktree import commits, run_dirs
 
 if TYPE_CHECKING:
+    from waggle.core.log.format.entry import Agent
     from waggle.core.log.space import LocalSpace
     from waggle.isolation.worktree.run_dirs import Worktree
 
@@ -39,35 +38,237 @@ BASE_COPIES_DIR = "shared"
 """The subdirectory of a run that holds the shared files as they were when it started."""
 OFFERS_MAX = 200
 """The number of shared files that one run can change."""
-FileEdits = Mapping[str, tuple[Text, Text]]
-"""For each path, the text at the start of a run and the text at its end."""
+_FILES_SPACE = "main"
+"""The only space whose saves reach the disk."""
 
 
-def save_base_copies(space: LocalSpace, worktree: Worktree) -> bool:
-    """Copy a run's shared files before its agent starts, and return whether this call did so."""
-    directory = os.path.join(worktree.run_dir, BASE_COPIES_DIR)
-    if os.path.exists(directory) or not os.path.exists(os.path.join(space.store_dir, DB_FILE)):
-        return False
-    os.mkdir(directory)
-    for path, text in _iter_file_texts(worktree.tree, _load_shared_paths(space)):
-        _write_text(os.path.join(directory, path), text)
-    return True
+class CollectedEdits(Struct, frozen=True, kw_only=True):
+    """What a run has done to the shared files."""
+
+    edits: FileEdits = {}
+    handled_paths: frozenset[str] = frozenset()
+    """The copies that are unchanged or in `edits`."""
+    losses: tuple[str, ...] = ()
+    """A sentence for each reason why an edit is not in `edits`."""
 
 
-def merge_edits_into_run(space: LocalSpace, worktree: Worktree, candidate: str) -> None:
-    """Merge an earlier candidate's shared-file edits into a run, before its agent starts."""
-    files = SharedFiles(worktree.tree, worktree.tree)
+class RunCopies(Struct, kw_only=True):
+    """The shared files of one run."""
+
+    space: LocalSpace
+    task: str
+    run: str
+    """The run's label."""
+    by: Agent
+    warn: Callable[[str], None]
+    _recorded: FileEdits = {}
+    """The edits that the log has for this run."""
+
+    def provide(self, tree: Worktree, inherited: FileEdits, *, is_fresh: bool) -> None:
+        """Give `tree` the current shared files with the `inherited` edits, unless it has them.
+
+        Files are written only if the tree `is_fresh`, so that no agent has worked in it.
+        """
+        self._recorded = self._read_recorded_edits()
+        inherited = self._recorded or inherited
+        shared_paths = _list_shared_paths(self.space)
+        if shared_paths and not os.path.exists(_get_base_dir(tree)):
+            if is_fresh:
+                self._copy_user_files(tree, shared_paths)
+            _save_base_copies(tree, shared_paths)
+            if is_fresh:
+                _merge_edits_into_run(tree, shared_paths, inherited)
+        if is_fresh:  # the log carries the edits to files that this device does not share
+            self._record(inherited)
+
+    def _read_recorded_edits(self) -> FileEdits:
+        return edit_offers.read_run_edits(self.space, self.task, self.run, self.space.replica) or {}
+
+    def _copy_user_files(self, tree: Worktree, shared_paths: list[str]) -> None:
+        """Write the user's shared files into `tree`, whatever its sandbox has provided.
+
+        A sandbox copies only ignored files, may have listed them long ago, and prefers the copies
+        from the project's setup.
+        """
+        repository = self.space.repository
+        root = repository.work_tree
+        if root is None:
+            return
+        run_dirs.exclude_patterns(tree, build_exclude_patterns(root, shared_paths), fresh=True)
+        listing = commits.open_common_git(repository).run(
+            "ls-tree", "-r", "-z", "--name-only", tree.base, "--", *shared_paths
+        )
+        tracked = set(map(os.fsdecode, listing.split(b"\0")))
+        texts = dict(_iter_file_texts(root, shared_paths))
+        _unmount_single_files(tree, texts)
+        provided = _read_run_texts(tree, shared_paths)
+        for path in sorted({*texts, *provided} - tracked):
+            if texts.get(path) != provided.get(path):
+                _write_copy(tree, path, texts.get(path))
+
+    def record_progress(self, tree: Worktree) -> None:
+        """Log the edits in `tree` if they have changed, so that they outlive the run."""
+        if os.path.exists(_get_base_dir(tree)):
+            self._record(self.collect(tree).edits)
+
+    def _record(self, edits: FileEdits) -> None:
+        if edits == self._recorded:
+            return
+        try:
+            edit_offers.publish_run_edits(self.space, edits, self.task, self.run, self.by)
+        except WaggleError as error:
+            self.warn(f"its edits to shared files were not recorded: {error.message}")
+        else:
+            self._recorded = edits
+
+    def remove_from_commit(self, base: str, commit: str) -> str:
+        """Return `commit` without the shared files that it adds to `base`.
+
+        A `.gitignore` can override the patterns that hide them.
+        """
+        shared_paths = _list_shared_paths(self.space)
+        if not shared_paths:
+            return commit
+        added = [
+            change.path
+            for change in commits.list_file_changes(self.space.repository, base, commit)
+            if change.is_new
+            and is_shareable(change.path)
+            and find_shared_root(change.path, shared_paths)
+        ]
+        return commits.commit_with_paths_reverted(self.space.repository, base, commit, added)
+
+    def collect(self, tree: Worktree, committed_paths: Collection[str] = ()) -> CollectedEdits:
+        """Return the run's edits to shared files, except for the files in its commit."""
+        shared_paths = []
+        if os.path.exists(_get_base_dir(tree)):
+            shared_paths = _list_shared_paths(self.space)
+        edits = {
+            path: texts
+            for path, texts in self._recorded.items()
+            if not find_shared_root(path, shared_paths)
+        }
+        before = dict(_iter_file_texts(_get_base_dir(tree), shared_paths))
+        after = _read_run_texts(tree, shared_paths)
+        deleted = [path for path in before.keys() - after if _is_deleted(tree, path)]
+        unreadable = (_list_run_files(tree, shared_paths) | before.keys()) - {*after, *deleted}
+        losses = self._explain_unreadable(unreadable, before)
+        if deleted and not after:  # as after `git clean -x`
+            losses.append("it removed all its shared files, which is taken for an accident")
+            deleted = []
+        for path in sorted([*after, *deleted]):
+            if before.get(path) != after.get(path) and path not in committed_paths:
+                edits[path] = before.get(path), after.get(path)
+        kept = self._select_publishable(edits, losses)
+        handled = {*after, *deleted} - (edits.keys() - kept.keys())
+        return CollectedEdits(edits=kept, handled_paths=frozenset(handled), losses=tuple(losses))
+
+    def _explain_unreadable(self, paths: Collection[str], before: Collection[str]) -> list[str]:
+        root = self.space.repository.work_tree or os.devnull
+        # One that the user has but the run did not start with was unreadable all along.
+        spoiled = [
+            path for path in paths if path in before or not os.path.lexists(f"{root}/{path}")
+        ]
+        if not spoiled:
+            return []
+        names = format_edited_paths(sorted(spoiled))
+        return [f"these are too large, not text or not regular files: {names}"]
+
+    def _select_publishable(self, edits: FileEdits, losses: list[str]) -> FileEdits:
+        """Return those of `edits` that the log takes, and explain the others in `losses`."""
+        if edits and self.space.name != _FILES_SPACE:
+            losses.append(f"only tasks in the space {_FILES_SPACE} can change shared files")
+            return {}
+        paths = list(edits)
+        if excess := paths[OFFERS_MAX:]:
+            names = format_edited_paths(excess)
+            losses.append(f"a run can change {OFFERS_MAX} shared files, which leaves out {names}")
+        kept = {}
+        for path in paths[:OFFERS_MAX]:
+            find_secrets = partial(self.space.scan_for_secrets, place=path)
+            base, text = (strip_secret_lines(item, find_secrets) for item in edits[path])
+            old_lines = _to_line_set(edits[path][0])
+            if _to_line_set(edits[path][1]) - _to_line_set(text) - old_lines:
+                losses.append(f"lines that look like secrets are left out of {path}")
+            if base != text:
+                kept[path] = base, text
+        return kept
+
+
+def _to_line_set(text: Text) -> set[str]:
+    return set((text or "").splitlines())
+
+
+def _get_base_dir(tree: Worktree) -> str:
+    return os.path.join(tree.run_dir, BASE_COPIES_DIR)
+
+
+def _save_base_copies(tree: Worktree, shared_paths: list[str]) -> None:
+    """Save the copies in `tree` atomically, because a missing one would look like a new file."""
+    staging_dir = f"{_get_base_dir(tree)}.new"
+    run_dirs.remove_run_dir(staging_dir)
+    os.mkdir(staging_dir)
+    for path, text in _read_run_texts(tree, shared_paths).items():
+        _write_text(os.path.join(staging_dir, path), text)
+    os.rename(staging_dir, _get_base_dir(tree))
+
+
+def _merge_edits_into_run(tree: Worktree, shared_paths: list[str], edits: FileEdits) -> None:
+    current = _read_run_texts(tree, shared_paths)
     # Deletions come first, because a renamed file may have the same name on this disk.
-    edits = sorted(_iter_candidate_edits(space, candidate), key=lambda edit: edit[1][1] is not None)
-    for path, (base, text) in edits:
-        if files.is_shadowed(path):
-            continue
-        full_path = os.path.join(worktree.tree, path)
-        merged = merge_text(base, read_text_file(full_path), text)
-        if merged is not None:
-            _write_text(full_path, merged)
-        elif os.path.exists(full_path):
-            os.remove(full_path)
+    for path in sorted(edits, key=lambda path: edits[path][1] is not None):
+        if find_shared_root(path, shared_paths):
+            base, text = edits[path]
+            _write_copy(tree, path, merge_text(base, current.get(path), text))
+
+
+# --- Where the copies are ------------------------------------------------------------------------
+# A large directory is mounted instead of copied. Its shared files are in the overlay's upper layer.
+
+
+def _find_layer(tree: Worktree, path: str) -> str:
+    """Return the directory that holds the run's copy of `path`."""
+    provisions = mounts.read_provisions(tree) or mounts.Provisions()
+    if find_shared_root(path, provisions.mounts):
+        return mounts.get_overlay_upper_dir(tree, "tree")
+    return tree.tree
+
+
+def _unmount_single_files(tree: Worktree, paths: Collection[str]) -> None:
+    """Cancel the mounts of `paths` themselves, because an editor cannot replace a mount point."""
+    provisions = mounts.read_provisions(tree) or mounts.Provisions()
+    remaining = tuple(path for path in provisions.mounts if path not in paths)
+    if remaining != provisions.mounts:
+        mounts.write_provisions(tree, replace(provisions, mounts=remaining))
+
+
+def _list_run_files(tree: Worktree, shared_paths: list[str]) -> set[str]:
+    return SharedFiles(tree.tree, tree.tree).list_files(shared_paths)
+
+
+def _read_run_texts(tree: Worktree, shared_paths: list[str]) -> dict[str, str]:
+    upper_dir = mounts.get_overlay_upper_dir(tree, "tree")
+    texts = dict(_iter_file_texts(tree.tree, shared_paths))
+    return texts | dict(_iter_file_texts(upper_dir, shared_paths))
+
+
+def _is_deleted(tree: Worktree, path: str) -> bool:
+    layer = _find_layer(tree, path)
+    is_whiteout = Path(layer, path).is_char_device()
+    return is_whiteout or not StoredNames(layer).has_exact_path(path)
+
+
+def _write_copy(tree: Worktree, path: str, text: Text) -> None:
+    layer = _find_layer(tree, path)
+    files = SharedFiles(layer, layer)
+    if files.is_shadowed(path):
+        return
+    # The commit's own symlink or file is in the way.
+    with suppress(UnshareableFileError, NotADirectoryError, IsADirectoryError, FileExistsError):
+        full_path = files.resolve_path(path)
+        remove_if_present(full_path)
+        if text is not None:
+            _write_text(full_path, text)
 
 
 def _write_text(full_path: str, text: str) -> None:
@@ -75,23 +276,9 @@ def _write_text(full_path: str, text: str) -> None:
     write_file(full_path, text.encode())
 
 
-def _iter_candidate_edits(
-    space: LocalSpace, candidate: str
-) -> Iterator[tuple[str, tuple[Text, Text]]]:
-    """Yield a candidate's shared-file edits, as published by the device that produced it."""
-    db = space.refresh_view()
-    if not has_candidate_file_edits(db, candidate):
-        return
-    author = candidates.get_origin(db, candidate).author
-    for file_offer in list_candidate_file_edits(db, candidate, get_writer_replica(author)):
-        with suppress(UnreadableTextError):  # not here yet, or not text
-            yield (
-                file_offer.path,
-                (read_blob_text(space, file_offer.base), read_blob_text(space, file_offer.text)),
-            )
-
-
-def _load_shared_paths(space: LocalSpace) -> list[str]:
+def _list_shared_paths(space: LocalSpace) -> list[str]:
+    if not os.path.exists(os.path.join(space.store_dir, DB_FILE)):
+        return []
     with closing(VersionStore(space.store_dir)) as store:
         return store.list_shared_paths()
 
@@ -106,69 +293,3 @@ def _iter_file_texts(root: str, shared_paths: list[str]) -> Iterator[tuple[str, 
             continue
         if text is not None:
             yield path, text
-
-
-def collect_edits(
-    space: LocalSpace, worktree: Worktree, committed_paths: Collection[str]
-) -> FileEdits:
-    """Return a run's edits to shared files, except for the files in its commit."""
-    if not os.path.exists(os.path.join(space.store_dir, DB_FILE)):
-        return {}
-    shared_paths = _load_shared_paths(space)
-    before = dict(_iter_file_texts(os.path.join(worktree.run_dir, BASE_COPIES_DIR), shared_paths))
-    after = dict(_iter_file_texts(worktree.tree, shared_paths))
-    names = StoredNames(worktree.tree)
-    deleted = [path for path in before.keys() - after if not names.has_exact_path(path)]
-    texts = {path: (before.get(path), after.get(path)) for path in sorted([*after, *deleted])}
-    edits = [
-        (path, pair)
-        for path, pair in texts.items()
-        if pair[0] != pair[1] and path not in committed_paths
-    ]
-    return dict(edits[:OFFERS_MAX])
-
-
-def publish_edits(space: LocalSpace, edits: FileEdits, candidate: str, by: Agent) -> None:
-    """Log the edits that belong to a candidate. Raises like `LocalSpace.append_all`."""
-    space.append_all(
-        [
-            _build_redacted_draft(space, partial(FileOffer, candidate=candidate), path, texts)
-            for path, texts in edits.items()
-        ],
-        by,
-    )
-
-
-def format_edits_diff(space: LocalSpace, candidate: str) -> str:
-    """Return a candidate's shared-file edits as a unified diff."""
-    lines: list[str] = []
-    for path, texts in _iter_candidate_edits(space, candidate):
-        old, new = ((text or "").splitlines() for text in texts)
-        lines += unified_diff(old, new, f"a/{path}", f"b/{path}", lineterm="")
-    return "".join(f"{line}\n" for line in lines)
-
-
-def apply_or_revert_edits(
-    space: LocalSpace, candidate: str, by: Agent, *, revert: bool
-) -> list[str]:
-    """Save a candidate's shared-file edits, or revert them, and return their paths.
-
-    Raises like `LocalSpace.append_all`.
-    """
-    edits = dict(_iter_candidate_edits(space, candidate))
-    if edits:
-        drafts = [
-            _build_redacted_draft(space, FileSave, path, texts[::-1] if revert else texts)
-            for path, texts in edits.items()
-        ]
-        space.append_all(drafts, by)
-    return [*edits]
-
-
-def _build_redacted_draft(
-    space: LocalSpace, make_body: Callable[..., Body], path: str, texts: tuple[Text, Text]
-) -> Draft:
-    """Return the draft entry for a shared-file edit, without lines that look like secrets."""
-    find_secrets = partial(space.scan_for_secrets, place=path)
-    redacted = [strip_secret_lines(text, find_secrets) for text in texts]
-    return build_edit_draft(space, make_body, path, redacted)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Callable, Sequence
+from types import MappingProxyType
 
 import msgspec
 
@@ -14,6 +15,8 @@ from waggle.agents.runs import agent_edits, reports, schema_options, sessions
 from waggle.agents.runs.checkpointer import Checkpointer
 from waggle.agents.runs.conversation import Conversation
 from waggle.agents.runs.denied_hosts import DeniedHosts
+from waggle.agents.runs.edit_offers import FileEdits
+from waggle.agents.runs.inherited_edits import ContinuedWork, read_inherited_edits
 from waggle.agents.runs.launcher import build_program_start_and_stdin, build_run_env_vars
 from waggle.agents.runs.memory_note import SharedMemory, find_shared_memory
 from waggle.agents.runs.run_context import RunContext, RunOptions, build_agent_identity
@@ -23,12 +26,13 @@ from waggle.agents.runs.submission import (
     NOTE_CHARS_MAX,
     Publish,
 )
+from waggle.base.errors import WaggleError
 from waggle.base.utils.files import write_private_file
 from waggle.base.utils.waiting import finish_despite_cancellation
 from waggle.core.events import EndStatus, Event, EventName
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task
-from waggle.isolation.sandbox import process
+from waggle.isolation.sandbox import mounts, process
 from waggle.isolation.sandbox.base import ProgramStart
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
 from waggle.isolation.sandbox.process import ProcessEnd
@@ -60,6 +64,14 @@ class AgentRun:
     """Called when the agent has exited and has no news to get, before its final checkpoint."""
     _memory = SharedMemory()
     """The facts and shared files that there were when the agent last started."""
+    continued_work = ContinuedWork()
+    shared_file_edits: FileEdits = MappingProxyType({})
+    """The agent's edits to its copies of shared files."""
+    is_rebase = False
+    is_shared_only = False
+    """Whether the agent has finished with edits to shared files, and with nothing else."""
+    shared_file_losses: tuple[str, ...] = ()
+    """Why some of its edits to shared files are not kept."""
 
     def __init__(  # noqa: PLR0913 - the arguments are independent
         self,
@@ -97,7 +109,7 @@ class AgentRun:
         self.log_path = os.path.join(log_dir, f"{run.label}.log")
         self.pid_file = os.path.join(log_dir, f"{run.label}.process")
         self.outcome_path = os.path.join(log_dir, f"{run.label}.outcome.json")
-        self._denied = DeniedHosts(log_dir, run, lambda text: self._emit("warning", message=text))
+        self._denied = DeniedHosts(log_dir, run, self._warn)
         self.command = command_lines.resolve_logged_spec(run.command)
         self.stdout_path = _choose_stdout_path(self.command, log_dir, run)
         """Where a command line's standard output is kept apart from its standard error, or ""."""
@@ -119,13 +131,14 @@ class AgentRun:
         """Whether a stopped run's work becomes a candidate, as opposed to staying a checkpoint."""
         self._is_redirected = False
         """Whether the agent was interrupted so that it can be told something."""
-        self.shared_file_edits: agent_edits.FileEdits = {}
-        """The agent's edits to its copies of shared files."""
+        self.shared_copies = agent_edits.RunCopies(
+            space=space, task=task.id, run=run.label, by=self.by, warn=self._warn
+        )
+        self.checkpointer.save_other_work = self.shared_copies.record_progress
         self.other_tasks = ""
         """The paragraph that names the other tasks in progress."""
         self.continued_candidate = earlier.candidate if earlier else None
         """The candidate that the agent rebases or revises, whose report the new one keeps."""
-        self.is_rebase = False
         self._question = ""
         self._exceeds_argument_limit = False
         """Whether the agent could not start because its prompt is too long for an argument."""
@@ -152,18 +165,23 @@ class AgentRun:
                 content=commit or self.start_commit,
                 target=self.run_context.test_env.target,
             )
+        is_fresh = mounts.read_provisions(tree) is None
         await asyncio.to_thread(
             self.run_context.test_env.sandbox.provision_worktree,
             tree,
             self.run_context.test_env.prepared,
         )
-        if (
-            agent_edits.save_base_copies(self.space, tree)
-            and self.earlier
-            and self.earlier.candidate
-        ):
-            agent_edits.merge_edits_into_run(self.space, tree, self.earlier.candidate)
+        self.shared_copies.provide(tree, self._read_inherited_edits(), is_fresh=is_fresh)
         return tree
+
+    def _read_inherited_edits(self) -> FileEdits:
+        try:
+            return read_inherited_edits(
+                self.space, self.run, self.continued_candidate, self.continued_work
+            )
+        except WaggleError as error:
+            self._warn(f"the earlier edits to shared files are left out: {error.message}")
+            return {}
 
     # --- Running the agent -----------------------------------------------------------------------
 
@@ -401,6 +419,7 @@ class AgentRun:
             message=note or None,
             question=self._question or None,
             log=self.log_path,
+            is_shared_only=self.is_shared_only,
         )
 
     def _emit_activity(self, activity: str) -> None:
@@ -410,6 +429,9 @@ class AgentRun:
         self._emit(
             "doing", message=activity, tests=total, fails=fails, tokens=tokens, cost_microusd=cost
         )
+
+    def _warn(self, message: str) -> None:
+        self._emit("warning", message=message)
 
     def _emit_checkpoint(self, n: int, size: int) -> None:
         self._emit("checkpoint", n=n, size=size)

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import glob
 import os
+from collections.abc import Collection
 
-from waggle.agents.runs import agent_edits, author_reports, reports, run_answers, uncaptured_files
+from waggle.agents.records.runs import Run
+from waggle.agents.runs import author_reports, edit_offers, reports, run_answers, uncaptured_files
 from waggle.agents.runs.agent_run import SUCCESS, AgentRun
 from waggle.agents.runs.change_warnings import iter_change_warnings
 from waggle.agents.runs.checkpointer import NotSavedError
@@ -24,12 +26,13 @@ from waggle.agents.runs.submission import (
 from waggle.base.errors import WaggleError
 from waggle.base.git.subprocess_git import GitFailedError
 from waggle.base.utils.clock import OUTPUT_BYTES_MAX
-from waggle.base.utils.files import read_cache_file
+from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.text import shorten_id
 from waggle.base.utils.waiting import finish_despite_cancellation
 from waggle.core.events import EndStatus
+from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
-from waggle.core.winners.publishing import AuthorKind, Claims
+from waggle.core.winners.publishing import AuthorKind, Claims, hash_task_prompt
 from waggle.isolation.clients.output import answer_text, final_message
 from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.isolation.clients.output.reply import ModelReply
@@ -84,8 +87,12 @@ class AttemptRunner(AgentRun):
     async def _collect_work_and_end_run(self, tree: Worktree, process_end: ProcessEnd) -> None:
         summary = self.conversation.finish(process_end.exit, tree.home)
         full_commit = self.checkpointer.commit
-        if not self.task.body.wants_answer:
-            await asyncio.to_thread(self._record_uncaptured_work, tree, full_commit)
+        if self.task.body.wants_answer:
+            self._collect_shared_edits(tree, ())
+        else:
+            full_commit = await asyncio.to_thread(self._divide_work, tree, full_commit)
+        for loss in self.shared_file_losses:
+            self._warn(f"not all its edits to shared files are kept: {loss}")
         if (
             summary.error is not None
             and summary.error.kind in PAUSING_ERROR_KINDS
@@ -137,6 +144,13 @@ class AttemptRunner(AgentRun):
         if self.uncaptured:
             note += " that a candidate can include; its directory is kept because it has "
             note += "; ".join(self.uncaptured)
+        elif self.shared_file_edits:
+            paths = edit_offers.format_edited_paths(list(self.shared_file_edits))
+            note += f" to the repository, and edited only shared files: {paths}"
+            self.is_shared_only = status == "done" and not self._question
+            if self.is_shared_only:
+                text_hash = self.steering.text_hash or hash_task_prompt(self.space, self.task)
+                write_private_file(_get_mark_path(self.space, self.run), f'"{text_hash}"')
         elif status == "done" and not self.earlier:
             note += f" (for a question, use --answer){self._describe_last_message()}"
         else:
@@ -157,6 +171,7 @@ class AttemptRunner(AgentRun):
             reply = run_answers.read_reply(self, report, said)
             if reply.text:
                 candidate = run_answers.publish_reply(self, reply, report, self._classify_origin())
+                self._offer_shared_edits(candidate)
                 note = run_answers.describe_malformed_answer(self, candidate)
                 self._record_run_end("done", process_end, note, candidate)
                 return
@@ -180,6 +195,7 @@ class AttemptRunner(AgentRun):
             try:
                 reply = run_answers.Reply(text)
                 candidate = run_answers.publish_reply(self, reply, report, self._classify_origin())
+                self._offer_shared_edits(candidate)
                 accept += f" --result {shorten_id(candidate)}"
             except WaggleError as error:
                 self._end_after_refusal(error, process_end)
@@ -261,8 +277,8 @@ class AttemptRunner(AgentRun):
             self._end_after_refusal(error, process_end)
             return
         candidate = delivered.candidate or self._find_self_published_candidate()
-        if candidate and self.shared_file_edits:
-            agent_edits.publish_edits(self.space, self.shared_file_edits, candidate, self.by)
+        if candidate:
+            self._offer_shared_edits(candidate)
         if status in {"done", "stopped"}:
             ending = "stopped by the user" if status == "stopped" else ""
             note = f"{delivered.note}\n{ending}".strip()
@@ -317,26 +333,44 @@ class AttemptRunner(AgentRun):
             else (commit, [])
         )
 
-    def _record_uncaptured_work(self, tree: Worktree, commit: str | None) -> None:
-        """Mark the run directory to be kept if it has work that `commit` lacks."""
+    def _offer_shared_edits(self, candidate: str) -> None:
+        if not self.shared_file_edits:
+            return
+        try:
+            edit_offers.publish_edits(self.space, self.shared_file_edits, candidate, self.by)
+        except WaggleError as error:
+            if error.code not in REFUSAL_CODES:
+                raise
+            self._warn(f"its edits to shared files are not kept: {error.message}")
+
+    def _collect_shared_edits(self, tree: Worktree, committed: Collection[str]) -> frozenset[str]:
+        """Set `shared_file_edits`, and return the shared files that hold no other work."""
+        collected = self.shared_copies.collect(tree, committed)
+        self.shared_file_edits = collected.edits
+        self.shared_file_losses = collected.losses
+        return collected.handled_paths
+
+    def _divide_work(self, tree: Worktree, commit: str | None) -> str | None:
+        """Return `commit` without shared files. Keep the run directory if it has work besides."""
+        if commit:
+            commit = self.shared_copies.remove_from_commit(self.base, commit)
         artifact_lists = glob.glob(
             os.path.join(glob.escape(os.path.dirname(self.log_path)), "*.made")
         )
         sandbox, repository = self.run_context.test_env.sandbox, self.space.repository
         changes = commits.list_file_changes(repository, self.base, commit) if commit else ()
-        self.shared_file_edits = agent_edits.collect_edits(
-            self.space, tree, {change.path for change in changes}
-        )
+        shared_paths = self._collect_shared_edits(tree, {change.path for change in changes})
         self.uncaptured = uncaptured_files.record_uncaptured_work(
             repository,
             sandbox,
             tree,
             commit,
             artifact_lists,
-            captured_paths=self.shared_file_edits,
+            captured_paths=shared_paths,
         )
         if self.uncaptured:
             self.keep_reason = f"it has {'; '.join(self.uncaptured)}"
+        return commit
 
     def _build_warning_flags(self, process_end: ProcessEnd, commit: str) -> list[str]:
         """Return the warnings to show with the candidate."""
@@ -417,6 +451,15 @@ class AttemptRunner(AgentRun):
         return author_reports.add_report(
             self.space, claims, prose, follow_ups + committed_follow_ups
         )
+
+
+def read_shared_only_mark(space: LocalSpace, run: Run) -> str | None:
+    """Return the hash of the text for which the local `run` only edited shared files, if it did."""
+    return read_cache_file(_get_mark_path(space, run), str)
+
+
+def _get_mark_path(space: LocalSpace, run: Run) -> str:
+    return space.get_run_path(run.task, f"{run.label}.shared-only.json")
 
 
 def _find_unrequested_answer(report: AgentReport, message: str) -> str:

@@ -80,6 +80,8 @@ class Checkpointer:
         self.size = last.size if last else 0
         self.has_unsaved_work = False
         """Whether the directory may hold work that no checkpoint has."""
+        self.save_other_work: Callable[[Worktree], None] = lambda _tree: None
+        """Saves, with each checkpoint, what its commit cannot hold."""
         self._tree: str | None = None
 
     async def save_periodically(
@@ -131,6 +133,7 @@ class Checkpointer:
     async def _try_save(self, tree: Worktree) -> WaggleError | None:
         """Save any changes. On failure, return the error and make the next attempt rescan."""
         try:
+            self.save_other_work(tree)
             await self._save_if_changed(tree)
         except WaggleError as error:
             run_dirs.reset_index(tree)

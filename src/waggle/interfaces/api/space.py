@@ -281,7 +281,17 @@ class Space(Entries, MethodGroup):
             runner = decide.StepDecider(
                 request, self.stored, partial(self._race_step, race_options)
             )
-        return await runner.run()
+        decided = await runner.run()
+        if any(map(step_agents.is_program, request.agents)):  # the choice followed their race
+            self._keep_accepted_edits()
+        return decided
+
+    def _keep_accepted_edits(self) -> None:
+        from waggle.interfaces.commands.shared_files import candidate_edits, edit_upkeep
+
+        with self._open_context() as context:
+            if edit_upkeep.may_keep_edits(context, context.space):
+                candidate_edits.keep_accepted_edits(context, context.runtime.now_ms())
 
     async def _race_step(
         self, options: Mapping[str, Any], task: Task, programs: Sequence[str], attempts: int

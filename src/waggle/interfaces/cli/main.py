@@ -331,6 +331,8 @@ def _get_run_outcome_label(event: Event) -> str:
         return "question"
     if event.status in {"paused", "stopped"}:
         return event.status
+    if event.is_shared_only:  # a later event says whether that finishes the task
+        return "ended"
     is_good = event.verdict != "failed" if event.verdict else not event.message
     return "done" if event.status == "done" and is_good else "failed"
 

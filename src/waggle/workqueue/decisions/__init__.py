@@ -8,4 +8,5 @@ answers       what those mean for an answer and its dependents
 tie_breaks    finds an input that separates tied candidates, and records the correct value
 combining     merges two candidates into a new one
 applying      copies a candidate into the working tree, and undoes that
+accepted_edits  when a candidate's edits to shared files are applied
 """

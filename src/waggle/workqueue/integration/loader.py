@@ -20,7 +20,7 @@ from waggle.base.utils.text import format_count
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.pools import filter_enrolled, is_enrolled
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.state import claims, pauses, task_lists
+from waggle.core.state import claims, file_offers, pauses, task_lists
 from waggle.core.state.effect_tasks import is_effect_writer
 from waggle.core.state.fields import WORKER_NAME_PREFIX, FieldWrite
 from waggle.core.state.tasks import Task, read_latest_edits
@@ -534,7 +534,7 @@ def _load_attempts(
                 outcome=outcome,
                 is_delivering=run.phase not in {None, "agent"},
                 ended_ms=run.ended_at >> 16,
-                ended_early=_ended_early_without_change(run) and question is None,
+                ended_early=_ended_early_without_change(view.db, run) and question is None,
                 prompt_too_long=bool(run.prompt_too_long),
                 note=_describe_rejection(rejected) if rejected else note,
                 question=question,
@@ -572,9 +572,11 @@ def _failed_for_non_test_reason(candidate: QueuedCandidate | None) -> bool:
     return verdict.test_count_change is not None and not verdict.failing_tests
 
 
-def _ended_early_without_change(run: PlannedRun) -> bool:
+def _ended_early_without_change(db: sqlite3.Connection, run: PlannedRun) -> bool:
     changed_nothing = run.status in {"empty", "crashed"} and run.candidate is None
     if not (changed_nothing and run.duration_ms < EARLY_EXIT_MS):
+        return False
+    if file_offers.has_run_edits(db, run.task, f"run-{run.slot}", run.replica):
         return False
     # An endpoint's limit has a status of its own, so it need not be guessed.
     return not command_lines.resolve_logged_spec(run.command).endpoint

@@ -21,6 +21,7 @@ companion           runs a forge's reconciler beside the agents
 effect_rounds       runs this device's effects beside the agents
 worker_factory      builds those from the arguments and the target's policy
 task_runner         runs one agent on one task
+shared_only_tasks   finishes a task whose agent has only edited shared files
 start_files         the earlier work that an attempt starts with
 task_dirs           removes the directories of tasks that have ended
 delivery            judges and publishes what an agent submitted

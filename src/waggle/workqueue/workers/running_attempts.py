@@ -21,6 +21,7 @@ from waggle.workqueue.workers.background import run_in_background, to_waggle_err
 from waggle.workqueue.workers.ordered_slots import OrderedSlots
 from waggle.workqueue.workers.question_retries import QuestionRetries
 from waggle.workqueue.workers.reservations import Reserver
+from waggle.workqueue.workers.shared_only_tasks import finish_if_shared_only
 from waggle.workqueue.workers.task_runner import AttemptContext, AttemptProgress, NotJudgedError
 from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
@@ -214,6 +215,7 @@ class RunningAttempts:
                     await attempts.run_attempt(plans[0], progress)
                 else:
                     await attempts.choose_result(plans[0])
+                await finish_if_shared_only(attempts, plans[0], claim)
             self._errors.pop(task, None)
             self.questions.record_success(task)
         except QuestionStalledError as error:

@@ -22,6 +22,7 @@ from waggle.agents.reviews.answer_jury import AnswerJury, Judges, announce_named
 from waggle.agents.reviews.comparison import compare_candidates, release_comparisons
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.endpoint_attempt import EndpointAttempt, get_attempt_class
+from waggle.agents.runs.inherited_edits import ContinuedWork
 from waggle.agents.runs.instructions import build_instructions, describe_pull_request
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions, prepare_for_agents
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
@@ -211,6 +212,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         if plan.rebases or start_commit:
             attempt.continued_candidate = plan.rebases or plan.continues
             attempt.is_rebase = bool(plan.rebases)
+        continued_commit = plan.initial_change[1] if plan.initial_change and start_commit else None
+        attempt.continued_work = ContinuedWork(commit=continued_commit, question=plan.answered)
         adopted = None
         try:
             if isinstance(attempt, EndpointAttempt):

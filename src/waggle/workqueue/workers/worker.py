@@ -367,6 +367,8 @@ class Worker:
         if mark_tasks_done_or_reopened(space, self.attempts.by, snapshot):
             logs.send_soon()
             self.wakeup.set()  # the snapshot lacks these entries
+        if self.context.keep_accepted_edits:  # before the dependents' agents get their copies
+            await self.context.keep_accepted_edits(space)
         self.attempts.delivery.reviewers.attempts = snapshot.queue.attempts
         self.context.observe(snapshot, len(self.running))
         return snapshot

@@ -118,6 +118,8 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     """Asks the remote whether another device has created one."""
     get_failed_fetch: Callable[[], str] = lambda: ""
     """Returns why the last `sync` could not read a remote, or "" if it read them all."""
+    keep_accepted_edits: Callable[[LocalSpace], Awaitable[None]] | None = None
+    """Applies the edits that newly accepted candidates make to shared files."""
     companion: Companion | None = None
     effects: EffectContext | None = None
     observe: Callable[[Snapshot, int], None] = lambda _snapshot, _running: None

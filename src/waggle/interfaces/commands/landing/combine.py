@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Annotated
 
 from waggle.agents.reviews.judging import Origin, judge_candidate, record_judgement
+from waggle.agents.runs.edit_offers import combine_edits, publish_edits
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_test_names, sanitize_line, shorten_id
@@ -79,6 +80,7 @@ def combine(
         judgement = context.run_async(judge_candidate(suite, task, commit, origin))
         key = context.get_stored_idempotency_key()
         written = publish_merge(context.space, task, commit, pair, context.agent, key)
+        _offer_combined_edits(context, written.id, [candidate_a.id, candidate_b.id])
         record_judgement(context.space, written.id, judgement, lambda _number: None)
         compare_with_rivals(context, suite, task)
     verdict, test_runs = judgement.verdict, judgement.visible.test_runs
@@ -109,3 +111,12 @@ def _parse_take_options(take: Sequence[str], first: str, second: str) -> dict[st
             )
         use_first[os.path.normpath(path)] = side in {"A", first}
     return use_first
+
+
+def _offer_combined_edits(context: Context, merged: str, parts: list[str]) -> None:
+    """Give the candidate `merged` the edits that its `parts` make to shared files."""
+    try:
+        if edits := combine_edits(context.space, parts):
+            publish_edits(context.space, edits, merged, context.agent)
+    except WaggleError as error:
+        context.emit("warning", f"the merge lacks the edits to shared files: {error.message}")

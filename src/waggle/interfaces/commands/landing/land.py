@@ -49,7 +49,6 @@ from waggle.interfaces.commands.queue_notices import (
     format_other_targets,
 )
 from waggle.interfaces.commands.results.lookup import load_candidate
-from waggle.interfaces.commands.shared_files.candidate_edits import apply_shared_edits
 from waggle.interfaces.commands.status_refresh import refresh_snapshot
 from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.decisions.selection import refuse_text
@@ -309,8 +308,6 @@ def _land_snapshot(context: Context, snapshot: Snapshot, *, run_hooks: bool) -> 
     moved = _land_commits_on_target(
         context, target, snapshot.tip, candidates, settings, run_hooks=run_hooks
     )
-    for candidate in candidates:
-        apply_shared_edits(context, candidate)
     changed = (*candidates, *snapshot.branch.reverted)
     refresh_snapshot(context, *(snapshot.queue.candidates[item].task for item in changed))
     return replace(
@@ -434,7 +431,6 @@ def land_race_candidate(
         suite = build_winner_suite(context, task)
         context.run_async(require_winner_to_pass_clean(suite, task, before, tip))
     moved = _land_commits_on_target(context, target, tip, [candidate_id], work_settings)
-    apply_shared_edits(context, candidate_id)
     return Landed(
         branch=target.name,
         commit=moved.commit,

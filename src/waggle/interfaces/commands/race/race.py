@@ -22,6 +22,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskRemove
 from waggle.core.state.tasks import Task
+from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.outcome import Outcome
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
@@ -97,7 +98,8 @@ def _conclude_race(
     if choice.answers and choice.answers.chosen is None:  # one that merely leads has not won
         rivals = [place.candidate for place in choice.places]
         choice = msgspec.structs.replace(choice, winner=None, rivals=rivals)
-    awaits_apply = winner is not None and not task.body.wants_answer
+    is_finished = winner is not None and is_answer(winner) and _is_done(context, task)
+    awaits_apply = winner is not None and not task.body.wants_answer and not is_finished
     if not awaits_apply and not any(run.is_pending for run in finished_runs):
         release = build_claim_release(context, task.id)
         if release:
@@ -133,6 +135,10 @@ def _conclude_race(
         and not unfinished
         and (bool(winner.checks.tests) or not baselines.is_baseline_empty(context.space, task.id)),
     )
+
+
+def _is_done(context: Context, task: Task) -> bool:
+    return context.resolve_task(task.id).state == "done"
 
 
 def _describe_change_sizes(context: Context, outcome: Outcome) -> dict[str, str]:
@@ -243,7 +249,9 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     questions = _ask_questions_and_review(context, running_race, request)
     running_race.remove_run_dirs()  # Only now, because questions need the prepared environment.
     result = _conclude_race(context, request, touched, running_race, questions)
-    if not request.land:
+    is_text = result.winner is not None and result.winner.commit is None
+    has_nothing_to_land = is_text and not task.body.wants_answer and _is_done(context, task)
+    if not request.land or has_nothing_to_land:
         return result
     return _land_winner(context, running_race, result, config.options)
 

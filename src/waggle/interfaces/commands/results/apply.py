@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec.structs import replace
 
-from waggle.agents.runs.agent_edits import format_edits_diff
+from waggle.agents.runs.edit_offers import format_edits_diff
 from waggle.base.errors import WaggleError
 from waggle.base.shared_types import SensitiveFile
 from waggle.base.utils.model import Model
@@ -32,7 +32,10 @@ from waggle.interfaces.commands.operation import CANDIDATE, Arg, Tool, arg, oper
 from waggle.interfaces.commands.results import last_shown
 from waggle.interfaces.commands.results.lookup import load_candidate
 from waggle.interfaces.commands.results.output import format_sensitive_files
-from waggle.interfaces.commands.shared_files.candidate_edits import apply_shared_edits
+from waggle.interfaces.commands.shared_files.candidate_edits import (
+    apply_shared_edits,
+    revert_shared_edits,
+)
 from waggle.interfaces.commands.tasks.edit import EditRequest, task_done, task_edit
 from waggle.isolation.worktree.commits import to_display_path
 from waggle.isolation.worktree.diff import (
@@ -244,6 +247,8 @@ def _format_applied(result: AppliedShape) -> Iterator[str]:
         return
     if result.paths:
         yield f"applied {description}: {format_truncated_list(result.paths, MAX_FILES_SHOWN)}"
+    elif result.shared:
+        yield f"{description} are already in your working tree"
     elif not result.submodules:
         yield f"{description} are already applied; nothing was changed"
         return
@@ -320,7 +325,7 @@ def apply(
         obeyed=applied.sensitive_files,
         closed=is_closed,
         conflicts=outcome.conflicts,
-        shared=apply_shared_edits(context, selected.id) if outcome.record else [],
+        shared=apply_shared_edits(context, selected.id, has_changed_files=bool(outcome.record)),
     )
 
 
@@ -406,5 +411,5 @@ def _undo_apply(context: Context, task: str | None) -> AppliedShape:
         paths=paths,
         undone=True,
         closed=is_reopened,
-        shared=apply_shared_edits(context, record.candidate, revert=True),
+        shared=revert_shared_edits(context, record.task, record.candidate),
     )

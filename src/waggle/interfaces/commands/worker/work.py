@@ -51,6 +51,7 @@ from waggle.interfaces.commands.members.enroll import (
     enroll_or_ensure_store,
 )
 from waggle.interfaces.commands.operation import operation
+from waggle.interfaces.commands.shared_files.candidate_edits import keep_accepted_edits_in_thread
 from waggle.interfaces.commands.worker.config import (
     WorkRequest,
     build_work_settings,
@@ -332,6 +333,9 @@ async def _run_worker(
         now_ms=context.runtime.now_ms,
         random_below=lambda limit: int.from_bytes(context.runtime.entropy(4)) % limit,
         notify=context.emit,
+        keep_accepted_edits=partial(
+            keep_accepted_edits_in_thread, context, context.runtime.now_ms()
+        ),
         companion=companion,
         effects=build_effect_context(
             context, onto=config.options.onto, labels=config.options.labels

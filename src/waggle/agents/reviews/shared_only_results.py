@@ -1,0 +1,126 @@
+"""Finish a task whose agent has only edited shared files, unless the task needs more.
+
+A note can also be an agent's excuse for work that it has not done. So it finishes a task only after
+all attempts have ended, if none of them has changed the repository and no test fails without that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from waggle.agents.records.runs import Run, RunEnd, list_runs
+from waggle.agents.reviews import hidden_tests
+from waggle.agents.runs import edit_offers, reports
+from waggle.agents.runs.attempt import read_shared_only_mark
+from waggle.agents.runs.run_context import build_agent_identity
+from waggle.base.utils.text import format_test_names, shorten_id
+from waggle.core.events import Event
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.task_entries import TaskEdit
+from waggle.core.state.task_lists import is_forge_task
+from waggle.core.state.tasks import Task, find_task, read_task_fields
+from waggle.core.votes.ballot import read_ballot
+from waggle.core.winners.chosen_answers import list_current_hashes
+from waggle.core.winners.publishing import Claims, publish_content
+from waggle.testrunner.suites.suite_run import SuiteRun
+
+_BOOKKEEPER = Agent(name="waggle")
+
+
+async def finish_shared_only_task(
+    space: LocalSpace,
+    task_id: str,
+    run_base_tests: Callable[[Run], Awaitable[SuiteRun]],
+    on_event: Callable[[Event], None],
+) -> None:
+    """Mark a task as done if the rule allows it, or say why not. No agent may be working on it.
+
+    `run_base_tests` runs the task's tests on the commit that a run started from.
+    """
+    run = _find_shared_only_run(space, task_id)
+    if run is None:
+        return
+    refusal = _explain_failures(await run_base_tests(run))
+    if _find_shared_only_run(space, task_id) != run:  # the task has changed during the tests
+        return
+    task = find_task(space.refresh_view(), task_id)
+    edits = edit_offers.read_run_edits(space, task.id, run.label, space.replica)
+    if not edits:
+        return
+    paths = edit_offers.format_edited_paths(list(edits))
+    if refusal := _explain_need_for_change(space, task) or refusal:
+        message = f"the edits of {run.name} to {paths} are not applied, because {refusal}"
+        on_event(Event(event="warning", task=task.id, message=message))
+        return
+    summary = f"made no changes to the repository, and edited only shared files: {paths}"
+    author = build_agent_identity(run, None)
+    key = f"race/{task.id[:16]}/{run.slot}/shared"
+    candidate = publish_content(
+        space, task, author, text=summary, files={}, claims=Claims(), key=key, raced=True
+    ).id
+    edit_offers.publish_edits(space, edits, candidate, author)
+    if task.body.review or space.is_enrolled or is_forge_task(space.refresh_view(), task.id):
+        accept = f"waggle task done {shorten_id(task.id)} --result {shorten_id(candidate)}"
+        question = f"The agent {summary}. `{accept}` accepts that."
+        reports.record_question(space, run, question, author)  # another attempt would repeat it
+        on_event(Event(event="notice", task=task.id, message=question))
+        return
+    heads = read_task_fields(space.refresh_view(), task.id, "state")["state"].heads
+    over = tuple(head.id for head in heads)
+    done = TaskEdit(task=task.id, over=over, state="done", result=candidate)
+    space.append_all([Draft(body=done), Draft(body=_build_run_end(run, candidate))], _BOOKKEEPER)
+    on_event(Event(event="notice", task=task.id, message=f"the task is done: {run.name} {summary}"))
+
+
+def _find_shared_only_run(space: LocalSpace, task_id: str) -> Run | None:
+    """Return the last local run that only edited shared files for an open task's current text."""
+    db = space.refresh_view()
+    for run in reversed(list_runs(db, task_id, space.replica)):
+        if run.status != "empty":
+            continue
+        text_hash = read_shared_only_mark(space, run)
+        if text_hash is None:
+            continue
+        task = find_task(db, task_id)
+        if task.state == "open" and text_hash in list_current_hashes(space, task):
+            return run
+    return None
+
+
+def _explain_need_for_change(space: LocalSpace, task: Task) -> str:
+    """Return what shows that `task` asks for a change to the repository, or ""."""
+    view = space.read_snapshot()
+    for candidate in read_ballot(view, task.id, with_track_records=False).candidates:
+        if candidate.commit and view.trusts(candidate.author):
+            return "another attempt at the task changes the repository"
+    has_hidden_tests = hidden_tests.load_hidden_tests(space, task.id) is not None
+    if has_hidden_tests or hidden_tests.were_run_for_task(space, task.id):
+        return "the task has hidden tests, which only a change can pass"
+    return ""
+
+
+def _explain_failures(base: SuiteRun) -> str:
+    if base.setup_error:
+        return "the task's tests could not run"
+    failed = [command for command, result in base.commands.items() if result.exit]
+    if failing := sorted(base.failing) or failed:
+        return f"the task is not done while tests fail: {format_test_names(failing, 3)}"
+    return ""
+
+
+def _build_run_end(run: Run, candidate: str) -> RunEnd:
+    """Return the end of `run` again, now that it has a result and is no failed attempt."""
+    return RunEnd(
+        task=run.task,
+        slot=run.slot,
+        status="done",
+        exit=run.exit,
+        duration_ms=run.duration_ms,
+        candidate=candidate,
+        note=run.note,
+        tokens=run.tokens,
+        cost_microusd=run.cost_microusd,
+        model=run.used_model,
+        session=run.session,
+    )

@@ -1,0 +1,212 @@
+"""Accepting a result applies its agent's edits to shared files, exactly once."""
+
+import pytest
+from tests.support.race.workspace import wait_until
+
+from waggle.agents.runs import agent_edits, edit_offers
+from waggle.core.files import synchronizer
+from waggle.core.files.merged_text import UnreadableTextError, build_edit_draft
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft
+from waggle.core.state.file_saves import FileSave
+from waggle.interfaces.commands.shared_files import candidate_edits
+from waggle.workqueue.records.forge_entries import ForgePull
+from waggle.workqueue.scheduling import retries
+
+START = "- one\n- two\n"
+LEARN = "open('MEMORY.md', 'a').write('- ' + name + '\\n')"
+ONLY_LEARN = f"{LEARN}; os.remove(name + '.txt')"
+SOMEONE = Agent(name="someone")
+
+
+@pytest.fixture(autouse=True)
+def share_memory(team, monkeypatch):
+    monkeypatch.setattr(synchronizer, "SAVE_DELAY_S", 0)
+    monkeypatch.setattr(synchronizer, "WRITE_BACK_DELAY_S", 0)
+    monkeypatch.setattr(retries, "RETRY_DELAYS_MS", (0, 0, 0))
+    team.write({"MEMORY.md": START})
+    team.json("share", "MEMORY.md")
+
+
+def read_memory(team, device=None):
+    return ((device or team.repo_root) / "MEMORY.md").read_text()
+
+
+def save_edit(team, base, text):
+    """Save an edit with its exact base, which a write to the disk would leave to a guess."""
+    with team.space() as space:
+        space.append(build_edit_draft(space, FileSave, "MEMORY.md", (base, text)), SOMEONE)
+    team.json("files")
+
+
+def queue_change(team):
+    """Return a task and its candidate, which adds `- a` to the memory and has not landed."""
+    task = team.add_task(f"a: {LEARN}")
+    team.work()
+    assert read_memory(team) == START
+    return task, team.json("choose", task)["winner"]["id"]
+
+
+def test_an_edit_is_applied_once_however_often_it_is_accepted(team):
+    _, candidate = queue_change(team)
+    for _ in range(2):
+        assert team.json("apply", candidate)["shared"] == ["MEMORY.md"]
+        assert read_memory(team) == f"{START}- a\n"
+        assert team.json("apply", "--undo")["shared"] == ["MEMORY.md"]
+        assert read_memory(team) == START
+    team.json("apply", candidate)
+    save_edit(team, f"{START}- a\n", START)
+    team.json("land")
+    assert team.json("apply", "--undo")["shared"] == []
+    assert read_memory(team) == START
+
+
+def test_a_killed_landing_is_made_up_for_and_a_rejection_reverts_it(team):
+    _, candidate = queue_change(team)
+    assert team.kill_during_push("land", after=True)
+    team.json("sync")
+    assert read_memory(team) == f"{START}- a\n"
+    team.json("reject", candidate, "--reason", "wrong")
+    assert read_memory(team) == START
+
+
+def test_a_deleted_line_stays_deleted_when_two_devices_see_a_merge(team):
+    other = team.add_device()
+    team.json("share", "MEMORY.md", cwd=other)
+    task, candidate = queue_change(team)
+    team.sync_all()
+    merged = ForgePull(task=task, number=1, branch="b", candidate=candidate, state="merged")
+    with team.space() as space:
+        space.append(Draft(body=merged), SOMEONE)
+    team.json("sync", "--send")
+    assert read_memory(team) == f"{START}- a\n"
+    save_edit(team, f"{START}- a\n", START)
+    team.json("sync", cwd=other)  # it has the merge, but not the first device's saves
+    assert read_memory(team, other) == f"{START}- a\n"
+    team.sync_all()
+    assert read_memory(team) == read_memory(team, other) == START
+
+
+def test_a_device_without_the_file_rebases_and_lands_the_edit(team):
+    other = team.add_device()
+    team.add_task(f"a: open('NEWS', 'a').write('a'); os.path.exists('MEMORY.md') and {LEARN}")
+    team.work()
+    (team.colleague / "NEWS").write_text("theirs\n")
+    team.git("commit", "-qam", "Conflict", cwd=team.colleague)
+    team.git("push", "-q", cwd=team.colleague)
+    team.sync_all()
+    team.work("--land", cwd=other)
+    assert (team.list_changes(), team.count_marks("a")) == ({"a"}, 2)
+    assert "MEMORY.md" not in team.git("ls-tree", "--name-only", "main", cwd=team.hub)
+    team.sync_all()
+    assert read_memory(team) == f"{START}- a\n"
+
+
+def test_a_repair_keeps_the_edits_of_the_candidate_that_it_continues(team):
+    code = f"open('ok', 'w') if os.path.getsize({str(team.marks / 'a')!r}) > 4 else {LEARN}"
+    team.add_task(f"a: {code}", "--test", "test -e ok")
+    team.work("--land")
+    assert (team.count_marks("a"), read_memory(team)) == (2, f"{START}- a\n")
+
+
+def test_a_checkpoint_brings_its_edits_to_another_device(team):
+    other = team.add_device()
+    team.json("share", "MEMORY.md", cwd=other)
+    wait = f"open({str(team.marks / 'wrote')!r}, 'w'), __import__('time').sleep(90)"
+    team.add_task(f"a: os.path.exists({str(team.marks / 'wrote')!r}) or ({LEARN}, {wait})")
+    running = team.start("work", "--agent", team.agent)
+    wait_until((team.marks / "wrote").exists, "the agent's edit")
+    running.process.terminate()
+    running.finish()
+    team.sync_all()
+    team.work("--land", cwd=other)
+    assert read_memory(team, other) == f"{START}- a\n"
+
+
+def test_an_untrusted_devices_edit_does_not_get_in(team):
+    _, candidate = queue_change(team)
+    team.json("sync")
+    stranger = team.directory / "stranger"
+    team.git("clone", "-q", team.hub.as_uri(), str(stranger))
+    for command in (["init"], ["share", "MEMORY.md"], ["sync"]):
+        team.json(*command, cwd=stranger)
+    ran = team.waggle("apply", candidate, cwd=stranger)
+    assert "which is not trusted" in ran.err
+    assert read_memory(team, stranger) == START
+
+
+def test_an_edit_whose_text_is_missing_is_reported_once_and_applied_later(team, monkeypatch):
+    def refuse(_space, oid):
+        raise UnreadableTextError(oid)
+
+    queue_change(team)
+    with monkeypatch.context() as patch:
+        patch.setattr(edit_offers, "read_blob_text", refuse)
+        assert "are not applied yet" in team.waggle("land").err
+        assert not team.waggle("files").err
+    team.json("files")
+    assert read_memory(team) == f"{START}- a\n"
+
+
+def test_an_upgrade_does_not_replay_an_old_landing(team, monkeypatch):
+    queue_change(team)
+    with monkeypatch.context() as patch:
+        patch.setattr(candidate_edits, "keep_accepted_edits", lambda *_: None)
+        team.json("land")
+    (team.repo_root / ".git/waggle" / candidate_edits.PROGRESS_FILE).unlink()
+    team.json("sync")
+    assert read_memory(team) == START
+
+
+def test_what_an_earlier_version_has_applied_is_not_applied_again(team):
+    queue_change(team)
+    save_edit(team, START, f"{START}- a\n")
+    save_edit(team, f"{START}- a\n", START)
+    team.json("land")
+    assert read_memory(team) == START
+
+
+def test_a_person_who_overrules_an_answer_replaces_its_edits(team):
+    script = "open('MEMORY.md', 'a').write('- {}\\n'); print('ANSWER: 1')"
+    agents = [f"--agent={name}={team.write_agent(name, script.format(name))}" for name in "xy"]
+    result = team.race("--answer", *agents).result
+    winner, loser = result["winner"], result["rivals"][0]
+    assert read_memory(team) == f"{START}- {winner['author']}\n"
+    team.json("approve", loser["id"])
+    assert read_memory(team) == f"{START}- {loser['author']}\n"
+
+
+@pytest.mark.parametrize("options", [(), ("--land",)])
+def test_a_task_that_only_updates_the_memory_is_done(team, options):
+    first = team.add_task(f"a: {ONLY_LEARN}")
+    team.add_task("b: assert '- a' in open('MEMORY.md').read()", "--depends", first)
+    team.work(*options)
+    assert (team.count_marks("a"), team.count_marks("b")) == (1, 1)
+    assert not team.json("task", "list")["tasks"]
+    assert read_memory(team) == f"{START}- a\n"
+
+
+@pytest.mark.parametrize("options", [("--test", "test -e ok"), ("--review",)])
+def test_a_note_does_not_finish_a_task_that_asks_for_more(team, options):
+    task = team.add_task(f"a: {ONLY_LEARN}", *options)
+    team.work(statuses=(0, 10))
+    assert [item["id"] for item in team.json("task", "list")["tasks"]] == [task]
+    assert read_memory(team) == START
+
+
+def test_edits_that_are_not_kept_are_named(team, monkeypatch):
+    monkeypatch.setattr(agent_edits, "OFFERS_MAX", 1)
+    team.json("share", "notes")
+    write = "[open(f'notes/{n}.md', 'wb').write(t) for n, t in enumerate([b'0', b'1', b'\\xff'])]"
+    team.add_task(f"a: os.mkdir('notes'); {write}")
+    ran = team.waggle("work", "--agent", team.agent, "--land", "--json")
+    warnings = " ".join(event["message"] for event in ran.events if event["event"] == "warning")
+    assert "leaves out notes/1.md" in warnings
+    assert "not regular files: notes/2.md" in warnings
+    assert [path.name for path in (team.repo_root / "notes").iterdir()] == ["0.md"]
+
+
+def test_an_agent_that_cleans_its_tree_does_not_delete_the_memory(team):
+    team.add_task("a: os.system('git clean -qfX')")
+    team.work("--land")
+    assert (team.list_changes(), read_memory(team)) == ({"a"}, START)
