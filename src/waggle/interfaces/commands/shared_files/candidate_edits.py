@@ -21,6 +21,7 @@ from waggle.core.state.file_saves import has_candidate_file_edits
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.shared_files.edit_upkeep import may_keep_edits
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
+from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.core.log.space import LocalSpace
@@ -50,7 +51,7 @@ def keep_accepted_edits(context: Context, started_ms: int) -> None:
     space = context.space
     try:
         progress, task_ids = _find_tasks_to_examine(space, started_ms)
-        if task_ids:
+        if task_ids and is_package_present("workqueue"):
             waiting = _take_due_steps(context, task_ids, progress)
             _save_progress(space, msgspec.structs.replace(progress, waiting=waiting))
     except (WaggleError, OSError, sqlite3.Error) as error:

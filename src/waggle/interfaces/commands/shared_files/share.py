@@ -55,7 +55,7 @@ from waggle.interfaces.commands.shared_files.doubts import (
     format_restore_step,
 )
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
-from waggle.isolation.onboarding.shared_excludes import update_shared_excludes
+from waggle.interfaces.registry import is_package_present
 
 FileArg = Annotated[str, arg("FILE", "a shared file")]
 MAX_ROWS_SHOWN = 20
@@ -188,7 +188,10 @@ def _update_shared_paths(context: Context, paths: Sequence[str], *, stop: bool) 
                     "Run `waggle files` to list the shared files.",
                 )
         shared_paths = store.list_shared_paths()
-    update_shared_excludes(context.repository, shared_paths, partial(context.emit, "warning"))
+    if is_package_present("isolation"):
+        from waggle.isolation.onboarding.shared_excludes import update_shared_excludes
+
+        update_shared_excludes(context.repository, shared_paths, partial(context.emit, "warning"))
     return shared_paths
 
 
