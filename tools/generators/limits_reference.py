@@ -172,6 +172,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             ),
             "Nesting in any of these": _NESTING,
             "A shared file": "core.files.merged_text:TEXT_BYTES_MAX",
+            "Shared files that one agent run changes": "agents.runs.agent_edits:OFFERS_MAX",
         },
     ),
     "Project files": (

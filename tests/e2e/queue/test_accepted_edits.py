@@ -210,3 +210,19 @@ def test_an_agent_that_cleans_its_tree_does_not_delete_the_memory(team):
     team.add_task("a: os.system('git clean -qfX')")
     team.work("--land")
     assert (team.list_changes(), read_memory(team)) == ({"a"}, START)
+
+
+def test_an_invited_worker_cannot_accept_its_own_edit(team):
+    task = team.add_task(f"a: {LEARN}")
+    invited = {"WAGGLE_INVITATION": team.json("members", "invite")["invitation"]}
+    team.json("sync")
+    worker = team.directory / "worker"
+    team.git("clone", "-q", team.hub.as_uri(), str(worker))
+    for command in (["init"], ["share", "MEMORY.md"], ["sync"]):
+        team.json(*command, cwd=worker, env=invited)
+    team.waggle("work", "--agent", team.agent, "--land", cwd=worker, env=invited)
+    assert team.list_changes() == {"a"}
+    warning = team.waggle("sync").err
+    assert (task[:8] in warning, read_memory(team)) == (True, START)
+    team.follow_advice(warning, -1)
+    assert read_memory(team) == f"{START}- a\n"

@@ -34,6 +34,7 @@ from waggle.interfaces.api.step_result import DecidedStep
 from waggle.interfaces.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.cli.chdir import get_repo_dir_from_env
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.edit_upkeep import keep_edits_if_shared
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.compat import Entries
 from waggle.interfaces.registry import REGISTRY
@@ -283,15 +284,9 @@ class Space(Entries, MethodGroup):
             )
         decided = await runner.run()
         if any(map(step_agents.is_program, request.agents)):  # the choice followed their race
-            self._keep_accepted_edits()
+            with self._open_context() as context:
+                keep_edits_if_shared(context, context.runtime.now_ms())
         return decided
-
-    def _keep_accepted_edits(self) -> None:
-        from waggle.interfaces.commands.shared_files import candidate_edits, edit_upkeep
-
-        with self._open_context() as context:
-            if edit_upkeep.may_keep_edits(context, context.space):
-                candidate_edits.keep_accepted_edits(context, context.runtime.now_ms())
 
     async def _race_step(
         self, options: Mapping[str, Any], task: Task, programs: Sequence[str], attempts: int

@@ -4,6 +4,7 @@
   context          one invocation: the caller, the directory and the space
   idempotency      decides whether a repeated key asks for the same write
   registry         the module that defines each command
+  edit_upkeep      applies accepted edits to shared files after every command
   queue_notices    tasks on hold, other targets and older devices
   effect_status    what the tasks that are effects wait for
   last_sync        when this device last synced, for the views of other devices

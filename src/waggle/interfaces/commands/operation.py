@@ -38,8 +38,7 @@ from msgspec import Meta, Struct
 from waggle.interfaces.commands.registry import OPERATIONS
 
 if TYPE_CHECKING:
-    from waggle.interfaces.commands.shared_files.edit_upkeep import may_keep_edits
-from waggle.interfaces.commands.context import Context, ProgressStyle, RaceAccess
+    from waggle.interfaces.commands.context import Context, ProgressStyle, RaceAccess
 
 P = ParamSpec("P")
 R = TypeVar("R", bound=Struct)
@@ -266,10 +265,10 @@ class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
         """Run the command, and then apply the shared-file edits of whatever has been accepted."""
         started_ms = context.runtime.now_ms()
         result = self._call_function(context, request)
-        if context.has_open_space and may_keep_edits(context, context.space):
-            from waggle.interfaces.commands.shared_files.candidate_edits import keep_accepted_edits
+        if context.has_open_space:
+            from waggle.interfaces.commands.edit_upkeep import keep_edits_if_shared
 
-            keep_accepted_edits(context, started_ms)
+            keep_edits_if_shared(context, started_ms)
         return result
 
     def _call_function(self, context: Context, request: Any) -> R:  # noqa: ANN401 - the type depends on the command

@@ -3,6 +3,8 @@
 A candidate is accepted once it has landed, its pull request is merged, it is the chosen answer, or
 its task was closed with it as the result. Its edits are then saved once. They are reverted if a
 person rejects it afterwards, or chooses another answer to the same question.
+
+An invited worker may not change shared files, so it cannot accept its own candidates' edits.
 """
 
 from __future__ import annotations
@@ -20,6 +22,8 @@ from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping
 from waggle.core.state.tasks import Task, read_task_fields
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.ballot import BallotCandidate, read_ballot
+from waggle.core.votes.choices import read_first_choices
+from waggle.core.votes.question_records import read_counted_choices
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.records.branch import read_landing_records
 from waggle.workqueue.records.forge import list_pulls
@@ -41,6 +45,8 @@ class EditStep(Struct, frozen=True, kw_only=True):
     candidate: BallotCandidate
     number: int
     is_left_to_others: bool = False
+    needs_person: bool = False
+    """Whether only invited workers have made and accepted the candidate."""
 
     @property
     def reverts(self) -> bool:
@@ -68,10 +74,13 @@ def plan_edit_steps(space: LocalSpace, task: Task, since_ms: int) -> list[EditSt
         acceptances = _iter_acceptances(view, task, candidate.id, decision)
         current = [item for item in acceptances if item.at >= not_before]
         if current and not state.is_applied:
-            is_left = _is_left_to_others(space, candidate, min(current))
-            steps.append(
-                EditStep(candidate=candidate, number=state.steps, is_left_to_others=is_left)
+            step = EditStep(
+                candidate=candidate,
+                number=state.steps,
+                is_left_to_others=_is_left_to_others(space, candidate, min(current)),
+                needs_person=_is_left_to_invited(view, task, candidate, decision),
             )
+            steps.append(step)
     return sorted(steps, key=lambda step: not step.reverts)
 
 
@@ -103,6 +112,20 @@ def _iter_acceptances(
             yield closing
     elif decision.chosen and decision.chosen.id == candidate:
         yield closing or Acceptance(max(decision.chosen_at, make_timestamp(decision.approved_ms)))
+
+
+def _is_left_to_invited(
+    view: ViewSnapshot, task: Task, candidate: BallotCandidate, decision: AnswerDecision
+) -> bool:
+    """Return whether an invited worker made `candidate`, and only such workers accepted it."""
+    if view.may_decide(candidate.author) or not view.trusts(candidate.author):
+        return False
+    deciders = view.trust_only(view.deciders)
+    if not task.body.wants_answer:
+        return not any(_iter_acceptances(deciders, task, candidate.id, decision))
+    ids = [candidate.id]
+    is_chosen = read_first_choices(deciders, ids) or read_counted_choices(deciders, ids)
+    return not (is_chosen or decision.approved_ms)
 
 
 def _is_overruled(

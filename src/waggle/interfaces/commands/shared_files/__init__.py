@@ -5,6 +5,5 @@ scan             syncs shared files before other commands run
 doubts           reports lines that a write may have removed, or kept, against its intent
 stamps           turns stamps on and off, and removes them from files that are no longer shared
 candidate_edits  applies accepted candidates' edits to shared files
-edit_upkeep      whether there can be any such edits
 claude_memory    shares Claude Code's memory
 """

@@ -19,7 +19,7 @@ from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor, rea
 from waggle.core.state import file_offers
 from waggle.core.state.file_saves import has_candidate_file_edits
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.shared_files.edit_upkeep import may_keep_edits
+from waggle.interfaces.commands.edit_upkeep import may_keep_edits
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 from waggle.interfaces.registry import is_package_present
 
@@ -161,10 +161,16 @@ def _take_step(context: Context, task: str, step: EditStep) -> str:
 
     verb = "reverted" if step.reverts else "applied"
     subject = f"the edits of {sanitize_line(step.candidate.name, 60)} to shared files"
+    name = shorten_id(step.candidate.id)
+    if step.needs_person:
+        accept = f"waggle task done {shorten_id(task)} --result {name}"
+        return (
+            f"{subject} in {name} are not applied yet: only invited workers have accepted them. "
+            f"`{accept}` applies them."
+        )
     try:
         paths = take_edit_step(context.space, step.candidate.id, step.number, context.agent)
     except WaggleError as error:
-        name = shorten_id(step.candidate.id)
         return f"{subject} in {name} are not {verb} yet: {error.message}. {error.next_step}"
     if paths:
         context.emit("notice", f"{verb} {subject}: {format_edited_paths(paths)}", task)
