@@ -104,7 +104,9 @@ def test_a_device_without_the_file_rebases_and_lands_the_edit(team):
 
 def test_a_repair_keeps_the_edits_of_the_candidate_that_it_continues(team):
     code = f"open('ok', 'w') if os.path.getsize({str(team.marks / 'a')!r}) > 4 else {LEARN}"
-    team.add_task(f"a: {code}", "--test", "test -e ok")
+    task = team.add_task(f"a: {code}", "--test", "test -e ok")
+    team.work()
+    team.json("approve", task)
     team.work("--land")
     assert (team.count_marks("a"), read_memory(team)) == (2, f"{START}- a\n")
 
@@ -214,14 +216,17 @@ def test_an_agent_that_cleans_its_tree_does_not_delete_the_memory(team):
 
 def test_an_invited_worker_cannot_accept_its_own_edit(team):
     task = team.add_task(f"a: {LEARN}")
-    invited = {"WAGGLE_INVITATION": team.json("members", "invite")["invitation"]}
+    secret = team.waggle("members", "invite", "--pool", "ci").out.strip()
     team.json("sync")
     worker = team.directory / "worker"
     team.git("clone", "-q", team.hub.as_uri(), str(worker))
     for command in (["init"], ["share", "MEMORY.md"], ["sync"]):
-        team.json(*command, cwd=worker, env=invited)
-    team.waggle("work", "--agent", team.agent, "--land", cwd=worker, env=invited)
-    assert team.list_changes() == {"a"}
+        team.json(*command, cwd=worker)
+    home = team.directory / "home"
+    home.mkdir()
+    env = {"WAGGLE_INVITE": secret, "HOME": str(home), "XDG_CONFIG_HOME": str(home)}
+    ran = team.run_in_subprocess("work", "--agent", team.agent, "--land", cwd=worker, env=env)
+    assert team.list_changes() == {"a"}, ran
     warning = team.waggle("sync").err
     assert (task[:8] in warning, read_memory(team)) == (True, START)
     team.follow_advice(warning, -1)

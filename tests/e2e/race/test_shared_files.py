@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
 
+import waggle
 from waggle.isolation.sandbox import mounts
 
 AGENT = """\
@@ -154,3 +156,15 @@ def test_a_merge_of_two_candidates_has_the_edits_of_both(workspace: Workspace) -
     workspace.race(*agents, "--test", "true")
     workspace.json("apply", workspace.json("combine", "x", "y")["candidate"])
     assert notes.read_text() == "- a\n- x\n- y\n"
+
+
+def test_a_step_of_decide_keeps_the_edits_of_its_answer(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    notes = share_notes(workspace)
+    agent = workspace.write_agent("a", f"{LEARN.format('b')}print('ANSWER: 1')")
+    for name, value in workspace.env.items():
+        monkeypatch.setenv(name, value)
+    with waggle.open(str(workspace.repo_root)) as space:
+        asyncio.run(space.decide("How many?", agents=agent, key="count", lead=1))
+    assert notes.read_text() == "- a\n- b\n"

@@ -67,6 +67,8 @@ class AgentRun:
     continued_work = ContinuedWork()
     shared_file_edits: FileEdits = MappingProxyType({})
     """The agent's edits to its copies of shared files."""
+    other_tasks = ""
+    """The paragraph that names the other tasks in progress."""
     is_rebase = False
     is_shared_only = False
     """Whether the agent has finished with edits to shared files, and with nothing else."""
@@ -135,8 +137,6 @@ class AgentRun:
             space=space, task=task.id, run=run.label, by=self.by, warn=self._warn
         )
         self.checkpointer.save_other_work = self.shared_copies.record_progress
-        self.other_tasks = ""
-        """The paragraph that names the other tasks in progress."""
         self.continued_candidate = earlier.candidate if earlier else None
         """The candidate that the agent rebases or revises, whose report the new one keeps."""
         self._question = ""

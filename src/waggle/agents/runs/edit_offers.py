@@ -202,11 +202,11 @@ def _read_state_without_receipts(view: ViewSnapshot, candidate: str) -> EditStat
     published_at = candidates.get_origin(view.db, candidate).at
     may_be_undone = True
     for offer in offers:
-        saved_at = file_offers.find_save_without_receipt(view.db, offer, published_at)
+        find_save = partial(file_offers.find_save_without_receipt, view.db, offer.path)
+        saved_at = find_save((offer.base, offer.text), published_at)
         if saved_at is None:
             return EditState()
-        opposite = replace(offer, base=offer.text, text=offer.base)
-        if file_offers.find_save_without_receipt(view.db, opposite, saved_at) is None:
+        if find_save((offer.text, offer.base), saved_at) is None:
             may_be_undone = False
     return EditState(steps=1, may_be_undone=may_be_undone)
 

@@ -12,13 +12,10 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Sequence
 from hashlib import sha256
-from typing import TYPE_CHECKING
+from typing import Protocol, TypeVar
 
 from waggle.base.utils.grouping import group_pairs
 from waggle.core.log.view.snapshot import ViewSnapshot
-
-if TYPE_CHECKING:
-    from waggle.core.state.file_saves import FileOffer, StoredSave
 
 _RECEIPT_PREFIX = "0" * 16 + "a"
 _PROGRESS_PREFIX = "0" * 16 + "b"
@@ -29,6 +26,22 @@ _SAME_EDIT_SQL = (
     "offer.path = save.path AND offer.replica = save.replica"
     " AND offer.base IS save.base AND offer.text IS save.text"
 )
+
+
+class _Save(Protocol):
+    """A stored save. The module that defines those imports this one."""
+
+    @property
+    def id(self) -> str: ...
+    @property
+    def replica(self) -> str: ...
+    @property
+    def base(self) -> str | None: ...
+    @property
+    def text(self) -> str | None: ...
+
+
+SaveT = TypeVar("SaveT", bound=_Save)
 
 
 def derive_receipt_id(candidate: str, step: int) -> str:
@@ -72,21 +85,21 @@ def find_receipt_time(view: ViewSnapshot, candidate: str, step: int) -> int | No
     return max((at for replica, at in rows if view.may_decide(replica)), default=None)
 
 
-def find_save_without_receipt(db: sqlite3.Connection, edit: FileOffer, since: int) -> int | None:
-    """Return when `edit` was last saved after `since` by a version without receipts, if it was."""
+def find_save_without_receipt(
+    db: sqlite3.Connection, path: str, blobs: tuple[str | None, str | None], since: int
+) -> int | None:
+    """Return when a version without receipts last saved this base and text after `since`."""
     row = db.execute(
         "SELECT max(at) FROM file_save save WHERE path = ? AND at > ? AND base IS ? AND text IS ?"
         f" AND NOT EXISTS (SELECT 1 FROM file_offer offer WHERE {_IS_RECEIPT_SQL}"
         f" AND {_SAME_EDIT_SQL})",
-        (edit.path, since, edit.base, edit.text),
+        (path, since, *blobs),
     ).fetchone()
     saved_at: int | None = row[0]
     return saved_at
 
 
-def drop_repeated_saves(
-    db: sqlite3.Connection, path: str, saves: Sequence[StoredSave]
-) -> list[StoredSave]:
+def drop_repeated_saves(db: sqlite3.Connection, path: str, saves: Sequence[SaveT]) -> list[SaveT]:
     """Return the ordered `saves` of `path` without those that repeat another device's step.
 
     Devices that have not synced can take the same step. The later save would bring back a line that
