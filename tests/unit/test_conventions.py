@@ -319,7 +319,6 @@ def test_modules_query_only_their_own_tables() -> None:
     for name in TASK_QUERY_MODULES:
         owned[name] |= owned["core/state/tasks.py"]
     owned["agents/records/rival_runs.py"] |= owned["agents/records/runs.py"]  # also for its length
-    owned["core/state/file_offers.py"] |= owned["core/state/file_saves.py"]
     tables = set().union(*owned.values())
     assert len(tables) > 20
     foreign = {

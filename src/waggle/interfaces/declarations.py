@@ -26,8 +26,8 @@ FOLDS = (
         "core.state.effects:EFFECT_FOLD",
     ),
     ("facts", 2, "48b55f29", "fact.assert fact.retract", "core.state.facts:FACT_FOLD"),
-    ("file_modes", 1, "bbd04bc3", "file.mode file.save", "core.state.file_modes:FILE_MODE_FOLD"),
-    ("files", 2, "7307c89e", "file.offer file.save", "core.state.file_saves:FILE_FOLD"),
+    ("file_modes", 1, "3967df6e", "file.mode", "core.state.file_modes:FILE_MODE_FOLD"),
+    ("files", 3, "132cfe57", "file.offer file.save", "core.state.file_saves:FILE_FOLD"),
     ("members", 2, "28e7236e", "agent.join agent.leave", "core.state.members:MEMBER_FOLD"),
     ("pauses", 1, "518ceb9b", "work.pause", "core.state.pauses:PAUSE_FOLD"),
     (
@@ -51,6 +51,7 @@ FOLDS = (
         "run.answer run.question",
         "agents.records.agent_questions:AGENT_QUESTION_FOLD",
     ),
+    ("file_drafts", 1, "6ea3e148", "file.draft", "agents.records.file_drafts:FILE_DRAFT_FOLD"),
     (
         "asks",
         2,

@@ -1,14 +1,17 @@
 """Accepting a result applies its agent's edits to shared files, exactly once."""
 
 import pytest
+from msgspec.structs import replace
 from tests.support.race.workspace import wait_until
 
 from waggle.agents.runs import agent_edits, edit_offers
 from waggle.core.files import synchronizer
 from waggle.core.files.merged_text import UnreadableTextError, build_edit_draft
+from waggle.core.files.textmerge.merge import MERGE_RULES_VERSION
+from waggle.core.files.textmerge.stamp import add_stamp
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
-from waggle.core.state.file_saves import FileSave
+from waggle.core.state.file_saves import UNRECORDED_RULES, FileSave
 from waggle.interfaces.commands.shared_files import candidate_edits
 from waggle.workqueue.records.forge_entries import ForgePull
 from waggle.workqueue.scheduling import retries
@@ -32,10 +35,11 @@ def read_memory(team, device=None):
     return ((device or team.repo_root) / "MEMORY.md").read_text()
 
 
-def save_edit(team, base, text):
+def save_edit(team, base, text, rules=MERGE_RULES_VERSION):
     """Save an edit with its exact base, which a write to the disk would leave to a guess."""
     with team.space() as space:
-        space.append(build_edit_draft(space, FileSave, "MEMORY.md", (base, text)), SOMEONE)
+        draft = build_edit_draft(space, FileSave, "MEMORY.md", (base, text))
+        space.append(replace(draft, body=replace(draft.body, rules=rules)), SOMEONE)
     team.json("files")
 
 
@@ -125,16 +129,16 @@ def test_a_checkpoint_brings_its_edits_to_another_device(team):
     assert read_memory(team, other) == f"{START}- a\n"
 
 
-def test_an_untrusted_devices_edit_does_not_get_in(team):
+def test_an_untrusted_devices_edit_gets_in_only_if_a_person_applies_it(team):
     _, candidate = queue_change(team)
     team.json("sync")
     stranger = team.directory / "stranger"
     team.git("clone", "-q", team.hub.as_uri(), str(stranger))
     for command in (["init"], ["share", "MEMORY.md"], ["sync"]):
         team.json(*command, cwd=stranger)
-    ran = team.waggle("apply", candidate, cwd=stranger)
-    assert "which is not trusted" in ran.err
     assert read_memory(team, stranger) == START
+    team.json("apply", candidate, cwd=stranger)
+    assert read_memory(team, stranger) == f"{START}- a\n"
 
 
 def test_an_edit_whose_text_is_missing_is_reported_once_and_applied_later(team, monkeypatch):
@@ -162,7 +166,7 @@ def test_an_upgrade_does_not_replay_an_old_landing(team, monkeypatch):
 
 def test_what_an_earlier_version_has_applied_is_not_applied_again(team):
     queue_change(team)
-    save_edit(team, START, f"{START}- a\n")
+    save_edit(team, START, f"{START}- a\n", rules=UNRECORDED_RULES)
     save_edit(team, f"{START}- a\n", START)
     team.json("land")
     assert read_memory(team) == START
@@ -194,6 +198,25 @@ def test_a_note_does_not_finish_a_task_that_asks_for_more(team, options):
     team.work(statuses=(0, 10))
     assert [item["id"] for item in team.json("task", "list")["tasks"]] == [task]
     assert read_memory(team) == START
+
+
+@pytest.mark.parametrize(("reply", "is_done"), [("APPROVE", True), ("REJECT", False), ("?", False)])
+def test_a_note_finishes_a_task_only_with_the_reviewers_approval(team, reply, is_done):
+    script = f"import sys; print({reply!r} if '+- a' in sys.stdin.read() else 'no diff')"
+    team.add_task(f"a: {ONLY_LEARN}")
+    team.work("--reviewer", f"r={team.write_agent('r', script)}", statuses=(0, 10))
+    assert (not team.json("task", "list")["tasks"]) == is_done
+    assert read_memory(team) == (f"{START}- a\n" if is_done else START)
+
+
+def test_dropping_the_stamp_is_no_edit_and_the_stamp_is_never_offered(team):
+    team.json("share", "--stamp", "MEMORY.md")
+    team.add_task(f"a: open('MEMORY.md', 'w').write({START!r})")
+    team.add_task(f"b: {LEARN}")
+    team.work("--land")
+    saves = team.json("files", "log", "MEMORY.md")["saves"]
+    assert [save["lines"] for save in saves] == [["+ - b"], ["+ - one", "+ - two"]]
+    assert read_memory(team) == add_stamp(f"{START}- b\n")
 
 
 def test_edits_that_are_not_kept_are_named(team, monkeypatch):

@@ -162,9 +162,13 @@ def test_entries_about_candidates_and_files_are_found(world: GeneratedWorld, see
         paths = sorted({body.path for _, body in saves})
         assert file_saves.list_saved_paths(view.db) == paths
         for path in paths:
-            assert [(item.id, item.text) for item in file_saves.list_file_saves(view.db, path)] == [
-                (entry.id, body.text) for entry, body in saves if body.path == path
-            ]
+            first_saves = {}
+            for entry, body in saves:
+                step = (body.candidate or entry.id, body.step, body.base, body.text)
+                if body.path == path:
+                    first_saves.setdefault(step, (entry.id, body.text))
+            listed = file_saves.list_file_saves(view.db, path)
+            assert [(item.id, item.text) for item in listed] == [*first_saves.values()]
         offered = {body.candidate for _, body in select_entries(world.entries, FileOffer)}
         for candidate in offered | {
             entry.id for entry, _ in select_entries(world.entries, Candidate)

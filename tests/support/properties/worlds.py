@@ -21,6 +21,7 @@ from msgspec import Struct
 from tests.support.properties import fact_entries, task_entries
 from tests.support.properties.sample_ids import TREES, UNKNOWN_ID
 
+from waggle.agents.records.file_drafts import FileDraft
 from waggle.base.utils.ids import REPLICA_CHARS, derive_replica_id
 from waggle.core.log.format.chain import make_initial_head, parse_lines_until_invalid
 from waggle.core.log.format.entry import Agent, Body, Entry, build_decoders, decode_envelope
@@ -464,6 +465,15 @@ def _file_save(world: EntryGenerator) -> FileSave:
         text=choice((None, *TREES)),
         rules=choice((2, 3)),
         guessed=choice(((), (1, 4))),
+        candidate=choice((None, None, UNKNOWN_ID)),
+        step=choice((0, 1)),
+    )
+
+
+def _file_draft(world: EntryGenerator) -> FileDraft:
+    save = _file_save(world)
+    return FileDraft(
+        task=world.task(), run="run-1", version=save.step, path=save.path, text=save.text
     )
 
 
@@ -517,6 +527,7 @@ GENERATORS: dict[type[Body], Callable[[EntryGenerator], Body]] = {
     EffectReport: _effect_report,
     FileSave: _file_save,
     FileMode: _file_mode,
+    FileDraft: _file_draft,
     FileOffer: _file_offer,
 }
 if is_package_present("agents"):

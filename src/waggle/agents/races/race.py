@@ -471,8 +471,15 @@ class Race:
         async def run_base_tests(_run: Run) -> SuiteRun:
             return (await self._suite.test_commit(self.task.body.base or "", "base")).suite
 
-        if not any(run.is_pending for run in select_runs(self.space, self.task, ())):
-            await finish_shared_only_task(self.space, self.task.id, run_base_tests, self.on_event)
+        async def leave_to_person(_run: Run, _edits: object) -> None:
+            """Give no vote: a race's judge sees only changes to the repository."""
+
+        if any(run.is_pending for run in select_runs(self.space, self.task, ())):
+            return
+        review = leave_to_person if self.judge else None
+        await finish_shared_only_task(
+            self.space, self.task.id, run_base_tests, self.on_event, review
+        )
 
     async def _decide_question(self) -> None:
         """Do what the rule asks for, until it chooses or needs something that this race lacks."""

@@ -2,6 +2,7 @@
 
 runs             agents' attempts and their checkpoints
 rival_runs       when the other attempts at a task ran
+file_drafts      the edits that a run has made to shared files so far
 remarks          review comments that sent candidates back
 steering         messages to running agents, and requests that they stop
 agent_questions  agents' questions to the operator, and the answers

@@ -2,6 +2,7 @@
 
 A note can also be an agent's excuse for work that it has not done. So it finishes a task only after
 all attempts have ended, if none of them has changed the repository and no test fails without that.
+Where changes are reviewed, so are these edits.
 """
 
 from __future__ import annotations
@@ -10,8 +11,10 @@ from collections.abc import Awaitable, Callable
 
 from waggle.agents.records.runs import Run, RunEnd, list_runs
 from waggle.agents.reviews import hidden_tests
+from waggle.agents.reviews.reviewer import ReviewerVote
 from waggle.agents.runs import edit_offers, reports
-from waggle.agents.runs.attempt import read_shared_only_mark
+from waggle.agents.runs.attempt import read_shared_only_mark, remove_shared_only_mark
+from waggle.agents.runs.edit_offers import FileEdits
 from waggle.agents.runs.run_context import build_agent_identity
 from waggle.base.utils.text import format_test_names, shorten_id
 from waggle.core.events import Event
@@ -26,6 +29,8 @@ from waggle.core.winners.publishing import Claims, publish_content
 from waggle.testrunner.suites.suite_run import SuiteRun
 
 _BOOKKEEPER = Agent(name="waggle")
+EditReview = Callable[[Run, FileEdits], Awaitable[ReviewerVote | None]]
+"""Returns a reviewer's vote on the edits of a run, or None if a person has to decide instead."""
 
 
 async def finish_shared_only_task(
@@ -33,26 +38,52 @@ async def finish_shared_only_task(
     task_id: str,
     run_base_tests: Callable[[Run], Awaitable[SuiteRun]],
     on_event: Callable[[Event], None],
+    review: EditReview | None,
 ) -> None:
     """Mark a task as done if the rule allows it, or say why not. No agent may be working on it.
 
-    `run_base_tests` runs the task's tests on the commit that a run started from.
+    `run_base_tests` runs the task's tests on the commit that a run started from. `review` is None
+    if a change would not be reviewed either.
     """
     run = _find_shared_only_run(space, task_id)
     if run is None:
         return
-    refusal = _explain_failures(await run_base_tests(run))
-    if _find_shared_only_run(space, task_id) != run:  # the task has changed during the tests
-        return
-    task = find_task(space.refresh_view(), task_id)
-    edits = edit_offers.read_run_edits(space, task.id, run.label, space.replica)
+    edits = edit_offers.read_run_edits(space, task_id, run.label, space.replica)
     if not edits:
         return
+    task = find_task(space.refresh_view(), task_id)
+    refusal = _explain_need_for_change(space, task) or _explain_failures(await run_base_tests(run))
+    vote = None
+    if review and not refusal:
+        vote = await review(run, edits)
+    if vote and vote.rejects:
+        refusal = f"the reviewer {vote.by.name} rejected them: {vote.reason}"
+        remove_shared_only_mark(space, run)  # a second review must not overrule this one
+    elif _find_shared_only_run(space, task_id) != run:  # the task has changed in the meantime
+        return
+    task = find_task(space.refresh_view(), task_id)
     paths = edit_offers.format_edited_paths(list(edits))
-    if refusal := _explain_need_for_change(space, task) or refusal:
+    if refusal := refusal or _explain_need_for_change(space, task):
         message = f"the edits of {run.name} to {paths} are not applied, because {refusal}"
         on_event(Event(event="warning", task=task.id, message=message))
         return
+    is_unreviewed = review is not None and vote is None
+    is_from_outside = space.is_enrolled or is_forge_task(space.refresh_view(), task.id)
+    needs_person = task.body.review or is_unreviewed or is_from_outside
+    _publish_result(space, task, run, edits, on_event, needs_person=bool(needs_person))
+
+
+def _publish_result(
+    space: LocalSpace,
+    task: Task,
+    run: Run,
+    edits: FileEdits,
+    on_event: Callable[[Event], None],
+    *,
+    needs_person: bool,
+) -> None:
+    """Publish `edits` as a candidate, and close `task` with it unless it `needs_person`."""
+    paths = edit_offers.format_edited_paths(list(edits))
     summary = f"made no changes to the repository, and edited only shared files: {paths}"
     author = build_agent_identity(run, None)
     key = f"race/{task.id[:16]}/{run.slot}/shared"
@@ -60,7 +91,7 @@ async def finish_shared_only_task(
         space, task, author, text=summary, files={}, claims=Claims(), key=key, raced=True
     ).id
     edit_offers.publish_edits(space, edits, candidate, author)
-    if task.body.review or space.is_enrolled or is_forge_task(space.refresh_view(), task.id):
+    if needs_person:
         accept = f"waggle task done {shorten_id(task.id)} --result {shorten_id(candidate)}"
         question = f"The agent {summary}. `{accept}` accepts that."
         reports.record_question(space, run, question, author)  # another attempt would repeat it

@@ -23,6 +23,7 @@ from waggle.base.utils.files import remove_if_present, write_file
 from waggle.base.utils.spelling import StoredNames
 from waggle.core.files.disk import SharedFiles, UnshareableFileError, find_shared_root, is_shareable
 from waggle.core.files.known_versions import DB_FILE, VersionStore
+from waggle.core.files.merged_text import remove_file_stamps
 from waggle.core.files.secret_lines import strip_secret_lines
 from waggle.core.files.textmerge.merge import Text, merge_text
 from waggle.isolation.onboarding.shared_excludes import build_exclude_patterns
@@ -157,8 +158,12 @@ class RunCopies(Struct, kw_only=True):
             losses.append("it removed all its shared files, which is taken for an accident")
             deleted = []
         for path in sorted([*after, *deleted]):
-            if before.get(path) != after.get(path) and path not in committed_paths:
-                edits[path] = before.get(path), after.get(path)
+            if before.get(path) == after.get(path) or path in committed_paths:
+                continue
+            base = remove_file_stamps(self.space, path, before.get(path))
+            text = remove_file_stamps(self.space, path, after.get(path))
+            if base != text:
+                edits[path] = base, text
         kept = self._select_publishable(edits, losses)
         handled = {*after, *deleted} - (edits.keys() - kept.keys())
         return CollectedEdits(edits=kept, handled_paths=frozenset(handled), losses=tuple(losses))
@@ -186,9 +191,10 @@ class RunCopies(Struct, kw_only=True):
         kept = {}
         for path in paths[:OFFERS_MAX]:
             find_secrets = partial(self.space.scan_for_secrets, place=path)
-            base, text = (strip_secret_lines(item, find_secrets) for item in edits[path])
-            old_lines = _to_line_set(edits[path][0])
-            if _to_line_set(edits[path][1]) - _to_line_set(text) - old_lines:
+            before, after = edits[path]
+            base = strip_secret_lines(before, find_secrets)
+            text = strip_secret_lines(after, find_secrets)
+            if _to_line_set(after) - _to_line_set(text) - _to_line_set(before):
                 losses.append(f"lines that look like secrets are left out of {path}")
             if base != text:
                 kept[path] = base, text

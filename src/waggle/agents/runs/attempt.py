@@ -26,7 +26,7 @@ from waggle.agents.runs.submission import (
 from waggle.base.errors import WaggleError
 from waggle.base.git.subprocess_git import GitFailedError
 from waggle.base.utils.clock import OUTPUT_BYTES_MAX
-from waggle.base.utils.files import read_cache_file, write_private_file
+from waggle.base.utils.files import read_cache_file, remove_if_present, write_private_file
 from waggle.base.utils.text import shorten_id
 from waggle.base.utils.waiting import finish_despite_cancellation
 from waggle.core.events import EndStatus
@@ -456,6 +456,11 @@ class AttemptRunner(AgentRun):
 def read_shared_only_mark(space: LocalSpace, run: Run) -> str | None:
     """Return the hash of the text for which the local `run` only edited shared files, if it did."""
     return read_cache_file(_get_mark_path(space, run), str)
+
+
+def remove_shared_only_mark(space: LocalSpace, run: Run) -> None:
+    """Keep the edits of the local `run` from finishing its task."""
+    remove_if_present(_get_mark_path(space, run))
 
 
 def _get_mark_path(space: LocalSpace, run: Run) -> str:

@@ -9,8 +9,8 @@ from functools import partial
 from hashlib import sha256
 
 from msgspec import Struct
-from msgspec.structs import replace
 
+from waggle.agents.records.file_drafts import FileDraft, list_latest_drafts
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import format_truncated_list
@@ -20,12 +20,13 @@ from waggle.core.files.textmerge.merge import Text, merge_text
 from waggle.core.log.format.entry import DEVICE_CHARS, Agent, Body
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.state import file_offers
 from waggle.core.state.file_saves import (
     FileOffer,
     FileSave,
+    find_older_version_save,
     has_candidate_file_edits,
     list_candidate_file_edits,
+    list_step_saves,
 )
 from waggle.core.votes import candidates
 
@@ -51,46 +52,28 @@ def list_offers(view: ViewSnapshot, candidate: str) -> list[FileOffer]:
 
 
 def read_candidate_edits(space: LocalSpace, candidate: str) -> FileEdits:
-    """Return the edits of `candidate`. Raise `not_allowed` or `not_found` if they are unusable."""
+    """Return the edits of `candidate`. Raise `not_found` if their texts are unreadable."""
     view = space.read_snapshot()
     offers = list_offers(view, candidate)
     if not offers:
         return {}
     author = candidates.get_origin(view.db, candidate).author
-    return _read_trusted_edits(space, offers, get_writer_replica(author))
+    return _read_edits(space, offers, get_writer_replica(author))
 
 
 def read_run_edits(space: LocalSpace, task: str, run: str, replica: str) -> FileEdits | None:
-    """Return the latest edits that a `run` has recorded, if any. Raise as above."""
-    offers, _ = _find_latest_progress(space, task, run, replica)
-    if not offers:
+    """Return the latest edits that a `run` on a trusted device has recorded. Raise as above."""
+    view = space.read_snapshot()
+    drafts = list_latest_drafts(view.db, task, run, replica)
+    if not drafts or not view.trusts(replica):
         return None
-    return _read_trusted_edits(space, offers, replica)
+    return _read_edits(space, drafts, replica)
 
 
-def _find_latest_progress(
-    space: LocalSpace, task: str, run: str, replica: str
-) -> tuple[list[FileOffer], int]:
-    """Return the latest version of the edits of `run`, and the number of versions."""
-    db = space.refresh_view()
-    latest: list[FileOffer] = []
-    count = 0
-    while offers := list_candidate_file_edits(
-        db, file_offers.derive_progress_id(task, run, count), replica
-    ):
-        latest = offers
-        count += 1
-    return latest, count
-
-
-def _read_trusted_edits(space: LocalSpace, offers: Sequence[FileOffer], replica: str) -> FileEdits:
+def _read_edits(
+    space: LocalSpace, offers: Sequence[FileOffer | FileDraft], replica: str
+) -> FileEdits:
     device = replica[:DEVICE_CHARS]
-    if not space.read_snapshot().trusts(replica):
-        raise WaggleError(
-            "not_allowed",
-            f"they come from device {device}, which is not trusted",
-            f"If it is one of yours, run `waggle trust {device}`.",
-        )
     try:
         return {
             offer.path: _read_texts(space, offer) for offer in offers if offer.base != offer.text
@@ -103,7 +86,7 @@ def _read_trusted_edits(space: LocalSpace, offers: Sequence[FileOffer], replica:
         ) from error
 
 
-def _read_texts(space: LocalSpace, offer: FileOffer) -> tuple[Text, Text]:
+def _read_texts(space: LocalSpace, offer: FileOffer | FileDraft) -> tuple[Text, Text]:
     return read_blob_text(space, offer.base), read_blob_text(space, offer.text)
 
 
@@ -128,10 +111,13 @@ def publish_edits(space: LocalSpace, edits: FileEdits, candidate: str, by: Agent
 
 def publish_run_edits(space: LocalSpace, edits: FileEdits, task: str, run: str, by: Agent) -> None:
     """Log the `edits` that `run` has made so far, for whoever continues its work."""
-    latest, count = _find_latest_progress(space, task, run, space.replica)
+    latest = list_latest_drafts(space.refresh_view(), task, run, space.replica)
+    version = latest[0].version + 1 if latest else 0
     if not edits:  # a version needs an entry to say that the earlier edits are undone
-        edits = {offer.path: (None, None) for offer in latest[:1]}
-    publish_edits(space, edits, file_offers.derive_progress_id(task, run, count), by)
+        edits = {draft.path: (None, None) for draft in latest[:1]}
+    make_draft = partial(FileDraft, task=task, run=run, version=version)
+    key_prefix = f"draft/{task}/{run}/{version}"
+    space.append_all(_build_redacted_drafts(space, make_draft, edits, key_prefix), by)
 
 
 def combine_edits(space: LocalSpace, parts: Sequence[str]) -> FileEdits:
@@ -175,7 +161,7 @@ class EditState(Struct, frozen=True, kw_only=True):
 
     steps: int = 0
     changed_at: int = 0
-    """The timestamp of the last step, or 0 if it has no receipt."""
+    """The timestamp of the last step, or 0 if an earlier version took it."""
     may_be_undone: bool = False
     """Whether an earlier version saved them, and then saved the opposite."""
 
@@ -187,14 +173,20 @@ class EditState(Struct, frozen=True, kw_only=True):
 def read_edit_state(view: ViewSnapshot, candidate: str) -> EditState:
     """Return what has become of the edits of `candidate`."""
     state = EditState()
-    if file_offers.find_receipt_time(view, candidate, 0) is None:
-        state = _read_state_without_receipts(view, candidate)
-    while changed_at := file_offers.find_receipt_time(view, candidate, state.steps):
+    if _find_step_time(view, candidate, 0) is None:
+        state = _read_state_of_older_version(view, candidate)
+    while changed_at := _find_step_time(view, candidate, state.steps):
         state = EditState(steps=state.steps + 1, changed_at=changed_at)
     return state
 
 
-def _read_state_without_receipts(view: ViewSnapshot, candidate: str) -> EditState:
+def _find_step_time(view: ViewSnapshot, candidate: str, step: int) -> int | None:
+    """Return when a device that may decide took `step` for `candidate`, or None if none has."""
+    saves = list_step_saves(view.db, candidate, step)
+    return max((at for replica, at in saves if view.may_decide(replica)), default=None)
+
+
+def _read_state_of_older_version(view: ViewSnapshot, candidate: str) -> EditState:
     """Recognize the saves of an earlier version by their texts."""
     offers = list_offers(view, candidate)
     if not offers:
@@ -202,7 +194,7 @@ def _read_state_without_receipts(view: ViewSnapshot, candidate: str) -> EditStat
     published_at = candidates.get_origin(view.db, candidate).at
     may_be_undone = True
     for offer in offers:
-        find_save = partial(file_offers.find_save_without_receipt, view.db, offer.path)
+        find_save = partial(find_older_version_save, view.db, offer.path)
         saved_at = find_save((offer.base, offer.text), published_at)
         if saved_at is None:
             return EditState()
@@ -219,10 +211,8 @@ def take_edit_step(space: LocalSpace, candidate: str, step: int, by: Agent) -> l
     edits = read_candidate_edits(space, candidate)
     if step % 2:
         edits = {path: (text, base) for path, (base, text) in edits.items()}
-    receipt_id = file_offers.derive_receipt_id(candidate, step)
-    make_receipt = partial(FileOffer, candidate=receipt_id)
-    saves = _build_redacted_drafts(space, FileSave, edits, f"save/{receipt_id}")
-    receipts = _build_redacted_drafts(space, make_receipt, edits, f"offer/{receipt_id}")
-    # The saves carry the texts. With their keys, a second process on this device adds nothing.
-    space.append_all([*saves, *(replace(draft, content={}) for draft in receipts)], by)
+    make_save = partial(FileSave, candidate=candidate, step=step)
+    # With these keys, a second process on this device adds nothing.
+    drafts = _build_redacted_drafts(space, make_save, edits, f"save/{candidate}/{step}")
+    space.append_all(drafts, by)
     return list(edits)

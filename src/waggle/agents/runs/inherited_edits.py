@@ -10,7 +10,6 @@ from waggle.agents.runs import edit_offers
 from waggle.agents.runs.edit_offers import FileEdits
 from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.file_offers import has_offers
 from waggle.core.votes.candidates import get_origin
 
 
@@ -27,9 +26,10 @@ def read_inherited_edits(
     space: LocalSpace, run: Run, candidate: str | None, continued: ContinuedWork
 ) -> FileEdits:
     """Return the edits of what `run` continues. Raises like `edit_offers.read_candidate_edits`."""
-    db = space.refresh_view()
-    if not has_offers(db):
+    view = space.read_snapshot()
+    if not view.has_entries("files") and not view.has_entries("file_drafts"):
         return {}
+    db = view.db
     # A run's edits include those that it has inherited, so the latest work comes first.
     earlier_runs = []
     question = continued.question

@@ -50,7 +50,7 @@ def read_save_texts(space: LocalSpace, save: ReplayableSave) -> tuple[Text, Text
 def merge_save_into_text(space: LocalSpace, text: Text, save: ReplayableSave) -> Text:
     """Return `text` with `save` merged in. Raises `UnreadableTextError`."""
     base, saved = read_save_texts(space, save)
-    return merge_text(base, text, saved, save.rules)
+    return merge_text(base, text, saved, save.merge_rules)
 
 
 def compute_merged_text(space: LocalSpace, store: VersionStore, path: str) -> Text:

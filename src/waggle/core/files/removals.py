@@ -214,7 +214,9 @@ def _find_overwritten_values(edit: _SavedEdit, before: Text) -> Removal:
     A key can have only one value, so this is the one case in which the merge drops a line.
     """
     source = FileVersion(0, before)
-    after = FileVersion(0, merge_text(edit.base.text, before, edit.saved.text, edit.save.rules))
+    after = FileVersion(
+        0, merge_text(edit.base.text, before, edit.saved.text, edit.save.merge_rules)
+    )
     front_matter = {key for key in compute_line_keys(_get_front_matter(source)) if key[0]}
     keys = frozenset(front_matter - after.line_keys - edit.base.line_keys)
     return Removal(edit.save, "overwritten", source, keys)

@@ -32,8 +32,7 @@ retirement.py        which devices have finished
 pauses.py            whether queue work is paused
 start_gate.py        whether agents and effects may start
 file_saves.py        saves of shared files
-file_modes.py        which shared files have a stamp, and the rules of each save
-file_offers.py       what became of agents' edits to them
+file_modes.py        which shared files have a stamp
 effects.py           requests, approvals and outcomes of external effects
 effect_tasks.py      who ordered a task's effect, and what it waits for
 prompts.py           prompts of any length, and the trusted note on a task

@@ -1,4 +1,4 @@
-"""Which shared files carry a stamp, and under which rules each of their saves was made."""
+"""Which shared files carry a stamp, and what that means for reading their saves."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from waggle.core.log.view.view import Tables
 from waggle.core.state.file_saves import (
     PATH_CHARS_MAX,
     UNRECORDED_RULES,
-    FileSave,
     StoredSave,
     list_file_saves,
 )
@@ -30,34 +29,27 @@ class FileMode(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class FileModeFold:
-    """The fold of modes and of what saves record about themselves. See view/folds.py."""
+    """The fold of file modes. See view/folds.py for the contract of a fold."""
 
     name = "file_modes"
     version = 1
-    kinds: tuple[type[Body], ...] = (FileMode, FileSave)
+    kinds: tuple[type[Body], ...] = (FileMode,)
     schema = """
 CREATE TABLE file_mode(path TEXT, at INTEGER, id TEXT, stamp INTEGER NOT NULL,
   PRIMARY KEY(path, at, id)) WITHOUT ROWID;
-CREATE TABLE file_save_rules(path TEXT, id TEXT, rules INTEGER NOT NULL, guessed TEXT NOT NULL,
-  PRIMARY KEY(path, id)) WITHOUT ROWID;
 """
     digest_queries_by_table: Mapping[str, str] = {
-        "file_mode": "SELECT * FROM file_mode ORDER BY path, at, id",
-        "file_save_rules": "SELECT * FROM file_save_rules ORDER BY path, id",
+        "file_mode": "SELECT * FROM file_mode ORDER BY path, at, id"
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        """Store a batch of modes and saves."""
-        modes = []
-        saves = []
-        for entry in entries:
-            body = entry.body
-            if isinstance(body, FileMode):
-                modes.append((body.path, entry.at, entry.id, body.stamp))
-            elif isinstance(body, FileSave):
-                saves.append((body.path, entry.id, body.rules, " ".join(map(str, body.guessed))))
-        tables.db.executemany("INSERT OR IGNORE INTO file_mode VALUES(?,?,?,?)", modes)
-        tables.db.executemany("INSERT OR IGNORE INTO file_save_rules VALUES(?,?,?,?)", saves)
+        """Store a batch of modes."""
+        rows = [
+            (entry.body.path, entry.at, entry.id, entry.body.stamp)
+            for entry in entries
+            if isinstance(entry.body, FileMode)
+        ]
+        tables.db.executemany("INSERT OR IGNORE INTO file_mode VALUES(?,?,?,?)", rows)
 
 
 FILE_MODE_FOLD = FileModeFold()
@@ -98,13 +90,12 @@ def load_stamp_history(db: sqlite3.Connection, path: str) -> StampHistory:
 class ReplayableSave(StoredSave, frozen=True):
     """A save with all that is needed to read and merge it."""
 
-    rules: int
+    merge_rules: int
     """The rules under which it is merged: the newest that it or an earlier save was made under.
 
     The saves of older devices thus replay to the same text as before, until the first newer save.
     After that, the old rules would only duplicate lines again.
     """
-    guessed: tuple[int, ...]
     may_hold_stamps: bool
     """Whether stamps are removed from its texts. An older device saves them like any line."""
     ignored_stamp: bool
@@ -114,23 +105,15 @@ class ReplayableSave(StoredSave, frozen=True):
 def list_replayable_saves(db: sqlite3.Connection, path: str) -> list[ReplayableSave]:
     """Return all saves of a file, in an order that is the same on all devices."""
     stamps = load_stamp_history(db, path)
-    stored_saves = list_file_saves(db, path)
-    # This is read second, so it also has the saves that another process has just folded.
-    rows = db.execute("SELECT id, rules, guessed FROM file_save_rules WHERE path=?", (path,))
-    recorded = {save_id: (rules, guessed) for save_id, rules, guessed in rows}
     saves = []
     newest_rules = UNRECORDED_RULES
-    for stored in stored_saves:
-        if stored.id not in recorded:
-            continue  # another process has just stopped accepting its log
-        rules, guessed = recorded[stored.id]
-        newest_rules = max(newest_rules, rules)
+    for stored in list_file_saves(db, path):
+        newest_rules = max(newest_rules, stored.rules)
         save = ReplayableSave(
             **structs.asdict(stored),
-            rules=newest_rules,
-            guessed=tuple(map(int, guessed.split())),
+            merge_rules=newest_rules,
             may_hold_stamps=stamps.may_hold_stamps,
-            ignored_stamp=rules <= UNRECORDED_RULES and stamps.was_stamped_at(stored.at),
+            ignored_stamp=stored.rules <= UNRECORDED_RULES and stamps.was_stamped_at(stored.at),
         )
         saves.append(save)
     return saves

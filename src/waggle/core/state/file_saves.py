@@ -13,7 +13,6 @@ from msgspec import Meta, Struct
 
 from waggle.core.log.format.entry import Body, Count, Entry, Id, Oid
 from waggle.core.log.view.view import Tables
-from waggle.core.state.file_offers import drop_repeated_saves
 
 PATH_CHARS_MAX = 512
 _SEGMENT_PATTERN = r"(?!\.)[^/\\\x00-\x1f\x7f-\x9f\u2028\u2029]{1,200}"
@@ -32,6 +31,7 @@ class FileSave(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "file.save"
     UNINVITED_ACTION: ClassVar[str] = "change shared files"
     TEXTS: ClassVar[tuple[str, ...]] = ("path",)
+    REFS: ClassVar[tuple[str, ...]] = ("candidate",)
     path: SharedPath
     base: Oid | None = None
     """The text that the writer started from, or None if the file did not exist."""
@@ -41,10 +41,14 @@ class FileSave(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The version of the merge rules under which it was made."""
     guessed: Annotated[tuple[Count, ...], Meta(max_length=GUESSED_LINES_MAX)] = ()
     """The numbers of the lines of `base` that it removes, but its writer may not have seen."""
+    candidate: Id | None = None
+    """The candidate whose edit it applies or reverts, if any."""
+    step: Count = 0
+    """How often that edit was applied or reverted before. Even steps apply it."""
 
 
 class FileOffer(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """A racing agent's edit to its copy of a shared file, which is applied with its candidate."""
+    """An agent's edit to its copy of a shared file, applied once its candidate is accepted."""
 
     KIND: ClassVar[str] = "file.offer"
     TEXTS: ClassVar[tuple[str, ...]] = ("path",)
@@ -59,11 +63,13 @@ class FileFold:
     """The fold of file saves. See view/folds.py for the contract of a fold."""
 
     name = "files"
-    version = 2
+    version = 3
     kinds: tuple[type[Body], ...] = (FileSave, FileOffer)
     schema = """
 CREATE TABLE file_save(path TEXT, at INTEGER, id TEXT, replica TEXT NOT NULL, base TEXT, text TEXT,
+  rules INTEGER NOT NULL, guessed TEXT NOT NULL, candidate TEXT, step INTEGER NOT NULL,
   PRIMARY KEY(path, at, id)) WITHOUT ROWID;
+CREATE INDEX file_save_step ON file_save(candidate, step) WHERE candidate IS NOT NULL;
 CREATE TABLE file_offer(candidate TEXT, path TEXT, id TEXT, replica TEXT NOT NULL, base TEXT,
   text TEXT, PRIMARY KEY(candidate, path, id)) WITHOUT ROWID;
 """
@@ -79,12 +85,14 @@ CREATE TABLE file_offer(candidate TEXT, path TEXT, id TEXT, replica TEXT NOT NUL
         for entry in entries:
             body = entry.body
             if isinstance(body, FileSave):
-                saves.append((body.path, entry.at, entry.id, entry.replica, body.base, body.text))
+                edit = (body.path, entry.at, entry.id, entry.replica, body.base, body.text)
+                guessed = " ".join(map(str, body.guessed))
+                saves.append((*edit, body.rules, guessed, body.candidate, body.step))
             elif isinstance(body, FileOffer):
                 offers.append(
                     (body.candidate, body.path, entry.id, entry.replica, body.base, body.text)
                 )
-        tables.db.executemany("INSERT OR IGNORE INTO file_save VALUES(?,?,?,?,?,?)", saves)
+        tables.db.executemany("INSERT OR IGNORE INTO file_save VALUES(?,?,?,?,?,?,?,?,?,?)", saves)
         tables.db.executemany("INSERT OR IGNORE INTO file_offer VALUES(?,?,?,?,?,?)", offers)
 
 
@@ -100,19 +108,65 @@ class StoredSave(Struct, frozen=True):
     replica: str
     base: str | None
     text: str | None
+    rules: int
+    guessed: tuple[int, ...]
 
 
 def list_file_saves(db: sqlite3.Connection, path: str) -> list[StoredSave]:
-    """Return all saves of a file, in an order that is the same on all devices."""
+    """Return the saves of a file, in an order that is the same on all devices.
+
+    Devices that have not synced can take the same step for a candidate. Only the first save of it
+    counts, because a second would bring back a line that somebody has deleted in between.
+    """
     rows = db.execute(
-        "SELECT id, at, replica, base, text FROM file_save WHERE path=? ORDER BY at, id", (path,)
+        "SELECT id, at, replica, base, text, rules, guessed, candidate, step FROM file_save"
+        " WHERE path=? ORDER BY at, id",
+        (path,),
     )
-    return drop_repeated_saves(db, path, [StoredSave(*row) for row in rows])
+    saves = []
+    steps = set()
+    for save_id, timestamp, replica, base, text, rules, guessed, candidate, step in rows:
+        if candidate is not None:
+            if (candidate, step, base, text) in steps:
+                continue
+            steps.add((candidate, step, base, text))
+        numbers = tuple(map(int, guessed.split()))
+        saves.append(StoredSave(save_id, timestamp, replica, base, text, rules, numbers))
+    return saves
+
+
+def list_step_saves(db: sqlite3.Connection, candidate: str, step: int) -> list[tuple[str, int]]:
+    """Return the replica and the timestamp of each save that takes `step` for `candidate`."""
+    query = "SELECT replica, at FROM file_save WHERE candidate=? AND step=?"
+    return db.execute(query, (candidate, step)).fetchall()
+
+
+def find_older_version_save(
+    db: sqlite3.Connection, path: str, blobs: tuple[str | None, str | None], since: int
+) -> int | None:
+    """Return when a version that records no steps last saved this base and text after `since`."""
+    row = db.execute(
+        "SELECT max(at) FROM file_save"
+        " WHERE path=? AND at>? AND base IS ? AND text IS ? AND rules<=?",
+        (path, since, *blobs, UNRECORDED_RULES),
+    ).fetchone()
+    saved_at: int | None = row[0]
+    return saved_at
 
 
 def list_saved_paths(db: sqlite3.Connection) -> list[str]:
     """Return the paths of the files that have saves."""
     return [path for (path,) in db.execute("SELECT DISTINCT path FROM file_save ORDER BY path")]
+
+
+def has_offers(db: sqlite3.Connection) -> bool:
+    """Return whether any candidate edits a shared file."""
+    return db.execute("SELECT 1 FROM file_offer LIMIT 1").fetchone() is not None
+
+
+def list_offering_candidates(db: sqlite3.Connection) -> list[str]:
+    """Return the candidates that have edits, even if they have not arrived."""
+    return [candidate for (candidate,) in db.execute("SELECT DISTINCT candidate FROM file_offer")]
 
 
 def has_candidate_file_edits(db: sqlite3.Connection, candidate: str) -> bool:

@@ -12,6 +12,7 @@ import msgspec
 from waggle.agents import command_lines
 from waggle.agents.records import query_costs, runs, steering
 from waggle.agents.records.agent_questions import list_questions
+from waggle.agents.records.file_drafts import list_latest_drafts
 from waggle.agents.records.runs import PlannedRun
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.grouping import group_by
@@ -20,7 +21,7 @@ from waggle.base.utils.text import format_count
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.pools import filter_enrolled, is_enrolled
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.state import claims, file_offers, pauses, task_lists
+from waggle.core.state import claims, pauses, task_lists
 from waggle.core.state.effect_tasks import is_effect_writer
 from waggle.core.state.fields import WORKER_NAME_PREFIX, FieldWrite
 from waggle.core.state.tasks import Task, read_latest_edits
@@ -576,7 +577,7 @@ def _ended_early_without_change(db: sqlite3.Connection, run: PlannedRun) -> bool
     changed_nothing = run.status in {"empty", "crashed"} and run.candidate is None
     if not (changed_nothing and run.duration_ms < EARLY_EXIT_MS):
         return False
-    if file_offers.has_run_edits(db, run.task, f"run-{run.slot}", run.replica):
+    if list_latest_drafts(db, run.task, f"run-{run.slot}", run.replica):
         return False
     # An endpoint's limit has a status of its own, so it need not be guessed.
     return not command_lines.resolve_logged_spec(run.command).endpoint

@@ -16,8 +16,11 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor, read_mentions_since
-from waggle.core.state import file_offers
-from waggle.core.state.file_saves import has_candidate_file_edits
+from waggle.core.state.file_saves import (
+    has_candidate_file_edits,
+    has_offers,
+    list_offering_candidates,
+)
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.edit_upkeep import may_keep_edits
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
@@ -88,7 +91,7 @@ def _find_tasks_to_examine(
     if saved is None:
         saved = AcceptanceProgress(since_ms=started_ms)
         _save_progress(space, saved)
-    if not file_offers.has_offers(space.view.db):
+    if not has_offers(space.view.db):
         return saved, set()
     with space.hold_snapshot():
         view = space.read_snapshot()
@@ -109,7 +112,7 @@ def _list_tasks_with_edits(db: sqlite3.Connection, mentioned: set[str] | None) -
     from waggle.core.votes.candidates import get_ids_by_number, list_tasks_of
 
     if mentioned is None:
-        return list_tasks_of(db, file_offers.list_offering_candidates(db))
+        return list_tasks_of(db, list_offering_candidates(db))
     tasks = set()
     for task in mentioned | list_tasks_of(db, mentioned):
         candidates = get_ids_by_number(db, task).values()
