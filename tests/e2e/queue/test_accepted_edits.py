@@ -5,10 +5,12 @@ from msgspec.structs import replace
 from tests.support.race.workspace import wait_until
 
 from waggle.agents.runs import agent_edits, edit_offers
+from waggle.base.utils.sqlite import hold_lock
 from waggle.core.files import synchronizer
 from waggle.core.files.merged_text import UnreadableTextError, build_edit_draft
 from waggle.core.files.textmerge.merge import MERGE_RULES_VERSION
 from waggle.core.files.textmerge.stamp import add_stamp
+from waggle.core.files.watcher import LOCK_NAME
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
 from waggle.core.state.file_saves import UNRECORDED_RULES, FileSave
@@ -207,6 +209,15 @@ def test_a_note_finishes_a_task_only_with_the_reviewers_approval(team, reply, is
     team.work("--reviewer", f"r={team.write_agent('r', script)}", statuses=(0, 10))
     assert (not team.json("task", "list")["tasks"]) == is_done
     assert read_memory(team) == (f"{START}- a\n" if is_done else START)
+
+
+def test_an_agent_gets_a_save_that_the_daemon_has_not_written_yet(team):
+    with team.space() as space, hold_lock(space.store_dir, LOCK_NAME, 0):
+        edit = (START, f"{START}- new\n")
+        space.append(build_edit_draft(space, FileSave, "MEMORY.md", edit), SOMEONE)
+        team.add_task("a: assert '- new' in open('MEMORY.md').read()")
+        team.work("--land")
+    assert (team.list_changes(), read_memory(team)) == ({"a"}, START)
 
 
 def test_dropping_the_stamp_is_no_edit_and_the_stamp_is_never_offered(team):

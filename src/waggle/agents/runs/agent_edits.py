@@ -26,6 +26,7 @@ from waggle.core.files.known_versions import DB_FILE, VersionStore
 from waggle.core.files.merged_text import remove_file_stamps
 from waggle.core.files.secret_lines import strip_secret_lines
 from waggle.core.files.textmerge.merge import Text, merge_text
+from waggle.core.files.wanted_text import apply_unwritten_saves
 from waggle.isolation.onboarding.shared_excludes import build_exclude_patterns
 from waggle.isolation.sandbox import mounts
 from waggle.isolation.worktree import commits, run_dirs
@@ -73,7 +74,7 @@ class RunCopies(Struct, kw_only=True):
         self._recorded = self._read_recorded_edits()
         inherited = self._recorded or inherited
         shared_paths = _list_shared_paths(self.space)
-        if shared_paths and not os.path.exists(_get_base_dir(tree)):
+        if shared_paths and not os.path.exists(get_base_dir(tree)):
             if is_fresh:
                 self._copy_user_files(tree, shared_paths)
             _save_base_copies(tree, shared_paths)
@@ -101,6 +102,10 @@ class RunCopies(Struct, kw_only=True):
         )
         tracked = set(map(os.fsdecode, listing.split(b"\0")))
         texts = dict(_iter_file_texts(root, shared_paths))
+        if self.space.name == _FILES_SPACE:
+            # The daemon may not have written yet what the previous task's agent has learned.
+            with closing(VersionStore(self.space.store_dir)) as store:
+                texts = apply_unwritten_saves(self.space, store, texts)
         _unmount_single_files(tree, texts)
         provided = _read_run_texts(tree, shared_paths)
         for path in sorted({*texts, *provided} - tracked):
@@ -109,7 +114,7 @@ class RunCopies(Struct, kw_only=True):
 
     def record_progress(self, tree: Worktree) -> None:
         """Log the edits in `tree` if they have changed, so that they outlive the run."""
-        if os.path.exists(_get_base_dir(tree)):
+        if os.path.exists(get_base_dir(tree)):
             self._record(self.collect(tree).edits)
 
     def _record(self, edits: FileEdits) -> None:
@@ -142,14 +147,14 @@ class RunCopies(Struct, kw_only=True):
     def collect(self, tree: Worktree, committed_paths: Collection[str] = ()) -> CollectedEdits:
         """Return the run's edits to shared files, except for the files in its commit."""
         shared_paths = []
-        if os.path.exists(_get_base_dir(tree)):
+        if os.path.exists(get_base_dir(tree)):
             shared_paths = _list_shared_paths(self.space)
         edits = {
             path: texts
             for path, texts in self._recorded.items()
             if not find_shared_root(path, shared_paths)
         }
-        before = dict(_iter_file_texts(_get_base_dir(tree), shared_paths))
+        before = dict(_iter_file_texts(get_base_dir(tree), shared_paths))
         after = _read_run_texts(tree, shared_paths)
         deleted = [path for path in before.keys() - after if _is_deleted(tree, path)]
         unreadable = (_list_run_files(tree, shared_paths) | before.keys()) - {*after, *deleted}
@@ -205,18 +210,19 @@ def _to_line_set(text: Text) -> set[str]:
     return set((text or "").splitlines())
 
 
-def _get_base_dir(tree: Worktree) -> str:
+def get_base_dir(tree: Worktree) -> str:
+    """Return the directory with the shared files that the agent in `tree` started with."""
     return os.path.join(tree.run_dir, BASE_COPIES_DIR)
 
 
 def _save_base_copies(tree: Worktree, shared_paths: list[str]) -> None:
     """Save the copies in `tree` atomically, because a missing one would look like a new file."""
-    staging_dir = f"{_get_base_dir(tree)}.new"
+    staging_dir = f"{get_base_dir(tree)}.new"
     run_dirs.remove_run_dir(staging_dir)
     os.mkdir(staging_dir)
     for path, text in _read_run_texts(tree, shared_paths).items():
         _write_text(os.path.join(staging_dir, path), text)
-    os.rename(staging_dir, _get_base_dir(tree))
+    os.rename(staging_dir, get_base_dir(tree))
 
 
 def _merge_edits_into_run(tree: Worktree, shared_paths: list[str], edits: FileEdits) -> None:

@@ -263,7 +263,7 @@ class AgentRun:
     ) -> ProcessEnd:
         briefing = self.steering.build_briefing(self._planned_prompt)
         self.prompt = briefing.prompt
-        self._memory = find_shared_memory(self.space, self.run, tree.tree)
+        self._memory = find_shared_memory(self.space, self.run, tree)
         try:
             start, stdin = await asyncio.to_thread(
                 self._build_start_and_stdin, tree, gateway, services, briefing, restart=restart

@@ -14,13 +14,15 @@ from msgspec import Struct
 
 from waggle.agents.records.rival_runs import build_rival_runs_sql
 from waggle.agents.records.runs import Run
+from waggle.agents.runs.agent_edits import get_base_dir
 from waggle.base.utils.text import format_truncated_list
-from waggle.core.files.disk import SharedFiles, UnshareableFileError
+from waggle.core.files.disk import SharedFiles
 from waggle.core.files.known_versions import DB_FILE, VersionStore
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.facts import FACTS
 from waggle.core.state.file_saves import PATH_CHARS_MAX
 from waggle.core.state.task_lists import is_forge_task
+from waggle.isolation.worktree.run_dirs import Worktree
 
 PATHS_MAX = 8
 _HEADING = (
@@ -43,7 +45,7 @@ class SharedMemory(Struct, frozen=True, kw_only=True):
     """The shared files and directories in its working tree."""
 
 
-def find_shared_memory(space: LocalSpace, run: Run, tree: str) -> SharedMemory:
+def find_shared_memory(space: LocalSpace, run: Run, tree: Worktree) -> SharedMemory:
     """Return what the agent of `run`, which works in `tree`, is to be told about."""
     db = space.refresh_view()
     is_race = run.base is None
@@ -52,24 +54,16 @@ def find_shared_memory(space: LocalSpace, run: Run, tree: str) -> SharedMemory:
         return SharedMemory()
     viewer = f"{space.replica}/{run.name}"
     has_facts = FACTS.has_visible_value(db, build_rival_runs_sql("?1", "?2"), (run.task, viewer))
-    return SharedMemory(has_facts=has_facts, paths=_list_copied_paths(space, tree))
+    return SharedMemory(has_facts=has_facts, paths=_list_copied_paths(space, get_base_dir(tree)))
 
 
-def _list_copied_paths(space: LocalSpace, tree: str) -> tuple[str, ...]:
+def _list_copied_paths(space: LocalSpace, copies_dir: str) -> tuple[str, ...]:
     if not os.path.exists(os.path.join(space.store_dir, DB_FILE)):
         return ()
     with closing(VersionStore(space.store_dir)) as store:
         shared_paths = store.list_shared_paths()
-    files = SharedFiles(tree, tree)
-    return tuple(path for path in shared_paths if _has_copy(files, path))
-
-
-def _has_copy(files: SharedFiles, path: str) -> bool:
-    try:
-        files.resolve_path(path)
-    except UnshareableFileError:  # edits behind a symlink are not collected
-        return False
-    return not files.is_shadowed(path) and bool(files.list_files([path]))
+    copies = SharedFiles(copies_dir, copies_dir)
+    return tuple(path for path in shared_paths if copies.list_files([path]))
 
 
 def describe_shared_memory(memory: SharedMemory, directory: str, *, can_call_waggle: bool) -> str:

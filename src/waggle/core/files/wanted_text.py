@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from functools import cached_property
+from collections.abc import Mapping
+from functools import cached_property, partial
 
 from msgspec import Struct
 
-from waggle.core.files.known_versions import VersionStore
+from waggle.core.files.disk import find_shared_root
+from waggle.core.files.known_versions import FileState, VersionStore
 from waggle.core.files.merged_text import compute_merged_text
 from waggle.core.files.secret_lines import SecretFinder, restore_secret_lines
 from waggle.core.files.textmerge.merge import Text
 from waggle.core.files.textmerge.stamp import add_stamp, remove_stamps
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.file_modes import StampHistory, load_stamp_history
+from waggle.core.state.file_saves import list_saved_paths
 
 
 class WantedText(Struct, frozen=True, dict=True):
@@ -44,3 +47,24 @@ def load_wanted_text(space: LocalSpace, store: VersionStore, path: str) -> Wante
     """Return the merged text and the mode of the shared file `path`."""
     merged = compute_merged_text(space, store, path)
     return WantedText(merged, load_stamp_history(space.refresh_view(), path))
+
+
+def apply_unwritten_saves(
+    space: LocalSpace, store: VersionStore, on_disk: Mapping[str, str]
+) -> dict[str, str]:
+    """Return the shared files `on_disk` as they will be once the log's saves are written back.
+
+    A file with local changes that are not saved yet stays as it is.
+    """
+    shared_paths = store.list_shared_paths()
+    states = store.load_file_states()
+    pending = store.load_pending_disk_readings()
+    texts: dict[str, Text] = dict(on_disk)
+    for path in list_saved_paths(space.refresh_view()):
+        state = states.get(path, FileState(None, 0, ""))
+        is_saved = state.text == on_disk.get(path) and path not in pending
+        if is_saved and not state.blocked_reason and find_shared_root(path, shared_paths):
+            find_secrets = partial(space.scan_for_secrets, place=path)
+            wanted = load_wanted_text(space, store, path)
+            texts[path] = wanted.render_for_disk(state.text, find_secrets)
+    return {path: text for path, text in texts.items() if text is not None}
