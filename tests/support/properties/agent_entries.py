@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from tests.support.properties.sample_ids import UNKNOWN_ID
+from tests.support.properties.sample_ids import TREES, UNKNOWN_ID
 
 from waggle.agents.records.agent_questions import RunAnswer, RunQuestion
+from waggle.agents.records.file_drafts import FileDraft
 from waggle.agents.records.query_costs import AskEnd, ReviewFailure
 from waggle.agents.records.remarks import Remark
 from waggle.agents.records.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
@@ -88,6 +89,17 @@ def _remark(world: EntryGenerator) -> Remark:
     )
 
 
+def _file_draft(world: EntryGenerator) -> FileDraft:
+    choice = world.random.choice
+    return FileDraft(
+        task=world.task(),
+        run="run-1",
+        version=choice((0, 1)),
+        path=choice(("MEMORY.md", "notes/a.txt")),
+        text=choice((None, *TREES)),
+    )
+
+
 GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     Checkpoint: _checkpoint,
     RunPlan: _plan,
@@ -97,6 +109,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     AskEnd: _answer_end,
     ReviewFailure: _review_failure,
     Remark: _remark,
+    FileDraft: _file_draft,
     AgentMessage: lambda world: AgentMessage(task=world.task(), text="use the parser"),
     AgentStop: lambda world: AgentStop(task=world.task(), to=world.random.choice((None, "a"))),
     MessageReceipt: lambda world: MessageReceipt(task=world.task(), slot=1, messages=(UNKNOWN_ID,)),

@@ -21,7 +21,6 @@ from msgspec import Struct
 from tests.support.properties import fact_entries, task_entries
 from tests.support.properties.sample_ids import TREES, UNKNOWN_ID
 
-from waggle.agents.records.file_drafts import FileDraft
 from waggle.base.utils.ids import REPLICA_CHARS, derive_replica_id
 from waggle.core.log.format.chain import make_initial_head, parse_lines_until_invalid
 from waggle.core.log.format.entry import Agent, Body, Entry, build_decoders, decode_envelope
@@ -470,13 +469,6 @@ def _file_save(world: EntryGenerator) -> FileSave:
     )
 
 
-def _file_draft(world: EntryGenerator) -> FileDraft:
-    save = _file_save(world)
-    return FileDraft(
-        task=world.task(), run="run-1", version=save.step, path=save.path, text=save.text
-    )
-
-
 def _file_mode(world: EntryGenerator) -> FileMode:
     choice = world.random.choice
     return FileMode(path=choice(("MEMORY.md", "notes")), stamp=choice((True, False)))
@@ -527,7 +519,6 @@ GENERATORS: dict[type[Body], Callable[[EntryGenerator], Body]] = {
     EffectReport: _effect_report,
     FileSave: _file_save,
     FileMode: _file_mode,
-    FileDraft: _file_draft,
     FileOffer: _file_offer,
 }
 if is_package_present("agents"):
