@@ -211,6 +211,19 @@ def test_a_note_finishes_a_task_only_with_the_reviewers_approval(team, reply, is
     assert read_memory(team) == (f"{START}- a\n" if is_done else START)
 
 
+@pytest.mark.parametrize("setting", ['review = ["*.md"]', 'hold_risk = "high"'])
+@pytest.mark.parametrize("command", ["work", "race"])
+def test_a_note_waits_for_a_person_if_the_project_would_hold_a_change(team, setting, command):
+    team.commit({".waggle.toml": f'tests = ["true"]\nplaceholder_tests = true\n{setting}\n'})
+    team.git("push", "-q")
+    task = team.add_task(f"a: {ONLY_LEARN}")
+    options = ("--task", task) if command == "race" else ()
+    ran = team.waggle(command, *options, "--agent", team.agent)
+    assert "accepts that" in ran.out + ran.err
+    assert [item["id"] for item in team.json("task", "list")["tasks"]] == [task]
+    assert read_memory(team) == START
+
+
 def test_an_agent_gets_a_save_that_the_daemon_has_not_written_yet(team):
     with team.space() as space, hold_lock(space.store_dir, LOCK_NAME, 0):
         edit = (START, f"{START}- new\n")

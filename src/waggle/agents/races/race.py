@@ -32,7 +32,7 @@ from waggle.agents.reviews.answer_jury import (
 )
 from waggle.agents.reviews.comparison import compare_candidates, warn_if_not_compared
 from waggle.agents.reviews.hidden_tests import HiddenTests, load_hidden_tests, save_hidden_tests
-from waggle.agents.reviews.shared_only_results import finish_shared_only_task
+from waggle.agents.reviews.shared_only_results import ApprovalRule, finish_shared_only_task
 from waggle.agents.runs import uncaptured_files
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.client_sandbox import create_login_manager
@@ -112,6 +112,8 @@ class Race:
         """The slots of the runs to execute. If empty, all runs are executed."""
         self.judge: str | None = None
         """The agent that votes on answers, in place of the race's own clients."""
+        self.requires_approval: ApprovalRule = lambda _paths, _risk: True
+        """Whether the project holds a result that only edits shared files. If unknown, it does."""
         self.sampler = Sampler((), _RACE_AGENT)
         """The agents that give further samples if the question's lead lacks them."""
         self.attempts: int | None = None
@@ -478,7 +480,7 @@ class Race:
             return
         review = leave_to_person if self.judge else None
         await finish_shared_only_task(
-            self.space, self.task.id, run_base_tests, self.on_event, review
+            self.space, self.task.id, run_base_tests, self.on_event, review, self.requires_approval
         )
 
     async def _decide_question(self) -> None:

@@ -7,7 +7,7 @@ Where changes are reviewed, so are these edits.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 
 from waggle.agents.records.runs import Run, RunEnd, list_runs
 from waggle.agents.reviews import hidden_tests
@@ -24,6 +24,7 @@ from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.task_lists import is_forge_task
 from waggle.core.state.tasks import Task, find_task, read_task_fields
 from waggle.core.votes.ballot import read_ballot
+from waggle.core.votes.briefings import Risk
 from waggle.core.winners.chosen_answers import list_current_hashes
 from waggle.core.winners.publishing import Claims, publish_content
 from waggle.testrunner.suites.suite_run import SuiteRun
@@ -31,6 +32,8 @@ from waggle.testrunner.suites.suite_run import SuiteRun
 _BOOKKEEPER = Agent(name="waggle")
 EditReview = Callable[[Run, FileEdits], Awaitable[ReviewerVote | None]]
 """Returns a reviewer's vote on the edits of a run, or None if a person has to decide instead."""
+ApprovalRule = Callable[[Iterable[str], Risk | None], bool]
+"""Returns whether the project wants a person to approve a change to these paths with this grade."""
 
 
 async def finish_shared_only_task(
@@ -39,6 +42,7 @@ async def finish_shared_only_task(
     run_base_tests: Callable[[Run], Awaitable[SuiteRun]],
     on_event: Callable[[Event], None],
     review: EditReview | None,
+    requires_approval: ApprovalRule,
 ) -> None:
     """Mark a task as done if the rule allows it, or say why not. No agent may be working on it.
 
@@ -69,7 +73,8 @@ async def finish_shared_only_task(
         return
     is_unreviewed = review is not None and vote is None
     is_from_outside = space.is_enrolled or is_forge_task(space.refresh_view(), task.id)
-    needs_person = task.body.review or is_unreviewed or is_from_outside
+    is_held = requires_approval(edits, vote.risk if vote else None)
+    needs_person = task.body.review or is_unreviewed or is_from_outside or is_held
     _publish_result(space, task, run, edits, on_event, needs_person=bool(needs_person))
 
 
@@ -134,6 +139,8 @@ def _explain_need_for_change(space: LocalSpace, task: Task) -> str:
 def _explain_failures(base: SuiteRun) -> str:
     if base.setup_error:
         return "the task's tests could not run"
+    if any(result.timed_out for result in base.commands.values()):
+        return "the task's tests timed out"
     failed = [command for command, result in base.commands.items() if result.exit]
     if failing := sorted(base.failing) or failed:
         return f"the task is not done while tests fail: {format_test_names(failing, 3)}"

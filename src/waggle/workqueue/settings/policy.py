@@ -134,6 +134,10 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
             return f"the reviewer graded its risk as {risk}, and the project sets {setting}"
         return ""
 
+    def requires_approval(self, changed: Iterable[str], risk: Risk | None) -> bool:
+        """Return whether a change to these paths, with the grade `risk`, needs a person."""
+        return bool(self.explain_required_review(changed) or self.explain_risk_hold(risk))
+
     def filter_service_files(self, paths: Iterable[str]) -> list[str]:
         """Return those of `paths` that a service uses outside the sandbox."""
         files = {path for service in self.services.values() for path in service.files}

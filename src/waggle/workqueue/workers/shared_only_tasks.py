@@ -53,7 +53,14 @@ async def finish_if_shared_only(attempts: AttemptContext, plan: AttemptPlan, cla
         review = partial(_review_edits, delivery, task, plan.base)
     attempts.bases.append(plan.base)  # keeps its environment
     try:
-        await finish_shared_only_task(space, task.id, run_base_tests, attempts.listen, review)
+        await finish_shared_only_task(
+            space,
+            task.id,
+            run_base_tests,
+            attempts.listen,
+            review,
+            delivery.policy.requires_approval,
+        )
     finally:
         attempts.bases.remove(plan.base)
 

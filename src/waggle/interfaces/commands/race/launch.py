@@ -8,7 +8,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
+from functools import partial
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -23,6 +24,7 @@ from waggle.agents.runs.run_context import RunOptions
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
 from waggle.core.state.tasks import Task
+from waggle.core.votes.briefings import Risk
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
@@ -34,6 +36,7 @@ from waggle.interfaces.commands.race.request import (
 from waggle.isolation.sandbox.backend import describe_isolation
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.project import allow_list
+from waggle.workqueue.project.policy_sources import read_checkout_policy
 from waggle.workqueue.project.precedence import (
     build_environment,
     collect_test_options,
@@ -138,6 +141,7 @@ def run_race(
         )
         race.only_slots = only
         race.has_programs = has_programs
+        race.requires_approval = partial(_requires_approval, context)
         if task.body.lead:
             specs = anchor_agent_specs(context, task.body.base, request)
             race.sampler = Sampler(specs, context.agent)
@@ -190,3 +194,7 @@ async def _wait_for_run(context: Context, task: Task, slot: int) -> bool:
         if is_over:
             return False
         await asyncio.sleep(stop_requests.POLL_INTERVAL_S)
+
+
+def _requires_approval(context: Context, paths: Iterable[str], risk: Risk | None) -> bool:
+    return read_checkout_policy(context.checkout).requires_approval(paths, risk)
