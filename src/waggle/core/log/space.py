@@ -10,10 +10,11 @@ import os
 import sqlite3
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Self
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
@@ -27,6 +28,7 @@ from waggle.core.log.format.entry import (
     Body,
     get_body_fields,
     iter_free_texts,
+    map_references_to_original_ids,
     validate_body,
 )
 from waggle.core.log.format.line import encode_body, to_line_key, validate_attachment
@@ -80,6 +82,11 @@ class Draft(Struct, frozen=True, kw_only=True, gc=False):
     """The diff of the commits against their base. It is scanned for secrets but not stored."""
     with_past: bool = False
     """Whether to publish the commits even if their ancestors have not been pushed."""
+
+
+def build_draft_id(index: int) -> str:
+    """Return the id that stands for the draft at `index` in a call of `append_linked`."""
+    return f"{index:064x}"
 
 
 class LocalSpace:
@@ -235,6 +242,22 @@ class LocalSpace:
         Raise `invalid`, `limit`, `held` (a suspected secret), `environment` or `busy` if nothing
         was appended, and `in_doubt` if the entries may have been appended.
         """
+        return self.write(self._prepare_drafts(drafts, by))
+
+    def append_linked(self, drafts: Sequence[Draft], by: Agent) -> list[Written]:
+        """Do as `append_all` for drafts that refer to earlier ones by their `build_draft_id`."""
+
+        def encode_linked(draft: Draft, earlier: Sequence[Written]) -> bytes:
+            ids = {build_draft_id(index): written.id for index, written in enumerate(earlier)}
+            body = map_references_to_original_ids(draft.body, ids)
+            return self._encode_draft(replace(draft, body=body), by.fields()).encoded
+
+        pending = self._prepare_drafts(drafts, by)
+        for draft, item in zip(drafts, pending, strict=True):
+            item.encode_linked = partial(encode_linked, draft)
+        return self.write(pending)
+
+    def _prepare_drafts(self, drafts: Sequence[Draft], by: Agent) -> list[PendingLine]:
         for draft in drafts:
             if action := pools.find_forbidden_action(draft.body):
                 self.refuse_if_invited(action)
@@ -247,7 +270,7 @@ class LocalSpace:
                 item.commits = self._filter_publishable_commits(
                     draft.commits, draft.diff, with_past=draft.with_past
                 )
-        return self.write(pending)
+        return pending
 
     def enroll(self, certificate: Body, by: Agent) -> None:
         """Append a worker's certificate, and from now on refuse what a worker may not write."""

@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -73,7 +73,7 @@ _SELECT_HEAD = "SELECT seq, id, at FROM entry WHERE space=? ORDER BY seq DESC LI
 class PendingLine:
     """An encoded line without its timestamp, with its idempotency key and attachments."""
 
-    __slots__ = ("commits", "content", "encoded", "key")
+    __slots__ = ("commits", "content", "encode_linked", "encoded", "key")
 
     def __init__(
         self,
@@ -86,6 +86,8 @@ class PendingLine:
         self.key = key
         self.content = content or {}
         self.commits = commits
+        self.encode_linked: Callable[[Sequence[Written]], bytes] | None = None
+        """Gives the line in place of `encoded`, from the entries before it in its transaction."""
 
 
 class Written:
@@ -472,7 +474,8 @@ def insert_entries(
                 continue
         seq += 1
         timestamp = next_timestamp(timestamp, now)
-        line = prepend_timestamp(timestamp, item.encoded)
+        encoded = item.encode_linked(written) if item.encode_linked else item.encoded
+        line = prepend_timestamp(timestamp, encoded)
         last_id = compute_next_hash(last_id, line)
         # sqlite3 looks up adapters for bytes, which takes longer than copying to a bytearray.
         rows.append((space, seq, last_id, timestamp, bytearray(line)))
