@@ -9,12 +9,15 @@ from __future__ import annotations
 import json
 import re
 
+from waggle.core.votes.markers import MARKER_LINE
+
 Span = tuple[int, int]
 """The offsets of the first character of a part of a text, and of the one after its last."""
 
 _EXACT_FLOAT_MAX = 2**53
 _CODE_BLOCK = re.compile(r"(`{3,}|~{3,})[^\n`]*\n(.*?)\n[ \t]*\1[ \t]*$", re.DOTALL | re.MULTILINE)
-_BLANK_LINE = re.compile(r"\n[ \t\r]*\n")
+_PARAGRAPH_END = re.compile(r"\n[ \t\r]*\n|\n" + MARKER_LINE % "FOLLOW-UP")
+"""Answers that agree must count together, whatever work they suggest."""
 _END_OF_LINE = re.compile(r"\.?[ \t\r]*(\n|\Z)")
 _WRAPPED = re.compile(r"(\*{1,3}|`{1,3})([^*`]+)\1")
 """Underscores are not emphasis here, because `__init__` is not `init`."""
@@ -38,10 +41,10 @@ def locate_conclusion(text: str, part: Span, *, is_marked: bool) -> Span:
         return start, end
     if json_end := _find_json_end(answer, start):
         return start, json_end
-    blank_line = _BLANK_LINE.search(answer, start)
-    if blank_line is None:
+    paragraph_end = _PARAGRAPH_END.search(answer, start)
+    if paragraph_end is None:
         return start, end
-    paragraph = _strip_span(answer, (start, blank_line.start()))
+    paragraph = _strip_span(answer, (start, paragraph_end.start()))
     if _announces_more(answer[slice(*paragraph)]):
         return start, end
     return paragraph
