@@ -109,6 +109,7 @@ from waggle.interfaces.commands.forge_links import (
     LinkedPullRequest,
     LinkedTask,
 )
+from waggle.interfaces.commands.goal_status import GoalStatus
 from waggle.interfaces.commands.landing.combine import Combined
 from waggle.interfaces.commands.landing.land import Landed
 from waggle.interfaces.commands.landing.output import (
@@ -174,6 +175,7 @@ from waggle.interfaces.commands.results.show import (
 )
 from waggle.interfaces.commands.results.try_candidates import Tried
 from waggle.interfaces.commands.results.vote import Voted
+from waggle.interfaces.commands.routine_status import PeriodStatus, RoutineStatus
 from waggle.interfaces.commands.shared_files.doubts import FileDoubts, KeptLines, RemovedLines
 from waggle.interfaces.commands.shared_files.share import (
     ConcurrentLine,
@@ -188,13 +190,9 @@ from waggle.interfaces.commands.shared_files.share import (
     SharedList,
 )
 from waggle.interfaces.commands.status.assignments import Assignment
+from waggle.interfaces.commands.status.latest_race import LatestRace
 from waggle.interfaces.commands.status.prime import Prime
-from waggle.interfaces.commands.status.status import (
-    CandidateCount,
-    LatestRace,
-    RemoteShape,
-    StatusShape,
-)
+from waggle.interfaces.commands.status.status import CandidateCount, RemoteShape, StatusShape
 from waggle.interfaces.commands.status.token_budget import Section
 from waggle.interfaces.commands.taskfile.import_tasks import Imported
 from waggle.interfaces.commands.taskfile.render import PageShape, Rendered
@@ -250,7 +248,11 @@ from waggle.workqueue.records.forge_entries import (
     ForgeRevision,
     ForgeTask,
 )
+from waggle.workqueue.records.goals import GoalCheck, GoalReport, GoalRound
+from waggle.workqueue.records.notices import NoticeSent
+from waggle.workqueue.records.routines import RoutineDefine, RoutineFailure, RoutinePeriod
 from waggle.workqueue.records.targets import TargetAssign, TargetMove, TargetSeen
+from waggle.workqueue.records.task_sets import TaskSetAdd, TaskSetWithdraw
 from waggle.workqueue.taskfile.formats.model import NotRead, UnimportedPart
 from waggle.workqueue.taskfile.writer import PlannedChange
 
@@ -377,6 +379,10 @@ __all__ = [
     "ForgeSynced",
     "ForgeTask",
     "Fork",
+    "GoalCheck",
+    "GoalReport",
+    "GoalRound",
+    "GoalStatus",
     "Hear",
     "HeartbeatRecorded",
     "HeartbeatsExchanged",
@@ -418,6 +424,7 @@ __all__ = [
     "Needed",
     "NotFitting",
     "NotRead",
+    "NoticeSent",
     "Obeyed",
     "Once",
     "PageClosed",
@@ -426,6 +433,7 @@ __all__ = [
     "PartialHit",
     "Passage",
     "Paused",
+    "PeriodStatus",
     "PlaceShape",
     "Planned",
     "PlannedChange",
@@ -476,6 +484,10 @@ __all__ = [
     "Revoked",
     "RiskyChange",
     "RivalFailure",
+    "RoutineDefine",
+    "RoutineFailure",
+    "RoutinePeriod",
+    "RoutineStatus",
     "Ruled",
     "Ruling",
     "RunAnswer",
@@ -525,6 +537,8 @@ __all__ = [
     "TaskRenew",
     "TaskRow",
     "TaskRows",
+    "TaskSetAdd",
+    "TaskSetWithdraw",
     "TaskShape",
     "TaskStanding",
     "TaskWritten",

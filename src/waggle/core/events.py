@@ -22,11 +22,11 @@ RunStatus = Literal[EndStatus, "unfinished"]
 WorkPhase = Literal["setup", "agent", "waiting", "tests", "review"]
 EventName: TypeAlias = Literal[
     "asking", "check", "checking", "checkpoint", "closed", "demo", "doing", "effect", "ended",
-    "finals", "forge", "going_on", "gone", "heard", "here", "landed", "listening", "open",
+    "finals", "forge", "goal", "going_on", "gone", "heard", "here", "landed", "listening", "open",
     "notice", "output", "page", "planned", "planning", "policy", "queued", "rehearsal", "remote",
-    "report_ignored", "reviewed", "reviewing", "serving", "set_up", "started", "stopped", "synced",
-    "target", "tested", "testing", "tests", "took_over", "trouble", "unfinished", "unfit",
-    "waiting", "warning",
+    "report_ignored", "reviewed", "reviewing", "routine", "serving", "set_up", "started",
+    "stopped", "synced", "target", "tested", "testing", "tests", "took_over", "trouble",
+    "unfinished", "unfit", "waiting", "warning",
 ]  # fmt: skip
 
 

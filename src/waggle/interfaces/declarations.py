@@ -87,11 +87,33 @@ FOLDS = (
         "workqueue.records.forge:FORGE_FOLD",
     ),
     (
+        "goals",
+        1,
+        "2ef1bec2",
+        "goal.check goal.report goal.round",
+        "workqueue.records.goals:GOAL_FOLD",
+    ),
+    ("notices", 1, "f1d60733", "notice.sent", "workqueue.records.notices:NOTICE_FOLD"),
+    (
+        "routines",
+        1,
+        "79ff8122",
+        "routine.define routine.failure routine.period",
+        "workqueue.records.routines:ROUTINE_FOLD",
+    ),
+    (
         "targets",
         1,
         "adb1aa06",
         "target.assign target.move target.seen",
         "workqueue.records.targets:TARGET_FOLD",
+    ),
+    (
+        "task_sets",
+        1,
+        "ae166def",
+        "set.add set.withdraw",
+        "workqueue.records.task_sets:TASK_SET_FOLD",
     ),
 )
 """The name, version, schema hash, kinds and location of each fold."""

@@ -3,6 +3,8 @@
 decisions/      what a person does with candidates: approving, combining, applying and undoing
 project/        detecting a project's settings, and their precedence
 workers/        the worker: the process that runs agents and keeps the branch tested
+goals/          goals, which are checked after each round of tasks
+routines/       routines, which add their tasks in each period of a schedule
 monitoring/     a worker's health, metrics and notifications
 effects/        tasks that run an effect once their dependencies have landed
 landing/        moving the target branch to the candidates that may land

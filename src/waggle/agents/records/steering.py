@@ -13,12 +13,17 @@ from msgspec import Meta, Struct
 
 from waggle.agents.records.remarks import TEXT_CHARS_MAX, list_comments_for_run
 from waggle.agents.records.runs import Run, get_plan_timestamp, list_runs
+from waggle.base.utils.ids import get_writer_name
 from waggle.core.log.format.entry import Body, Entry, Id, Name
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables
+from waggle.core.state.fields import WORKER_NAME_PREFIX, list_field_history
 from waggle.core.state.tasks import read_task_fields
 
 RECEIPT_MESSAGES_MAX = 1024
+
+GOAL_WRITER = f"{WORKER_NAME_PREFIX}goals"
+"""The name under which workers edit the questions of goals, which lifts no stop."""
 
 
 class AgentMessage(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -173,10 +178,15 @@ def list_stops(view: ViewSnapshot, task: str) -> list[tuple[str | None, int]]:
             stops = [*stops, (agent, at)] if is_stop else []
     if not stops:
         return []
-    fields = read_task_fields(view.db, task)
-    text_fields = (fields[name] for name in fields if name in {"title", "prompt", "note"})
-    heads = (head for field in text_fields for head in field.heads)
-    edited_at = max((head.at for head in heads if view.trusts(head.by)), default=0)
+    text_fields = read_task_fields(view.db, task, "title", "prompt", "note")
+    writes = [head for field in text_fields.values() for head in field.heads]
+    if any(get_writer_name(write.by) == GOAL_WRITER for write in writes):
+        # A worker that adds a round's results may not have heard of the stop.
+        history = (
+            write for name in text_fields for write in list_field_history(view.db, task, name)
+        )
+        writes = [write for write in history if get_writer_name(write.by) != GOAL_WRITER]
+    edited_at = max((write.at for write in writes if view.trusts(write.by)), default=0)
     return [(agent, at) for agent, at in stops if at > edited_at]
 
 

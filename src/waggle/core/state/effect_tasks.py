@@ -14,9 +14,9 @@ from waggle.base.utils.clock import NAME_CHARS_MAX
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.effects import RecordedReport, list_reports
-from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskEdit
+from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.task_lists import list_open_assigned_tasks
-from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id, read_task_fields
 
 TASK_PREFIX = "task:"
 """Starts the name and the key in a task's request, so that older coordinators skip it."""
@@ -85,5 +85,4 @@ def list_current_reports(view: ViewSnapshot) -> list[RecordedReport]:
 
 def build_completion(db: sqlite3.Connection, task: str) -> TaskEdit:
     """Return the edit that completes `task`, whose effect has happened."""
-    seen = tuple(head.id for head in read_task_fields(db, task)["state"].heads)
-    return TaskEdit(task=task, over=seen[:SUPERSEDED_MAX], state="done")
+    return build_state_edit(db, task, "done")

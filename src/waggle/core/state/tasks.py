@@ -307,6 +307,12 @@ def read_task_fields(db: sqlite3.Connection, task: str, *names: Field) -> Fields
     return fields.read_all_fields(db, task, by, at, task_add_decoder.decode(body), names or FIELDS)
 
 
+def build_state_edit(db: sqlite3.Connection, task: str, state: State) -> TaskEdit:
+    """Return the edit that gives an existing task `state`, in place of the states seen so far."""
+    seen = tuple(head.id for head in read_task_fields(db, task, "state")["state"].heads)
+    return TaskEdit(task=task, over=seen[: task_entries.SUPERSEDED_MAX], state=state)
+
+
 def read_dependency_gaps(db: sqlite3.Connection, task: str) -> dependency_gaps.DependencyGaps:
     """Return what the current dependencies of an existing task are known to lack."""
     heads = read_task_fields(db, task, "depends")["depends"].heads

@@ -557,10 +557,12 @@ class MethodGroup:
         network: str | Sequence[str] = ...,
         sandbox: Literal["auto", "bubblewrap", "seatbelt", "container", "none"] | None = ...,
         port: int | Sequence[int] = ...,
+        rounds: int | None = ...,
+        goal_test: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Planned:
-        """Have an agent propose tasks for a goal. The agent inspects the repository in a sandbox, and its changes are discarded. You can add all, some or none of the tasks. Nothing is added without your confirmation."""
+        """Have an agent propose tasks for a goal. The agent inspects the repository in a sandbox, and its changes are discarded. You can add all, some or none of the tasks. Nothing is added without your confirmation. With --rounds or --goal-test, the plan ends in the question whether the goal is met. If it is not, workers add the answer's follow-ups as the next round, without asking you. --goal-test alone allows 3 rounds."""
     def tasks(
         self,
         *,
@@ -914,7 +916,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> QueueRunResult:
-        """Run agents on the task queue and merge passing changes. Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land` updates your branch to it. An agent with no task left joins another agent's task, and the first passing candidate is accepted; --no-join turns that off. If the repository has a remote, the worker builds on the remote's branch and syncs waggle's log with it. With [forge] in .waggle.toml, labelled issues become tasks and their candidates become pull requests. A task that is assigned to an effect in this clone's effects.toml runs it, which needs no agent."""
+        """Run agents on the task queue and merge passing changes. Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land` updates your branch to it. An agent with no task left joins another agent's task, and the first passing candidate is accepted; --no-join turns that off. If the repository has a remote, the worker builds on the remote's branch and syncs waggle's log with it. With [forge] in .waggle.toml, labelled issues become tasks and their candidates become pull requests. A task that is assigned to an effect in this clone's effects.toml runs it, which needs no agent. Goals get their next rounds, and routines their periods."""
     def next(
         self,
         onto: str | None = ...,

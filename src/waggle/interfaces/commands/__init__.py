@@ -7,6 +7,8 @@
   edit_upkeep      applies accepted edits to shared files after every command
   queue_notices    tasks on hold, other targets and older devices
   effect_status    what the tasks that are effects wait for
+  goal_status      how each goal stands
+  routine_status   the recent periods of each routine, and its next one
   last_sync        when this device last synced, for the views of other devices
   status_refresh   refreshes the queue snapshot after a decision
   shared_attempts  exchanges logs for a task that several devices attempt

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.base.git import lookups
 from waggle.base.git.revisions import resolve_head_commit
+from waggle.base.utils.text import sanitize_line
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces.diagnostics import baseline
@@ -37,6 +38,7 @@ from waggle.workqueue.project.checkout import Checkout
 from waggle.workqueue.project.detection import find_packages
 from waggle.workqueue.project.policy_sources import find_head_commit
 from waggle.workqueue.project.precedence import build_environment, resolve_test_config
+from waggle.workqueue.routines.schedules import parse_schedules
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
@@ -67,6 +69,7 @@ def verify_settings(
         findings += [
             make_warning("settings", item, "Check its spelling.") for item in loaded.warnings
         ]
+        findings += _check_schedules(loaded.policy)
         settings = _apply_options(checkout, loaded.policy, options)
         findings += check_ci_steps(checkout, settings)
         if not (settings.tests or settings.slow_tests):
@@ -91,6 +94,12 @@ def verify_settings(
             make_error("settings", message, "Fix that, then run `waggle doctor` again.")
         )
     return findings
+
+
+def _check_schedules(settings: WorkPolicy) -> Diagnoses:
+    for name, problem in parse_schedules(settings.schedules).problems.items():
+        message = f"[schedules.{sanitize_line(name)}] cannot run: {problem}"
+        yield make_error("settings", message, f"Correct it in {POLICY_FILE}. All else still works.")
 
 
 def _apply_options(checkout: Checkout, settings: WorkPolicy, options: TestOptions) -> WorkPolicy:

@@ -10,6 +10,7 @@
   compare_page    compares a task's candidates
   answer_count    the count of a question's answers
   briefing_cards  the review, the report and the follow-ups of each candidate
+  standing_cards  goals and routines on the overview
   result_matrix   per-test results as a grid
   diff_view       two candidates' changes side by side
   diff_align      aligns the lines of two diffs

@@ -36,6 +36,7 @@ from waggle.interfaces.commands.worker.summary import DAY_MS, QueueSummary, buil
 from waggle.interfaces.web.activity_chart import summarize_activity
 from waggle.interfaces.web.running_page import describe_running_tasks
 from waggle.interfaces.web.site import PageRequest, PageView
+from waggle.interfaces.web.standing_cards import list_goal_cards, list_routine_cards
 from waggle.workqueue.decisions.review_diffs import read_review_diff
 from waggle.workqueue.integration.work_settings import load_settings
 from waggle.workqueue.scheduling import status_cache
@@ -86,6 +87,8 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
             "needs": request.needs,
             "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),
             "chains": list_chains(context.space),
+            "goals": list_goal_cards(context.space),
+            "routines": list_routine_cards(context.space),
             "pending": [
                 need
                 for need in request.needs.waits

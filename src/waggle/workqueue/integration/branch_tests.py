@@ -53,7 +53,7 @@ class QueueTests:
         self.digest = compute_tests_digest(self.branch_commands)
         self.runners = [runner]
         if slow := tuple(item for item in self.branch_commands if item not in self.commands):
-            self.runners.append(self._build_runner(slow))
+            self.runners.append(self.build_runner(slow))
         self.onto = ""
         """The target commit that the baseline was run on."""
         self.baseline = SuiteRun()
@@ -77,7 +77,8 @@ class QueueTests:
         """Return whether the result on the commit `onto` is known."""
         return all(runner.find_cached_result(onto) for runner in self.runners)
 
-    def _build_runner(self, commands: tuple[str, ...]) -> SuiteRunner:
+    def build_runner(self, commands: tuple[str, ...]) -> SuiteRunner:
+        """Return a runner for other `commands`, with the same settings and environments."""
         runner = self.runner
         settings = replace(runner.settings, commands=commands, slow_commands=())
         return SuiteRunner(runner.space, runner.environments, settings, runner.directory)
@@ -88,7 +89,7 @@ class QueueTests:
         if combined == self.commands:
             return self
         if combined not in self._extended:
-            self._extended[combined] = QueueTests(self._build_runner(combined))
+            self._extended[combined] = QueueTests(self.build_runner(combined))
         await self._extended[combined].establish_baseline(self.onto)
         return self._extended[combined]
 

@@ -1,4 +1,4 @@
-"""Find and remove tasks that several devices imported from the same line of a shared task file."""
+"""Find and remove the tasks that several devices added for one line of a file, or for one slot."""
 
 from __future__ import annotations
 
@@ -12,16 +12,28 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import tasks
 from waggle.core.state.effects import list_reports
-from waggle.core.state.fields import list_current_writes
-from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskRemove
 from waggle.core.state.task_lists import list_dependents, list_tasks_with_open_title
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.workqueue.integration.line_copies import has_same_prerequisites
+from waggle.workqueue.integration.surplus_sets import (
+    build_removal,
+    find_surplus_sets,
+    withdraw_surplus_sets,
+)
+from waggle.workqueue.records.task_sets import filter_set_members
 from waggle.workqueue.taskfile.import_keys import read_import_keys
 
 
 def find_duplicate_tasks(space: LocalSpace, *, for_removal: bool = False) -> dict[str, str]:
+    """Map each task that gives way to another device's to the device that added it."""
+    duplicates = _find_repeated_lines(space, for_removal=for_removal)
+    for surplus in find_surplus_sets(space.read_snapshot()).values():
+        duplicates.update(dict.fromkeys(surplus.tasks, surplus.task_set.replica))
+    return duplicates
+
+
+def _find_repeated_lines(space: LocalSpace, *, for_removal: bool) -> dict[str, str]:
     """Map each open task whose line another device imported earlier to the device that added it.
 
     A task is not a duplicate if its content differs, it has a candidate, or other tasks depend on
@@ -41,7 +53,10 @@ def find_duplicate_tasks(space: LocalSpace, *, for_removal: bool = False) -> dic
         for item in list_tasks_with_open_title(view.db)
         if view.trusts(_get_author_device(item))
     ]
-    similar = _filter_shared_across_devices(trusted_tasks, lambda item: item.body.title)
+    # A routine repeats its titles in every period, and its sets are compared as a whole.
+    in_sets = filter_set_members(view, [item.id for item in trusted_tasks])
+    imported = (item for item in trusted_tasks if item.id not in in_sets)
+    similar = _filter_shared_across_devices(imported, lambda item: item.body.title)
     contents = {item.id: _serialize_task_content(view.db, item) for item in similar}
     similar = _filter_shared_across_devices(similar, lambda item: contents[item.id])
     import_keys = read_import_keys(space, set(map(_get_author_device, similar)))
@@ -104,17 +119,12 @@ def _serialize_task_content(db: sqlite3.Connection, task: Task) -> str:
 
 def remove_duplicate_tasks(space: LocalSpace, by: Agent) -> list[str]:
     """Remove the duplicates that this device added, and return their ids."""
-    duplicates = find_duplicate_tasks(space, for_removal=True)
+    withdrawn = withdraw_surplus_sets(space, by)
+    duplicates = _find_repeated_lines(space, for_removal=True)
     own = [task for task, device in duplicates.items() if device == space.replica]
-    drafts = []
-    for task in own:
-        seen = tuple(
-            edit.id
-            for edit in list_current_writes(tasks.read_task_fields(space.refresh_view(), task))
-        )
-        drafts.append(Draft(body=TaskRemove(task=task, over=seen[:SUPERSEDED_MAX])))
-    space.append_all(drafts, by)
-    return own
+    view = space.read_snapshot()
+    space.append_all([Draft(body=build_removal(view, task)) for task in own], by)
+    return [*withdrawn, *own]
 
 
 def describe_removed_duplicates(removed: Sequence[str]) -> str:

@@ -10,6 +10,7 @@ from waggle.core.state.dependency_gaps import DependencyGaps
 from waggle.core.state.effect_tasks import list_all_dependencies
 from waggle.core.state.task_lists import list_assigned_tasks
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_dependency_gaps
+from waggle.workqueue.records.task_sets import filter_set_members
 from waggle.workqueue.taskfile.import_keys import read_import_keys
 
 
@@ -20,8 +21,8 @@ def list_other_copies(space: LocalSpace, task: Task) -> list[Task]:
     differ between two versions of a file. Both count the line's earlier tasks, so a device that
     has seen a task never adds another with the same key.
     """
-    if not task.body.line_key:
-        return []
+    if not task.body.line_key or filter_set_members(space.read_snapshot(), [task.id]):
+        return []  # surplus_sets.py decides between the copies of a set
     db = space.refresh_view()
     own_device = get_writer_replica(task.by)
     other_devices = space.read_snapshot().deciders - {own_device}

@@ -41,6 +41,7 @@ from waggle.workqueue.integration.forge_state import (
     apply_pull_requests,
     compute_revisions,
 )
+from waggle.workqueue.integration.goal_chains import hold_goal_tasks
 from waggle.workqueue.integration.model import (
     GATE_VERSION,
     NEWER_EXCUSES,
@@ -145,7 +146,7 @@ def _load_queue_state(
         {item.task for item in attempts},
         find_duplicate_tasks(space),
     )
-    tasks = apply_chosen_answers(tasks, answers)
+    tasks = hold_goal_tasks(view, apply_chosen_answers(tasks, answers))
     failed_reviews = query_costs.list_failed_reviews(view, only)
     queue = QueueState(
         tasks=hold_effect_tasks(space, apply_issue_links(tasks, records)),

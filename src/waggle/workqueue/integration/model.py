@@ -108,6 +108,8 @@ class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
     attempts: int = 1
     """How many independent attempts it asks for."""
     wants_answer: bool = False
+    needs_checkout: bool = False
+    """Whether only an agent that can read the repository may answer it."""
     answer: str = ""
     """Its chosen answer, or "". A task that has one is `done_manually`."""
     given_answers: frozenset[str] = frozenset()

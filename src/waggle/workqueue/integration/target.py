@@ -66,6 +66,20 @@ def fetch_target_branch(
     return _mark_if_secondary(repository, target, is_requested=bool(requested))
 
 
+def read_primary_target(repository: Repository) -> Target | None:
+    """Return this clone's primary target as it was last fetched, or None if it has no commit."""
+    git = open_common_git(repository)
+    remote = choose_remote(git)
+    saved = load_settings(repository.store_dir) or WorkSettings()
+    name = saved.onto or find_default_branch(repository, remote)
+    tracking_ref, local_ref = f"refs/remotes/{remote}/{name}", f"refs/heads/{name}"
+    if remote and (commit := git.find_commit(tracking_ref)):
+        return Target(name=name, remote=remote, ref=tracking_ref, commit=commit)
+    if commit := git.find_commit(local_ref):
+        return Target(name=name, remote=None, ref=local_ref, commit=commit)
+    return None
+
+
 def reread_target(repository: Repository, target: Target) -> Target:
     """Return `target` as this clone has it now, which any fetch or push may have changed."""
     commit = open_common_git(repository).find_commit(target.ref) or target.commit

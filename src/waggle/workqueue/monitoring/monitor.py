@@ -91,6 +91,10 @@ class WorkerMonitor:
                 details = {"task": task, "title": title, "candidate": item.candidate}
                 self._send("review", message, text=item.reason, **details)
 
+    def get_sender(self) -> Callable[[Notification], None] | None:
+        """Return the function that delivers a notification, or None without `--notify`."""
+        return self._notifier.send if self._notifier else None
+
     def report_end(self, status: int, error: WaggleError | None = None) -> None:
         """Report that the worker exits with `status`, because of `error` if there is one."""
         states = self._snapshot.list_states().values() if self._snapshot else ()

@@ -27,7 +27,7 @@ _SECRET_VARIABLES = (PASSWORD_VARIABLE, "WAGGLE_OPERATOR_KEY")
 class Notification(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What the command reads on its standard input."""
 
-    event: Literal["question", "review", "finished"]
+    event: Literal["question", "review", "finished", "goal", "routine"]
     message: str
     """A summary on one line."""
     task: str | None = None
@@ -41,6 +41,10 @@ class Notification(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The code of the error that ended the worker."""
     tasks: Mapping[str, int] | None = None
     """The number of tasks in each state when the worker ended."""
+    state: str | None = None
+    """`met` or `stopped` for a goal, and `failed` for a routine."""
+    limit: str | None = None
+    """What has stopped a goal."""
 
 
 class Notifier:

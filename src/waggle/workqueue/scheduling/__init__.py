@@ -14,6 +14,7 @@ rounds             counts the independent attempts at a task
 usage_limits       which agents are at a usage limit
 review_turns       which agent is asked next for a review, and when
 task_states        marks tasks as done or reopens them
+task_outcomes      whether a task is done, has stopped for good, or is unfinished
 status_cache       the last snapshot, stored for commands that must be fast
 decision_log       explains a worker's decisions in the debug log
 attempt_planner    chooses the agent for a task's next attempt

@@ -115,6 +115,8 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     """The servers of which every agent and test run gets its own instances."""
     try_: TrySettings | None = msgspec.field(default=None, name="try")
     """How to start the application for `waggle try`."""
+    schedules: dict[str, Any] = {}
+    """The routines, by name. A mistake in one stops only that routine."""
 
     def explain_required_review(self, changed: Iterable[str]) -> str:
         """Return why a change to these paths needs a person's approval, or "" if it does not."""
@@ -245,6 +247,14 @@ def parse_allowed_hosts(data: bytes, commit: str = "") -> tuple[str, ...] | None
     return tuple(document["network"]) if "network" in document else None
 
 
+def read_schedule_tables(repository: Repository, commit: str) -> dict[str, Any]:
+    """Return the unchecked tables below `[schedules]` in `commit`. Raise `invalid`."""
+    data = _read_regular_file(repository, commit, POLICY_FILE) or b""
+    if b"schedules" not in data.replace(b"\0", b""):  # UTF-16 has a NUL next to each letter
+        return {}
+    return parse_policy(data, commit).policy.schedules
+
+
 def _read_regular_file(repository: Repository, commit: str, path: str) -> bytes | None:
     """Return the file's content, which is empty if it is missing. Return None for a symlink."""
     entry = lookups.find_tree_entry(open_common_git(repository), commit, path)
@@ -357,9 +367,10 @@ def _has_network_setting(document: Mapping[str, Any]) -> bool:
 
 def _is_in_table(name: str, document: Mapping[str, Any]) -> bool:
     """Return whether the top-level setting `name` was written below the header of a table."""
+    schedules = (("", table) for table in get_table(document, "schedules").values())
     return any(
         isinstance(table, Mapping) and name in table and not _is_own_key(key, name, table[name])
-        for key, table in document.items()
+        for key, table in (*document.items(), *schedules)
     )
 
 
@@ -367,6 +378,8 @@ def _is_own_key(table: str, name: str, value: object) -> bool:
     """Return whether `name` belongs in `table`, although a top-level setting has that name too."""
     if table == "skipped":  # a job may be called `tests`, and only `setup` looks like a reason
         return isinstance(value, str) and name != "setup"
+    if table == "schedules":
+        return isinstance(value, Mapping)
     return table == "services" or (name == "env" and table in {"env", "try"})
 
 
@@ -551,6 +564,7 @@ def describe_test_settings_change(before: WorkPolicy, after: WorkPolicy) -> str:
 
 def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
     settings = msgspec.structs.asdict(policy)
+    del settings["schedules"]  # routines report their own changes
     settings["try"] = settings.pop("try_")
     settings["tests.paths"] = settings.pop("test_paths")
     for table in ("budget", "forge"):

@@ -6,6 +6,7 @@ encoding      decodes its bytes
 limits        the limits on its size and nesting
 writer        appends the entries of an import
 proposal      the task file that an agent proposes for a goal
+set_import    adds a whole list at once, for a round of a goal or a period of a routine
 
 Files that waggle did not render, which it leaves unchanged:
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 import msgspec
 from msgspec import Struct
@@ -28,24 +28,40 @@ Plan the work for this goal:
 
 Other agents will do the work, one per task and several in parallel. They cannot ask you questions.
 Inspect this repository without changing it. Write the tasks to a new file {file} in its root
-directory, one per line, like this:
+directory, like this:
 
-- [seq:1] add prices.py with load(path), which reads a price list from CSV, and test_prices.py
-- [seq:2] [depends:1] add the command `shop prices`, which prints that list, one price per line
+- [seq:1] [answer] Decide the columns of the price list
+  Read the three samples in data/, and say which columns all of them have.
+- [seq:2] [depends:1] Read price lists from CSV
+  Add prices.py with load(path), and test_prices.py.
+- [seq:3] [depends:2] Add the command `shop prices`
+  It prints the list, one price per line. Test it in test_cli.py.
 
-Each agent sees only its own line and the repository, so state what to do, where, and how to verify
-it. [depends:1,3] lists the tasks whose changes it needs; list only those that it really needs.
-Tasks that can run in parallel should change different files. Write as few tasks as the goal
-needs, at most {most}, and put nothing else in that file."""
+Give each task a title of a few words, and an indented description. Each agent sees only its own
+task and the repository, so state what to do, where, and how to verify it. [answer] marks a
+question, whose result is a text and not a change; the tasks that depend on it get that text. Use it
+for what has to be decided or found out first. [depends:1,3] lists the tasks whose results it needs;
+list only those that it really needs. Tasks that can run in parallel should change different files.
+Write as few tasks as the goal needs, at most {most}, and put nothing else in that file."""
+_TASK_STARTS = ("- ", "* ", "[")
 _NUMBERED_LINE = re.compile(r"(\d{1,3})[.)] (?:\[seq:\d+\] )?")
 """The start of a line in a numbered list, which some agents write instead."""
+_DESCRIPTION_START = "Details: "
+"""With it, no importer takes an agent's description for a task or for one of its tags."""
+DESCRIPTION_CHARS_MAX = 8000
+
+
+class ProposedLine(QueueLine, frozen=True, kw_only=True):
+    """A proposed task."""
+
+    description: str = ""
 
 
 class StoredProposal(Struct, frozen=True, kw_only=True):
     """An agent's proposal, as it is stored on disk."""
 
     agent: str
-    lines: tuple[QueueLine, ...]
+    lines: tuple[ProposedLine, ...]
     """Numbered from 1."""
     not_read: tuple[UnimportedPart, ...]
     left_out: int
@@ -84,38 +100,13 @@ def read_proposal(answer: ClientAnswer, log_path: str) -> StoredProposal:
 
 
 def _parse_proposal(answer: ClientAnswer) -> StoredProposal:
-    """Parse an agent's answer into tasks, keeping only titles, dependencies and priorities.
-
-    An agent may not specify commands to run or assign agents, so such tags are dropped.
-    """
-    prompt_lines = _PROMPT.splitlines()  # some clients echo the prompt or repeat lines
-    output_lines = [
-        row for row in dict.fromkeys(answer.text.splitlines()) if row not in prompt_lines
-    ]
-    rows = [row for row in output_lines if row.startswith(("- ", "* ", "["))]
-    rows = rows or [
-        _NUMBERED_LINE.sub(r"- [seq:\1] ", row) for row in output_lines if _NUMBERED_LINE.match(row)
-    ]
-    lines, invalid = list[QueueLine](), list[UnimportedPart]()
-    for number, row in enumerate(rows[:PROPOSED_TASKS_MAX], 1):
-        try:
-            lines.append(_keep_allowed_task_fields(parse_line(row)))
-        except LineError as error:
-            invalid.append(UnimportedPart(line=number, text=row, reason=str(error)))
-    numbers = {line.seq: str(number) for number, line in enumerate(lines, 1) if line.seq}
+    """Parse an agent's answer into tasks."""
+    rows = _split_into_rows(answer.text)
+    lines, invalid = _parse_rows(rows)
     return StoredProposal(
         agent=answer.command.name,
-        lines=tuple(
-            msgspec.structs.replace(
-                line,
-                seq=str(number),
-                depends=tuple(
-                    numbers[dependency] for dependency in line.depends if dependency in numbers
-                ),
-            )
-            for number, line in enumerate(lines, 1)
-        ),
-        not_read=tuple(invalid),
+        lines=lines,
+        not_read=invalid,
         left_out=max(0, len(rows) - PROPOSED_TASKS_MAX),
         tokens=answer.summary.tokens,
         cost_microusd=answer.summary.cost_microusd,
@@ -123,14 +114,76 @@ def _parse_proposal(answer: ClientAnswer) -> StoredProposal:
     )
 
 
-def _keep_allowed_task_fields(line: QueueLine) -> QueueLine:
-    """Keep only the fields that an agent may set. Raise LineError if the title is invalid."""
+def parse_follow_ups(follow_ups: Sequence[str]) -> tuple[ProposedLine, ...]:
+    """Return the tasks that these texts of `FOLLOW-UP:` lines may become, as in a plan."""
+    rows = {f"- {text}": "" for text in follow_ups}
+    return _parse_rows(rows)[0]
+
+
+def _split_into_rows(text: str) -> dict[str, str]:
+    """Return each distinct line of `text` that starts a task, with the indented text below it."""
+    prompt_lines = set(_PROMPT.splitlines()) - {""}  # some clients echo the prompt or repeat lines
+    output_lines = [row for row in text.splitlines() if row not in prompt_lines]
+    if not any(row.startswith(_TASK_STARTS) for row in output_lines):
+        output_lines = [
+            _NUMBERED_LINE.sub(r"- [seq:\1] ", row) if _NUMBERED_LINE.match(row) else row
+            for row in output_lines
+        ]
+    rows: dict[str, list[str]] = {}
+    description: list[str] = []
+    for row in output_lines:
+        if row.startswith(_TASK_STARTS):
+            description = []
+            rows.setdefault(row, description)
+        elif row[:1].isspace():
+            description += row.split()
+        elif row:
+            description = []  # what follows belongs to no task
+    return {row: " ".join(words) for row, words in rows.items()}
+
+
+def _parse_rows(
+    rows: Mapping[str, str],
+) -> tuple[tuple[ProposedLine, ...], tuple[UnimportedPart, ...]]:
+    """Return the tasks in `rows`, numbered from 1, and the rows that are not tasks."""
+    lines, invalid = list[ProposedLine](), list[UnimportedPart]()
+    for number, row in enumerate(list(rows)[:PROPOSED_TASKS_MAX], 1):
+        try:
+            lines.append(_keep_allowed_task_fields(parse_line(row), rows[row]))
+        except LineError as error:
+            invalid.append(UnimportedPart(line=number, text=row, reason=str(error)))
+    numbers = {line.seq: str(number) for number, line in enumerate(lines, 1) if line.seq}
+    numbered = tuple(
+        msgspec.structs.replace(
+            line,
+            seq=str(number),
+            depends=tuple(numbers[other] for other in line.depends if other in numbers),
+        )
+        for number, line in enumerate(lines, 1)
+    )
+    return numbered, tuple(invalid)
+
+
+def _keep_allowed_task_fields(line: QueueLine, description: str) -> ProposedLine:
+    """Keep only the fields that an agent may set. Raise LineError if a text is invalid.
+
+    An agent may not specify commands, assign agents or multiply attempts, so such tags are dropped.
+    """
     title = escape_invisible(line.title)
     if not title:
         raise LineError("it has no title")
     if len(title) > TITLE_CHARS_MAX:
         raise LineError(f"it is longer than {TITLE_CHARS_MAX} characters")
-    return QueueLine(seq=line.seq, title=title, depends=line.depends, priority=line.priority)
+    if len(description) > DESCRIPTION_CHARS_MAX:
+        raise LineError(f"its description is longer than {DESCRIPTION_CHARS_MAX} characters")
+    return ProposedLine(
+        seq=line.seq,
+        title=title,
+        depends=line.depends,
+        priority=line.priority,
+        wants_answer=line.wants_answer,
+        description=escape_invisible(description),
+    )
 
 
 def select_lines(lines: Sequence[QueueLine], numbers: Collection[int]) -> list[QueueLine]:
@@ -143,7 +196,18 @@ def select_lines(lines: Sequence[QueueLine], numbers: Collection[int]) -> list[Q
     return selected
 
 
+def format_plan(lines: Sequence[QueueLine]) -> str:
+    """Return the lines as a task list."""
+    rows = []
+    for line in lines:
+        rows.append(format_line(line))
+        if isinstance(line, ProposedLine) and line.description:
+            # Without the blank line, it would continue the title.
+            rows += ["", f"  {_DESCRIPTION_START}{line.description}", ""]
+    return "\n".join(rows).rstrip("\n") + "\n"
+
+
 def save_plan(path: str, lines: Sequence[QueueLine]) -> None:
     """Write the lines as a task file."""
     name = os.path.basename(path).removesuffix(".md")
-    write_private_file(path, "\n".join([f"# Plan {name}", "", *map(format_line, lines), ""]))
+    write_private_file(path, f"# Plan {name}\n\n{format_plan(lines)}")

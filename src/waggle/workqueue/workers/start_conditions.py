@@ -85,8 +85,15 @@ class StartConditions(Struct, frozen=True):
             return False
         if task.is_from_forge and not self.allows_forge_tasks:
             return False
+        return not self._is_task_budget_spent(task)
+
+    def _is_task_budget_spent(self, task: QueuedTask) -> bool:
         limit = self.options.task_microusd
-        return limit is None or self._compute_budget_use(task=task.id) < limit
+        return limit is not None and self._compute_budget_use(task=task.id) >= limit
+
+    def is_over_budget(self, task: QueuedTask | None) -> bool:
+        """Return whether a budget keeps agents off `task`, or off a new one if it is None."""
+        return self.is_budget_spent() or (task is not None and self._is_task_budget_spent(task))
 
     def has_taken_enough(self) -> bool:
         """Return whether the worker has taken as many tasks as it may."""
@@ -123,7 +130,8 @@ class StartConditions(Struct, frozen=True):
         changes = [
             task
             for task in map(snapshot.queue.tasks.__getitem__, ready)
-            if not (task.wants_answer or task.assignee) and {*self.options.labels} <= {*task.labels}
+            if (task.needs_checkout or not (task.wants_answer or task.assignee))
+            and {*self.options.labels} <= {*task.labels}
         ]
         if not changes:
             return ""
@@ -205,7 +213,7 @@ class StartConditions(Struct, frozen=True):
 
 def _filter_suitable_agents(task: QueuedTask, agents: Collection[str]) -> list[str]:
     """Return those of `agents` that can do `task`, and that it is assigned to if it is assigned."""
-    if not task.wants_answer:
+    if task.needs_checkout or not task.wants_answer:
         agents = [agent for agent in agents if not command_lines.is_endpoint(agent)]
     if not task.assignee:
         return list(agents)

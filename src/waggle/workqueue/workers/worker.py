@@ -34,6 +34,7 @@ from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_o
 from waggle.workqueue.workers.snapshot_source import SnapshotSource
 from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_dirs import DiskCleaner
+from waggle.workqueue.workers.task_sources import TaskSources
 from waggle.workqueue.workers.task_starter import TaskStarter
 from waggle.workqueue.workers.transfers import SyncBarrier, Transfers
 from waggle.workqueue.workers.worker_checkpoints import CheckpointPusher
@@ -85,6 +86,7 @@ class Worker:
         """The last reported reason that no agents start."""
         self._companion = CompanionRunner(context, self.wakeup)
         self._effects = EffectRounds(context, attempts.space, self.wakeup)
+        self._sources = TaskSources(self)
         self._snapshots = SnapshotSource(context)
         self._exit_barrier = SyncBarrier(self.transfers)
         self._announced_ends = 0
@@ -143,6 +145,7 @@ class Worker:
         if push_delay_s := self.transfers.logs.compute_push_delay_s():
             pause_s = min(pause_s, push_delay_s)
         pause_s = self._companion.clamp_to_next_round(pause_s)
+        pause_s = self._sources.clamp_to_next_period(snapshot, pause_s)
         pause_s = self._clamp_to_next_review(snapshot, pause_s)
         return self._clamp_to_end_time(snapshot, pause_s)
 
@@ -184,6 +187,7 @@ class Worker:
             not_started=conditions.explain_refused_work(snapshot) if has_refused else None,
             not_reviewed=self._explain_missing_reviews(snapshot),
             is_pushed=is_pushed,
+            not_achieved=tuple(self._sources.list_failures(snapshot)),
         )
 
     def has_unsaved_work(self) -> bool:
@@ -278,6 +282,7 @@ class Worker:
         has_mixed_configs = any(attempt.attempts is not attempts for attempt in self.running)
         if (
             self.branch_tester.is_idle
+            and not self._sources.is_testing
             and not attempts.delivery.publishing
             and all(attempt.base_checked.is_set() for attempt in self.running)
             and not has_mixed_configs
@@ -309,6 +314,7 @@ class Worker:
         """Cancel all attempts and branch tests. The agents' progress is saved."""
         await self.running.cancel_all()
         await self.branch_tester.stop()
+        await self._sources.stop()
         await self._effects.stop()
 
     # --- refreshing ------------------------------------------------------------------------------
@@ -356,6 +362,8 @@ class Worker:
         if skipped and skipped != self._reported_skipped:
             self._notify("warning", skipped)
         self._reported_skipped = skipped
+        if not self._has_reached_end_time():
+            self._sources.follow_queue(snapshot)  # what it adds wakes the loop again
         return snapshot
 
     async def refresh(self) -> Snapshot:
@@ -411,7 +419,7 @@ class Worker:
         if end_ms is not None and (self.context.now_ms() >= end_ms or not has_finished):
             return self.context.now_ms() >= end_ms
         is_idle = self.branch_tester.is_idle and self._companion.is_up_to_date(snapshot)
-        is_idle = is_idle and self._effects.is_idle(snapshot)
+        is_idle = is_idle and self._effects.is_idle(snapshot) and self._sources.is_idle
         if self.running or self.wakeup.is_set() or not is_idle:
             return False  # after a wake-up, an agent may have ended since the snapshot
         if has_finished and not self.options.land:

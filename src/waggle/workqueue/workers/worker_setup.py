@@ -17,6 +17,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.workqueue.effects.service import EffectContext
 from waggle.workqueue.integration.branch_tests import QueueTests
+from waggle.workqueue.monitoring.notifier import Notification
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background_sync import SyncOutcome
 from waggle.workqueue.workers.task_runner import AttemptContext
@@ -124,6 +125,7 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     effects: EffectContext | None = None
     observe: Callable[[Snapshot, int], None] = lambda _snapshot, _running: None
     """Receives each snapshot with the number of running attempts. An error stops the worker."""
+    send_notification: Callable[[Notification], None] | None = None
 
 
 class WorkerSummary(Struct, frozen=True, kw_only=True):
@@ -140,6 +142,8 @@ class WorkerSummary(Struct, frozen=True, kw_only=True):
     """Which reviews stay owed because its reviewers failed, and what to do about that."""
     is_pushed: bool = True
     """False if it ran agents and could not push its log."""
+    not_achieved: tuple[str, ...] = ()
+    """The goals that it saw stop or could not check, and the schedules that cannot run."""
 
 
 @contextlib.contextmanager

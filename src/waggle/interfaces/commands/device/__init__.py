@@ -7,6 +7,7 @@ draft        `init --draft`, in which an agent drafts the settings and waggle ve
 sync         the `sync` command, which exchanges logs with remotes once
 skip_refused `sync --skip-refused`, and its text
 up           the `up` command, which runs the sync daemon
+routine_thread  the thread in which `up` keeps routines
 services     the `services` command, which lists services and records consent to them
 doctor       the `doctor` command
 bug          the `bug` command, which collects details for a bug report

@@ -16,8 +16,10 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.sync.node import create_daemon
 from waggle.core.sync.space_session import DaemonEvent
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
+from waggle.interfaces.commands.device.routine_thread import start_routines
 from waggle.interfaces.commands.device.sync import TIMEOUT_S, RemotesArg, TimeoutOpt
 from waggle.interfaces.commands.operation import operation, opt
+from waggle.interfaces.registry import is_package_present
 
 
 class DaemonStopped(Struct, frozen=True, kw_only=True):
@@ -50,7 +52,8 @@ def up(
     """Run the sync daemon in the foreground.
 
     New entries are sent to and received from other devices immediately. Git remotes are synced in
-    the background. A device that offers effects runs them for requests and tasks.
+    the background. A device that offers effects runs them for requests and tasks. The routines in
+    .waggle.toml get their tasks, which workers then do.
     """
     return asyncio.run(_run_daemon(context, remotes, offline=offline, timeout_s=timeout))
 
@@ -82,6 +85,8 @@ async def _run_daemon(
         *_start_effect_request_handlers(context, remotes, report_effect, offline=offline),
         _start_file_watcher(context, report_effect),
     ]
+    if is_package_present("workqueue"):
+        stop_functions.append(start_routines(context, remotes, offline=offline))
     with schedule_on_signal((signal.SIGINT, *get_termination_signals()), stop.set):
         async with daemon.serve():
             await stop.wait()

@@ -1,6 +1,7 @@
 """Commands that summarize the current state.
 
 status          the `status` command, for people
+latest_race     its line about the newest task with candidates
 prime           the `prime` command, for agents
 token_budget    truncates `prime`'s output to a number of tokens
 assignments     lists the tasks that wait for their assignees

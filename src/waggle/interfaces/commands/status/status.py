@@ -13,7 +13,6 @@ import msgspec
 
 from waggle.agents.races.running import RunningAgent, format_running_details, list_running_agents
 from waggle.agents.races.undecided import list_open_races
-from waggle.base.errors import WaggleError
 from waggle.base.git.private_refs import get_private_ref_patterns, select_private_refs
 from waggle.base.utils.debug import is_debug_enabled
 from waggle.base.utils.model import Model
@@ -28,12 +27,9 @@ from waggle.base.utils.text import (
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.facts import FACTS
-from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.state.start_gate import find_start_block
-from waggle.core.state.task_entries import State
 from waggle.core.state.task_lists import Counts, count_tasks_by_state
-from waggle.core.state.tasks import read_task_fields
 from waggle.core.sync.replication_status import (
     Part,
     compute_replication_ranges,
@@ -41,8 +37,7 @@ from waggle.core.sync.replication_status import (
     load_remote_statuses,
 )
 from waggle.core.votes.briefing_text import sort_riskiest_first
-from waggle.core.votes.candidates import RECENT_CANDIDATES, exist_for_task, get_origin
-from waggle.core.votes.verdicts import Verdict
+from waggle.core.votes.candidates import RECENT_CANDIDATES
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.answer_status import list_latest_answers
 from waggle.interfaces.commands.answer_text import (
@@ -65,6 +60,7 @@ from waggle.interfaces.commands.forge_links import (
     format_linked_tasks,
     list_active_linked_tasks,
 )
+from waggle.interfaces.commands.goal_status import GoalStatus, format_goals, list_goal_statuses
 from waggle.interfaces.commands.landing.untrusted import (
     count_untrusted_candidates,
     format_untrusted_candidates,
@@ -87,12 +83,22 @@ from waggle.interfaces.commands.queue_notices import (
     list_older_devices,
     load_cached_notices,
 )
+from waggle.interfaces.commands.routine_status import (
+    RoutineStatus,
+    format_routines,
+    list_routine_statuses,
+)
 from waggle.interfaces.commands.shared_files import doubts
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 from waggle.interfaces.commands.status.assignments import (
     Assignment,
     format_assignments,
     list_assignments,
+)
+from waggle.interfaces.commands.status.latest_race import (
+    LatestRace,
+    find_latest_race,
+    format_latest_race,
 )
 from waggle.interfaces.commands.status.overview import (
     count_open_candidates_and_tasks,
@@ -101,7 +107,7 @@ from waggle.interfaces.commands.status.overview import (
 )
 from waggle.interfaces.commands.status.race_questions import list_tasks_awaiting_answer
 from waggle.interfaces.commands.status_refresh import refresh_rewritten_targets
-from waggle.interfaces.commands.verdict_text import format_choices, format_finding, format_label
+from waggle.interfaces.commands.verdict_text import format_choices, format_finding
 from waggle.interfaces.commands.worker.summary import (
     TITLE_CHARS_MAX,
     QueueSummary,
@@ -154,25 +160,6 @@ class CandidateCount(Model, frozen=True, kw_only=True):
     """The number of those tasks."""
     older: bool
     """Whether there are older candidates that were not counted."""
-
-
-class LatestRace(Model, frozen=True, kw_only=True):
-    """The newest task that has candidates, and its outcome."""
-
-    task: str
-    title: str
-    state: State
-    """The task's state."""
-    leads: str | None
-    """The author of the top candidate."""
-    taken: str | None
-    """The author of the candidate that completed the task, through `apply` or manually."""
-    verdict: Verdict | None = None
-    """The verdict of the accepted candidate, or else of the top one."""
-    approved: bool = False
-    """Whether the operator approved that candidate."""
-    queued: bool = False
-    """Whether its candidates came from the queue."""
 
 
 class StatusShape(Model, frozen=True, kw_only=True):
@@ -247,6 +234,9 @@ class StatusShape(Model, frozen=True, kw_only=True):
     last_sync: LastSync | None = None
     """When this device last synced; None if there is nothing to sync with."""
     files: doubts.FileDoubts = doubts.FileDoubts()
+    goals: tuple[GoalStatus, ...] = ()
+    """The unfinished goals, and those that were met in the last week."""
+    routines: tuple[RoutineStatus, ...] = ()
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -265,6 +255,7 @@ def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
         since = format_local_time(result.remote_stalled_ms)
         yield f"stalled  a remote has been slow or silent since {since}"
         yield f"  {STALL_CONSEQUENCE}"
+    yield from format_goals(result.goals)
     yield from format_questions(result.race_questions)
     yield from _format_races([race for race in result.open_races if race.finding.needs_person])
     yield from format_pending_decisions(result.work) if result.work else ()
@@ -286,6 +277,7 @@ def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
 def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
     if result.work:
         yield from format_queue_summary(result.work)
+    yield from format_routines(result.routines)
     yield from format_other_targets(result.other_targets)
     yield from _format_races([race for race in result.open_races if not race.finding.needs_person])
     yield from _format_latest_answers(result)
@@ -386,7 +378,7 @@ def status(context: Context) -> StatusShape:
         refused=len(
             {name.split(",")[2] for name in select_private_refs(refs, "refused", space.name)}
         ),
-        race=_find_latest_race(context),
+        race=find_latest_race(context),
         work=work,
         effects=list_effect_tasks(space),
         notices=load_cached_notices(space),
@@ -408,6 +400,8 @@ def status(context: Context) -> StatusShape:
         blocked=block.reason if block else None,
         remote_stalled_ms=find_stall_start_ms(space.store_dir),
         files=doubts.find_doubts_or_warn(context),
+        goals=list_goal_statuses(space),
+        routines=list_routine_statuses(space),
     )
 
 
@@ -433,30 +427,6 @@ def _list_races_with_findings(context: Context) -> tuple[WaitingTask, ...]:
                 )
             )
     return tuple(sort_riskiest_first(races))
-
-
-def _find_latest_race(context: Context) -> LatestRace | None:
-    db = context.space.refresh_view()
-    try:
-        task = context.resolve_task(None, with_candidates=True)
-    except WaggleError:  # There are no tasks yet.
-        return None
-    if task.body.wants_answer or not exist_for_task(db, task.id):
-        return None
-    winner, ranked = leaderboard.find_leader(context.space, task.id)
-    accepted = get_task_state_candidate(read_task_fields(db, task.id))
-    names = {candidate.id: candidate.name for candidate in ranked}
-    featured = next((candidate for candidate in ranked if candidate.id == accepted), winner)
-    return LatestRace(
-        task=task.id,
-        title=task.body.title,
-        state=task.state,
-        leads=winner.name if winner else None,
-        taken=names.get(accepted, shorten_id(accepted)) if accepted else None,
-        verdict=featured.verdict if featured else None,
-        approved=bool(featured and featured.is_chosen_by_operator),
-        queued=any(get_origin(db, candidate).is_from_worker for candidate in names),
-    )
 
 
 def _list_remotes(space: LocalSpace, head: int) -> list[RemoteShape]:
@@ -525,7 +495,7 @@ def _format_candidates(result: StatusShape) -> Iterator[str]:
         return  # The queue summary already covers these candidates, which need no votes.
     undecided = {other.task for other in result.open_races if other.finding.needs_person}
     if race is not None and race.task not in undecided:
-        yield _format_latest_race(race)
+        yield format_latest_race(race, COLUMNS)
     newest = f" (of the newest {RECENT_CANDIDATES})" if candidates.older else ""
     if candidates.open:
         summary = f"{candidates.open} for {format_count(candidates.tasks, 'open task')}{newest}"
@@ -533,20 +503,6 @@ def _format_candidates(result: StatusShape) -> Iterator[str]:
     if candidates.unvoted:
         summary = f"{format_count(candidates.unvoted, 'candidate')} without your vote"
         yield f"votes (optional): {summary}: `waggle show TASK --blind`"
-
-
-def _format_latest_race(race: LatestRace) -> str:
-    if race.taken:
-        outcome = f"accepted {sanitize_line(race.taken, 20)}'s candidate"
-    elif race.state != "open":
-        outcome = f"{race.state}, no candidate accepted"
-    else:
-        outcome = f"{sanitize_line(race.leads, 20)} leads" if race.leads else "no candidate passes"
-    if race.verdict is not None:
-        outcome += f" ({format_label(race.verdict, accepted=race.approved)})"
-    suffix = f": {outcome}: `waggle choose`"
-    title_width = max(8, min(24, COLUMNS - len(suffix) - len(shorten_id(race.task)) - 1))
-    return f"{shorten_id(race.task)} {sanitize_line(race.title, title_width)}{suffix}"
 
 
 def _format_task_counts(result: StatusShape) -> Iterator[str]:

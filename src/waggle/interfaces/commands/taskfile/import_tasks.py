@@ -12,7 +12,7 @@ import msgspec
 
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
+from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.core.state.fences import update_fences
 from waggle.core.state.task_entries import State, TaskAdd
@@ -21,6 +21,7 @@ from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.shared_attempts import fetch_logs
+from waggle.interfaces.commands.taskfile import planned_goals
 from waggle.interfaces.commands.taskfile.list_terms import resolve_list_terms
 from waggle.interfaces.commands.taskfile.render import QUEUE_FILE
 from waggle.interfaces.commands.tasks.add import OntoOpt, TaskAddRequest, build_task_body
@@ -60,6 +61,8 @@ class Imported(Model, frozen=True, kw_only=True):
     planned: list[PlannedChange] = msgspec.field(default_factory=list)
     """In a dry run, the changes that the import would make."""
     durable: Durable = Durable()
+    goal: str | None = None
+    """The question that checks the goal, if the file is a plan that has one."""
 
 
 def _format_imported(result: Imported) -> Iterator[str]:
@@ -72,6 +75,8 @@ def _format_imported(result: Imported) -> Iterator[str]:
     else:
         counts = len(result.added), len(result.edited), len(result.removed)
         yield "{} added, {} edited, {} removed".format(*counts) + kind
+    if result.goal:
+        yield f"task {shorten_id(result.goal)} checks the plan's goal once its tasks have ended"
     yield from (sanitize_line(note, 400) for note in result.notes)
     yield from _format_skipped(result.skipped, None if result.dry_run else SKIPPED_SHOWN_MAX)
     for verdict, parts in (
@@ -222,7 +227,14 @@ def import_queue_file(
         resolve_terms=cache(partial(resolve_list_terms, context)),
     )
     started_ms = context.runtime.now_ms()
-    outcome = import_task_file(os.path.join(context.cwd, path), destination, options)
+    path = os.path.join(context.cwd, path)
+    goal_terms = planned_goals.load_goal(context, path)
+    outcome = import_task_file(path, destination, options)
+    goal = None
+    if goal_terms and outcome.task_by_line:
+        tasks = list(outcome.task_by_line.values())
+        template = build_template((), False)  # noqa: FBT003 - a callback
+        goal = planned_goals.add_goal(context, path, goal_terms, tasks, template)
     for writer in writers:
         update_fences(writer.space)
         if writer.last_write and (key := context.get_stored_idempotency_key()):
@@ -246,5 +258,6 @@ def import_queue_file(
         unresolved=list(outcome.unresolved),
         dry_run=options.dry_run,
         planned=outcome.planned,
+        goal=goal,
         durable=Durable(journal=not options.dry_run),
     )

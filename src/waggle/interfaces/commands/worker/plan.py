@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 import tempfile
+import textwrap
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from hashlib import blake2b
@@ -20,7 +21,7 @@ from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.base.utils.text import format_count, sanitize_line, shorten_id
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.interfaces.commands import sandbox_options
@@ -29,17 +30,22 @@ from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.sandbox_options import SandboxOpt
 from waggle.interfaces.commands.taskfile.import_tasks import import_queue_file
+from waggle.interfaces.commands.taskfile.planned_goals import PLANS_DIR, save_goal
 from waggle.isolation.sandbox.backend import describe_isolation
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
+from waggle.workqueue.goals.rounds import DEFAULT_ROUNDS, GoalTerms
 from waggle.workqueue.project import allow_list
 from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
+from waggle.workqueue.records.goals import ROUNDS_MAX
 from waggle.workqueue.settings.policy import read_policy
 from waggle.workqueue.taskfile.formats.model import UnimportedPart
 from waggle.workqueue.taskfile.importer import ImportOptions
 from waggle.workqueue.taskfile.line import QueueLine
 from waggle.workqueue.taskfile.proposal import (
+    DESCRIPTION_CHARS_MAX,
     PLAN_FILE,
     PROPOSED_TASKS_MAX,
+    ProposedLine,
     StoredProposal,
     build_planning_prompt,
     read_proposal,
@@ -49,7 +55,6 @@ from waggle.workqueue.taskfile.proposal import (
 
 PLAN_TIMEOUT_S = 1800.0
 """The time limit for the planning agent."""
-PLANS_DIR = "plans"
 
 
 class ProposedShape(Model, frozen=True, kw_only=True):
@@ -62,6 +67,8 @@ class ProposedShape(Model, frozen=True, kw_only=True):
     priority: int | None
     task: str | None
     """Its id, if it was added."""
+    wants_answer: bool = False
+    description: str = ""
 
 
 class Planned(Model, frozen=True, kw_only=True):
@@ -84,6 +91,10 @@ class Planned(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
     denied_hosts: tuple[str, ...] = ()
     """The hosts that the network allow-list kept the agent from reaching."""
+    goal: str | None = None
+    """The question that checks the goal, if it was added."""
+    rounds: int | None = None
+    """The most rounds that the goal can take, if it is checked."""
 
 
 def _format_planned(result: Planned) -> Iterator[str]:
@@ -95,9 +106,8 @@ def _format_planned(result: Planned) -> Iterator[str]:
             dependencies = [
                 names.get(n, str(n)) for n in proposed.depends if n in names or not result.added
             ]
-            yield _format_task_row(
-                names.get(proposed.number, str(proposed.number)), proposed.title, dependencies
-            )
+            name = names.get(proposed.number, str(proposed.number))
+            yield _format_task_row(name, proposed, dependencies)
     for invalid in result.not_read:
         yield f"skipped: {sanitize_line(invalid.text, 100)}: {sanitize_line(invalid.reason)}"
     if result.left_out:
@@ -111,11 +121,25 @@ def _format_planned(result: Planned) -> Iterator[str]:
         yield f"  {result.next}"
     else:
         yield f"{result.added} added"
+    if result.goal:
+        yield (
+            f"task {shorten_id(result.goal)} then checks the goal, which can take "
+            f"{format_count(result.rounds or 1, 'round')}; `waggle work` runs them"
+        )
 
 
-def _format_task_row(name: str, title: str, dependencies: Sequence[str]) -> str:
-    after = f"   (after {', '.join(dependencies)})" if dependencies else ""
-    return f"{name:>8}  {sanitize_line(title, TITLE_CHARS_MAX)}{after}"
+def _format_task_row(
+    name: str, task: ProposedShape | ProposedLine, dependencies: Sequence[str]
+) -> str:
+    """Return a task with its description, which is part of what the user confirms."""
+    row = f"{name:>8}  {sanitize_line(task.title, TITLE_CHARS_MAX)}"
+    if task.wants_answer:
+        row += " (answer)"
+    if dependencies:
+        row += f"   (after {', '.join(dependencies)})"
+    description = sanitize_line(task.description, DESCRIPTION_CHARS_MAX)
+    indent = " " * 10
+    return "\n".join([row, *(indent + line for line in textwrap.wrap(description, 88))])
 
 
 @operation(
@@ -127,7 +151,7 @@ def _format_task_row(name: str, title: str, dependencies: Sequence[str]) -> str:
     status=lambda result: EXIT_PARTIAL if result.not_read else 0,
     race_refusal="planning is up to the user; add a single task with `waggle task add`",
 )
-def plan(
+def plan(  # noqa: PLR0913 - the command's options
     context: Context,
     goal: Annotated[str, arg("GOAL", "what you want to achieve; @FILE reads it from a file")],
     *,
@@ -139,14 +163,26 @@ def plan(
     network: sandbox_options.NetworkOpt = (),
     sandbox: SandboxOpt = None,
     port: sandbox_options.PortOpt = (),
+    rounds: Annotated[
+        int | None, opt("check the goal, and add what it lacks, for at most N rounds", "N")
+    ] = None,
+    goal_test: Annotated[
+        str | None, opt("a command that must pass for the goal to be met", "CMD")
+    ] = None,
 ) -> Planned:
     """Have an agent propose tasks for a goal.
 
     The agent inspects the repository in a sandbox, and its changes are discarded. You can add all,
     some or none of the tasks. Nothing is added without your confirmation.
+
+    With --rounds or --goal-test, the plan ends in the question whether the goal is met. If it is
+    not, workers add the answer's follow-ups as the next round, without asking you. --goal-test
+    alone allows 3 rounds.
     """
     command_lines.refuse_endpoints([agent], "inspect the repository")
     tests = tuple(map(context.make_cwd_command_portable, test))
+    text = context.expand_file_argument(goal)
+    terms = _build_goal_terms(context, text, rounds, goal_test)
     ensure_store(context)
     key = context.get_stored_idempotency_key()
     name = blake2b(key.encode() if key else context.runtime.entropy(16), digest_size=4)
@@ -154,7 +190,7 @@ def plan(
     cached = read_cache_file(f"{path}.json", StoredProposal) if key else None
     proposal = cached or _request_proposal(
         context,
-        context.expand_file_argument(goal),
+        text,
         agent,
         path,
         SandboxOptions(choice=sandbox, network=network, ports=port),
@@ -162,12 +198,14 @@ def plan(
     if cached is None:
         write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
         save_plan(path, proposal.lines)
+    if terms:
+        save_goal(path, terms)
     selected = (
         range(1, len(proposal.lines) + 1)
         if yes
         else _ask_user_which_tasks_to_add(context, proposal.lines)
     )
-    tasks, not_read = _add_selected_tasks(context, path, proposal.lines, selected, tests)
+    tasks, not_read, question = _add_selected_tasks(context, path, proposal.lines, selected, tests)
     return Planned(
         agent=proposal.agent,
         tasks=[_build_proposed_task_model(line, tasks.get(line.seq)) for line in proposal.lines],
@@ -179,7 +217,30 @@ def plan(
         tokens=proposal.tokens,
         cost_microusd=proposal.cost_microusd,
         denied_hosts=proposal.denied_hosts,
+        goal=question,
+        rounds=terms.rounds_max if terms else None,
     )
+
+
+def _build_goal_terms(
+    context: Context, text: str, rounds: int | None, test: str | None
+) -> GoalTerms | None:
+    """Return how the goal `text` is checked, if it is. Raise `usage` before any agent is paid."""
+    if rounds is None and test is None:
+        return None
+    if rounds is not None and not 1 <= rounds <= ROUNDS_MAX:
+        raise WaggleError(
+            "usage", f"--rounds must be from 1 to {ROUNDS_MAX}", "Correct it. Nothing was started."
+        )
+    if test is not None and not (test.strip() and len(test) <= TITLE_CHARS_MAX):
+        raise WaggleError(
+            "usage",
+            f"--goal-test must be a command of up to {TITLE_CHARS_MAX} characters",
+            "Give one that exits with 0 once the goal is met. Nothing was started.",
+        )
+    if test:
+        test = context.make_cwd_command_portable(test)
+    return GoalTerms(text=text, rounds_max=rounds or DEFAULT_ROUNDS, test=test)
 
 
 def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> str:
@@ -237,9 +298,11 @@ def _request_proposal(
 # --- selecting -----------------------------------------------------------------------------------
 
 
-def _ask_user_which_tasks_to_add(context: Context, lines: Sequence[QueueLine]) -> Collection[int]:
+def _ask_user_which_tasks_to_add(
+    context: Context, lines: Sequence[ProposedLine]
+) -> Collection[int]:
     """Ask the user at the terminal which tasks to add, and return their numbers."""
-    rows = [_format_task_row(line.seq, line.title, line.depends) for line in lines]
+    rows = [_format_task_row(line.seq, line, line.depends) for line in lines]
     prompt = "Press 1 to add all tasks, 2 to confirm each one, or any other key to add none."
     key = context.prompt_choice("\n".join([*rows, prompt]), 2)
     if key == 1:
@@ -259,10 +322,10 @@ def _add_selected_tasks(
     lines: Sequence[QueueLine],
     selected: Collection[int],
     tests: tuple[str, ...],
-) -> tuple[dict[str, str], list[UnimportedPart]]:
-    """Add the selected tasks, and return their ids by number and the rejected lines."""
+) -> tuple[dict[str, str], list[UnimportedPart], str | None]:
+    """Add the selected tasks. Return their ids by number, the rejected lines and the goal."""
     if not selected:
-        return {}, []
+        return {}, [], None
     selected_lines = select_lines(lines, selected)
     save_plan(path, selected_lines)
     imported = import_queue_file(context, path, tests, ImportOptions(is_new_list=True))
@@ -270,14 +333,16 @@ def _add_selected_tasks(
     ids_by_number = {
         line.seq: ids[line.title].pop(0) for line in selected_lines if ids.get(line.title)
     }
-    return ids_by_number, imported.not_read
+    return ids_by_number, imported.not_read, imported.goal
 
 
-def _build_proposed_task_model(line: QueueLine, task: str | None) -> ProposedShape:
+def _build_proposed_task_model(line: ProposedLine, task: str | None) -> ProposedShape:
     return ProposedShape(
         number=int(line.seq),
         title=line.title,
         depends=[int(dependency) for dependency in line.depends],
         priority=line.priority,
         task=task,
+        wants_answer=line.wants_answer,
+        description=line.description,
     )

@@ -36,6 +36,7 @@ from waggle.interfaces.commands.forge_links import (
     format_linked_tasks,
     list_active_linked_tasks,
 )
+from waggle.interfaces.commands.goal_status import GoalStatus, format_goals, list_goal_statuses
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.landing.output import (
     BranchShape,
@@ -51,6 +52,11 @@ from waggle.interfaces.commands.members.enroll import (
     enroll_or_ensure_store,
 )
 from waggle.interfaces.commands.operation import operation
+from waggle.interfaces.commands.routine_status import (
+    RoutineStatus,
+    format_routines,
+    list_routine_statuses,
+)
 from waggle.interfaces.commands.shared_files.candidate_edits import keep_accepted_edits_in_thread
 from waggle.interfaces.commands.worker.config import (
     WorkRequest,
@@ -110,6 +116,10 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
     """Those of `landed` whose risk a reviewer graded as high."""
     host_notices: tuple[HostNotice, ...] = ()
     """What the host said when it accepted the latest landings, with each text only once."""
+    goals: tuple[GoalStatus, ...] = ()
+    routines: tuple[RoutineStatus, ...] = ()
+    not_achieved: tuple[str, ...] = ()
+    """The goals that it saw stop or could not check, and the schedules that cannot run."""
 
 
 Worked = QueueRunResult  # the released name
@@ -122,6 +132,8 @@ def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
     yield from format_risky_changes(result.high_risk)
     yield from format_branch_status(result.branch)
     yield from format_effect_tasks(result.effects)
+    yield from format_goals(result.goals)
+    yield from format_routines(result.routines)
     yield from format_linked_tasks(result.forge)
     yield from (f"not synced: {format_problem(problem)}" for problem in result.forge_problems)
     if result.forge_problems:
@@ -151,6 +163,8 @@ def _get_exit_status(result: QueueRunResult) -> int:
         return EXIT_PARTIAL  # first, because it tells a job script to keep the clone
     if result.branch.counts.get("failed") or result.not_landed or result.not_started:
         return EXIT_FAILED
+    if result.not_achieved:
+        return EXIT_FAILED
     if result.not_reviewed or any(notice.cycle for notice in result.branch.notices):
         return EXIT_FAILED
     if any(effect.state in {"failed", "in doubt"} for effect in result.effects):
@@ -174,7 +188,8 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
     passing candidate is accepted; --no-join turns that off. If the repository has a remote, the
     worker builds on the remote's branch and syncs waggle's log with it. With [forge] in
     .waggle.toml, labelled issues become tasks and their candidates become pull requests. A task
-    that is assigned to an effect in this clone's effects.toml runs it, which needs no agent.
+    that is assigned to an effect in this clone's effects.toml runs it, which needs no agent. Goals
+    get their next rounds, and routines their periods.
     """
     metrics = WorkerMetrics(context.runtime.now_ms, request.health_timeout)
     notifier = None
@@ -259,6 +274,9 @@ def _process_queue(
         pushed=summary.is_pushed,
         effects=tuple(row for row in list_effect_tasks(context.space) if row.task in states),
         host_notices=host_notices,
+        goals=list_goal_statuses(context.space),
+        routines=list_routine_statuses(context.space),
+        not_achieved=summary.not_achieved,
     )
 
 
@@ -341,6 +359,7 @@ async def _run_worker(
             context, onto=config.options.onto, labels=config.options.labels
         ),
         observe=monitor.observe,
+        send_notification=monitor.get_sender(),
         **build_reservation_callbacks(context.space, context.open_space, worker_factory.by.name),
     )
     worker_factory.claim_primary_target(context.environ)

@@ -1,0 +1,161 @@
+"""Each routine's recent periods and its next one, for `status`, `work` and the web UI."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
+from typing import TYPE_CHECKING, Literal
+
+from waggle.base.errors import InvalidError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.workqueue.records.routines import list_versions
+from waggle.workqueue.routines.discovery import find_target_with_schedules
+
+if TYPE_CHECKING:
+    from waggle.workqueue.routines.schedules import Schedule
+
+PERIODS_MAX = 100
+ROWS_MAX = 5
+LINE_CHARS_MAX = 300
+_NOT_RUN = ("missed", "skipped")
+
+
+class PeriodStatus(Model, frozen=True, kw_only=True):
+    """What became of one period of a routine."""
+
+    start_ms: int
+    """When it began, in milliseconds since the epoch."""
+    time: str
+    """That time in the routine's zone."""
+    state: Literal["due", "unfinished", "done", "failed", "dropped", "skipped", "missed"]
+    """`skipped` if an earlier one was unfinished; `missed` if no device added it in time."""
+    reason: str = ""
+    tasks: tuple[str, ...] = ()
+    open_tasks: tuple[str, ...] = ()
+
+
+class RoutineStatus(Model, frozen=True, kw_only=True):
+    """A schedule on the target, as it was last fetched."""
+
+    name: str
+    problem: str = ""
+    """Why it does not run, and what to do."""
+    cron: str = ""
+    timezone: str = ""
+    is_started: bool = False
+    """Whether a worker or `up` has seen it. No earlier period runs."""
+    next_ms: int | None = None
+    next: str = ""
+    """When its next period begins, in its zone."""
+    periods: tuple[PeriodStatus, ...] = ()
+    """Its latest periods, newest first."""
+
+
+def list_routine_statuses(space: LocalSpace) -> tuple[RoutineStatus, ...]:
+    """Return the routines of the primary target, those with a problem first."""
+    target = find_target_with_schedules(space.repository)
+    if target is None:
+        return ()
+    # These load the cron library and the readers of task lists.
+    from waggle.workqueue.routines.schedules import describe_problem, read_schedules
+
+    try:
+        schedules = read_schedules(space.repository, target.commit)
+    except InvalidError as error:
+        return (RoutineStatus(name="", problem=f"no routine runs: {error.message}"),)
+    invalid = (
+        RoutineStatus(name=name, problem=describe_problem(name, problem))
+        for name, problem in schedules.problems.items()
+    )
+    valid = (_read_status(space, target.name, item) for item in schedules.valid.values())
+    return (*invalid, *valid)
+
+
+def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineStatus:
+    from waggle.workqueue.routines import history
+
+    view, now_ms, timing = space.read_snapshot(), space.runtime.now_ms(), schedule.timing
+    current = history.list_current_versions(list_versions(view), onto, schedule.name)
+    since_ms = history.find_start_ms(current, schedule)
+    periods = history.list_periods(view, schedule, since_ms or now_ms, now_ms, PERIODS_MAX)
+    next_ms = timing.find_next_ms(now_ms)
+    return RoutineStatus(
+        name=schedule.name,
+        cron=timing.cron,
+        timezone=timing.zone.key,
+        is_started=since_ms is not None,
+        next_ms=next_ms,
+        next=timing.format_time(next_ms) if next_ms else "",
+        periods=tuple(
+            PeriodStatus(
+                start_ms=period.start_ms,
+                time=timing.format_time(period.start_ms),
+                state=period.state,
+                reason=period.failure,
+                tasks=tuple(task.id for task in period.tasks),
+                open_tasks=tuple(task.id for task in period.list_open_tasks()),
+            )
+            for period in periods
+        ),
+    )
+
+
+def format_routines(routines: Sequence[RoutineStatus]) -> Iterator[str]:
+    for routine in routines[:ROWS_MAX]:
+        if routine.problem:
+            yield f"routine  {routine.problem}"
+            continue
+        yield f"routine  {routine.name}: {describe_last_and_next(routine)}"
+        yield from (f"  {sanitize_line(note, LINE_CHARS_MAX)}" for note in list_notes(routine))
+    if len(routines) > ROWS_MAX:
+        yield f"… {len(routines) - ROWS_MAX} more routines: `waggle status --json`"
+
+
+def find_last_run(routine: RoutineStatus) -> PeriodStatus | None:
+    """Return the latest period of `routine` that got tasks."""
+    return next((period for period in routine.periods if period.tasks), None)
+
+
+def describe_last_and_next(routine: RoutineStatus) -> str:
+    """Return the last result of `routine` and the time of its next period."""
+    last = find_last_run(routine)
+    result = f"{last.state} for {last.time}" if last else "no result yet"
+    return f"{result}; next {routine.next or 'never'}"
+
+
+def list_notes(routine: RoutineStatus) -> list[str]:
+    """Return what has gone wrong with `routine` lately, and what it waits for."""
+    if not routine.is_started:
+        return ["it starts once `waggle work` or `waggle up` has seen it"]
+    notes = []
+    last = find_last_run(routine)
+    if last and last.reason:
+        notes.append(last.reason)
+    if last and last.open_tasks and last.state == "unfinished":
+        notes.append(f"it waits for `waggle task show {shorten_id(last.open_tasks[0])}`")
+    if routine.periods and routine.periods[0].state == "due":
+        notes.append(f"{routine.periods[0].time} is due; `waggle work` or `waggle up` adds it")
+    if not_run := _describe_periods_not_run(routine.periods, last):
+        notes.append(not_run)
+    return notes
+
+
+def _describe_periods_not_run(periods: Sequence[PeriodStatus], last: PeriodStatus | None) -> str:
+    """Describe the periods that did not run since the run before the `last` one, if any."""
+    recent = takewhile(lambda period: period is last or not period.tasks, periods)
+    not_run = [period for period in recent if period.state in _NOT_RUN]
+    if not not_run:
+        return ""
+    counts = Counter(period.state for period in not_run)
+    parts = []
+    if counts["skipped"]:
+        parts.append(
+            f"{format_count(counts['skipped'], 'period')} skipped behind an unfinished one"
+        )
+    if counts["missed"]:
+        parts.append(f"{format_count(counts['missed'], 'period')} missed")
+    is_cut = len(periods) == PERIODS_MAX and periods[-1] is not_run[-1]
+    return f"{'at least ' if is_cut else ''}{' and '.join(parts)}, most recently {not_run[0].time}"

@@ -1,0 +1,76 @@
+"""The part of `status` that shows the newest task with candidates."""
+
+from __future__ import annotations
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.task_entries import State
+from waggle.core.state.tasks import read_task_fields
+from waggle.core.votes.candidates import exist_for_task, get_origin
+from waggle.core.votes.verdicts import Verdict
+from waggle.core.winners import leaderboard
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.verdict_text import format_label
+
+
+class LatestRace(Model, frozen=True, kw_only=True):
+    """The newest task that has candidates, and its outcome."""
+
+    task: str
+    title: str
+    state: State
+    """The task's state."""
+    leads: str | None
+    """The author of the top candidate."""
+    taken: str | None
+    """The author of the candidate that completed the task, through `apply` or manually."""
+    verdict: Verdict | None = None
+    """The verdict of the accepted candidate, or else of the top one."""
+    approved: bool = False
+    """Whether the operator approved that candidate."""
+    queued: bool = False
+    """Whether its candidates came from the queue."""
+
+
+def find_latest_race(context: Context) -> LatestRace | None:
+    db = context.space.refresh_view()
+    try:
+        task = context.resolve_task(None, with_candidates=True)
+    except WaggleError:  # There are no tasks yet.
+        return None
+    if task.body.wants_answer or not exist_for_task(db, task.id):
+        return None
+    winner, ranked = leaderboard.find_leader(context.space, task.id)
+    accepted = get_task_state_candidate(read_task_fields(db, task.id))
+    names = {candidate.id: candidate.name for candidate in ranked}
+    featured = next((candidate for candidate in ranked if candidate.id == accepted), winner)
+    return LatestRace(
+        task=task.id,
+        title=task.body.title,
+        state=task.state,
+        leads=winner.name if winner else None,
+        taken=names.get(accepted, shorten_id(accepted)) if accepted else None,
+        verdict=featured.verdict if featured else None,
+        approved=bool(featured and featured.is_chosen_by_operator),
+        queued=any(get_origin(db, candidate).is_from_worker for candidate in names),
+    )
+
+
+def format_latest_race(race: LatestRace, columns: int) -> str:
+    """Return the outcome of `race` as one line that fits into `columns`."""
+    if race.taken:
+        outcome = f"accepted {sanitize_line(race.taken, 20)}'s candidate"
+    elif race.state != "open":
+        outcome = f"{race.state}, no candidate accepted"
+    else:
+        outcome = f"{sanitize_line(race.leads, 20)} leads" if race.leads else "no candidate passes"
+    if race.verdict is not None:
+        outcome += f" ({format_label(race.verdict, accepted=race.approved)})"
+    suffix = f": {outcome}: `waggle choose`"
+    title_width = max(8, min(24, columns - len(suffix) - len(shorten_id(race.task)) - 1))
+    return f"{shorten_id(race.task)} {sanitize_line(race.title, title_width)}{suffix}"

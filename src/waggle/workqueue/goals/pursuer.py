@@ -1,0 +1,362 @@
+"""One worker's part in the goals of its target. There is no leader.
+
+Each call derives everything from the log and a snapshot, and writes in single transactions, so a
+worker can be killed at any point. The queue runs the tasks and the questions like any others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from hashlib import blake2b
+
+import msgspec
+from msgspec import UNSET, Struct
+from msgspec.structs import replace
+
+from waggle.agents.records.steering import GOAL_WRITER
+from waggle.base.errors import BusyError, WaggleError
+from waggle.base.utils.sqlite import hold_lock
+from waggle.base.utils.text import WITHHELD_TEXT, format_count, sanitize_line
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state import prompts
+from waggle.core.state.start_gate import find_start_block
+from waggle.core.state.task_entries import (
+    DEPENDS_MAX,
+    SUPERSEDED_MAX,
+    Field,
+    TaskEdit,
+    encode_field_value,
+)
+from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id, read_task_fields
+from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.samples import extract_conclusion
+from waggle.workqueue.goals import questions, rounds
+from waggle.workqueue.goals.questions import TaskResult
+from waggle.workqueue.goals.results import (
+    find_latest_text,
+    read_results,
+)
+from waggle.workqueue.goals.rule import GoalAnswer, GoalDecision, GoalFacts, decide_goal
+from waggle.workqueue.integration.goal_chains import Goal, list_goals, read_person_decision
+from waggle.workqueue.integration.model import QueuedTask
+from waggle.workqueue.integration.surplus_sets import may_fill_slot
+from waggle.workqueue.records.goals import (
+    MISSING_MAX,
+    GoalCheck,
+    GoalReport,
+    find_latest_report,
+    list_checks,
+)
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.task_outcomes import OutcomeReader
+from waggle.workqueue.taskfile.list_plan import ImportStep
+from waggle.workqueue.taskfile.proposal import format_plan, parse_follow_ups
+from waggle.workqueue.taskfile.set_import import read_set_steps
+
+REASON_CHARS_MAX = 1000
+MISSING_CHARS_MAX = 300
+_QUESTION_FIELDS: tuple[Field, ...] = ("title", "prompt", "note", "depends")
+_PURSUER = Agent(name=GOAL_WRITER)
+
+
+class DueCheck(Struct, frozen=True, kw_only=True):
+    """A goal whose tasks have all ended, and whose question lacks their results."""
+
+    goal: Goal
+    basis: str
+    results: tuple[TaskResult, ...]
+
+
+class GoalPursuer:
+    """Advances each goal as far as the log allows, and says which ones need a check."""
+
+    def __init__(
+        self, space: LocalSpace, notify: Callable[[str, str], None], labels: Sequence[str] = ()
+    ) -> None:
+        """Store the dependencies. `notify` gets a message and the question that it is about."""
+        self._space = space
+        self._notify = notify
+        self._labels = frozenset(labels)
+        self._decided: dict[str, GoalReport] = {}
+        """This worker's last decision on each question."""
+        self.unmet: dict[str, str] = {}
+        """Why each goal that this worker saw stop, other than at the budget, has stopped."""
+
+    def advance(
+        self, snapshot: Snapshot, is_over_budget: Callable[[QueuedTask | None], bool]
+    ) -> list[DueCheck]:
+        """Add rounds and reports, and return the checks that are due.
+
+        `is_over_budget` says whether a budget keeps agents off a task, or off a new one.
+        """
+        if self._space.is_enrolled:
+            return []
+        due = []
+        for goal in list_goals(self._space.read_snapshot()):
+            if not self._needs_attention(goal, snapshot):
+                continue
+            if check := self._advance_goal(goal, snapshot, is_over_budget):
+                due.append(check)
+        return due
+
+    def _needs_attention(self, goal: Goal, snapshot: Snapshot) -> bool:
+        if goal.question not in snapshot.tasks and goal.question not in snapshot.settled:
+            return False  # it is for another target, or newer than the snapshot
+        if any(task in snapshot.tasks for task in (*goal.tasks, *goal.questions)):
+            return True
+        report = find_latest_report(self._space.read_snapshot(), goal.question)
+        return report is None or report.body.state == "working" or report.body.limit == "budget"
+
+    def _advance_goal(
+        self, goal: Goal, snapshot: Snapshot, is_over_budget: Callable[[QueuedTask | None], bool]
+    ) -> DueCheck | None:
+        space = self._space
+        view = space.read_snapshot()
+        question = list_tasks_by_id(view.db, [goal.question])[0]
+        person_decision, decided_on = read_person_decision(view, goal)
+        if person_decision == "dropped":
+            self._drop_unfinished_tasks(goal, snapshot, decided_on)
+        if person_decision or not self._labels.issubset(question.body.labels):
+            return None
+        reader = OutcomeReader(view, snapshot)
+        results = read_results(space, goal, snapshot, reader)
+        basis = _hash_basis(find_latest_text(space, goal), results or ())
+        checks = list_checks(view, question.id)
+        # The question has the results of the last check, which may differ from an earlier one's.
+        current = [check for check in checks if check.basis == basis == checks[-1].basis]
+        failed = [check for check in current if not check.passed]
+        chosen, answer = self._read_answer(question)
+        steps = _read_next_steps(answer)
+        ended = reader.read_outcome(question.id)
+        decision = decide_goal(
+            GoalFacts(
+                number=len(goal.rounds),
+                rounds_max=goal.rounds_max,
+                has_unfinished_tasks=results is None,
+                has_changed=any(
+                    result.is_done
+                    for result in results or ()
+                    if result.task in goal.rounds[-1].tasks
+                ),
+                is_checked=bool(current),
+                has_test=bool(goal.test),
+                # A failure stands against any pass, as it does for the integration branch.
+                has_passed=bool(current) and not failed,
+                test_failure=failed[-1].failure if failed else "",
+                question_failure=ended.reason if ended.state == "stopped" else "",
+                answer=answer,
+                has_next_tasks=bool(steps),
+                is_budget_spent=_is_held_by_budget(goal, snapshot, is_over_budget),
+            )
+        )
+        report = GoalReport(question=question.id)
+        if decision.state != "working":
+            missing = _list_missing_parts(decision, answer, goal, snapshot, reader)
+            report = GoalReport(
+                question=question.id,
+                state=decision.state,
+                limit=decision.limit,
+                reason=self._make_safe(decision.reason, REASON_CHARS_MAX),
+                missing=tuple(self._make_safe(part, MISSING_CHARS_MAX) for part in missing),
+                chosen=chosen,
+                commit=current[-1].commit if current else None,
+            )
+        self._report(goal, report)
+        if not decision.action or find_start_block(space):
+            return None
+        if decision.action == "add_round":
+            self._add_round(goal, question, steps, decision.reason)
+            return None
+        return DueCheck(goal=goal, basis=basis, results=tuple(results or ()))
+
+    def _read_answer(self, question: Task) -> tuple[str | None, GoalAnswer | None]:
+        """Return the chosen answer to `question`, and what it says once its text has arrived."""
+        chosen = AnswerReader(self._space).read_decision(question).chosen
+        if chosen is None:
+            return None, None
+        try:
+            text = read_answer_text(self._space, chosen)
+        except WaggleError:  # it is a file that is still on its way
+            return chosen.id, None
+        return chosen.id, questions.parse_answer(text, extract_conclusion(chosen, text))
+
+    # --- writing ---------------------------------------------------------------------------------
+
+    def record_check(self, due: DueCheck, commit: str, test_failure: str) -> None:
+        """Record how the goal's test did on `commit`, and let the question be asked."""
+        space, goal = self._space, due.goal
+        db = space.refresh_view()
+        question = list_tasks_by_id(db, [goal.question])[0]
+        text = find_latest_text(space, goal)
+        if not question.visible or _hash_basis(text, due.results) != due.basis:
+            return  # a person has acted while the test ran
+        failure = self._make_safe(test_failure, REASON_CHARS_MAX)
+        check = GoalCheck(
+            question=question.id,
+            basis=due.basis,
+            commit=commit,
+            passed=bool(goal.test) and not test_failure,
+            failure=failure,
+        )
+        results = [
+            replace(result, report=self._make_safe(result.report, questions.REPORT_CHARS_MAX))
+            for result in due.results
+        ]
+        note = questions.build_note(
+            prompts.load_trusted_note(space, question), results, goal.test, failure
+        )
+        # The edit comes first, because the check releases the question.
+        edit = _build_question_edit(space, question, goal, results, text, note)
+        space.append_all([*edit, Draft(body=check)], _PURSUER)
+        outcome = ""
+        if goal.test:
+            outcome = f"; its test did not pass: {failure}" if failure else "; its test passed"
+        self._notify(
+            f"round {len(goal.rounds)} of {goal.rounds_max} has ended{outcome}", question.id
+        )
+
+    def _add_round(self, goal: Goal, question: Task, steps: Sequence[ImportStep], why: str) -> None:
+        space = self._space
+        # Another worker in this clone is adding it, and this one sees that in its next snapshot.
+        with suppress(BusyError), hold_lock(space.store_dir, "goals", wait_ms=0):
+            if may_fill_slot(space.read_snapshot(), rounds.name_next_slot(goal)):
+                added = rounds.add_next_round(space, _PURSUER, goal, question, steps)
+                self._notify(
+                    f"{why}; round {len(goal.rounds) + 1} of {goal.rounds_max} has "
+                    f"{format_count(len(steps), 'task')}",
+                    added,
+                )
+
+    def _drop_unfinished_tasks(self, goal: Goal, snapshot: Snapshot, question: str) -> None:
+        """Drop the tasks of a dropped goal that have no result, unless a person reopened them."""
+        db = self._space.refresh_view()
+        edits = []
+        for task in list_tasks_by_id(db, (*goal.tasks, goal.question)):
+            scheduled = snapshot.tasks.get(task.id)
+            has_result = scheduled is None or scheduled.candidate or scheduled.state == "done"
+            if task.visible and task.state == "open" and not has_result:
+                edits.append(Draft(body=build_state_edit(db, task.id, "dropped")))
+        if edits:
+            self._space.append_all(edits, _PURSUER)
+            count = format_count(len(edits), "unfinished task")
+            self._notify(f"it was dropped, and with it {count}", question)
+
+    def _report(self, goal: Goal, report: GoalReport) -> None:
+        """Record `report` if it is news. Workers with different budgets must not argue."""
+        if self._decided.get(report.question) == report:
+            return
+        was_working = report.question in self._decided
+        self._decided[report.question] = report
+        latest = find_latest_report(self._space.read_snapshot(), report.question)
+        is_news = report != (latest.body if latest else GoalReport(question=report.question))
+        if is_news:
+            self._space.append(Draft(body=report), _PURSUER)
+        self.unmet.pop(report.question, None)
+        if report.state != "working" and (is_news or was_working):
+            message = describe_end(report, len(goal.rounds), goal.rounds_max)
+            self._notify(message, report.question)
+            if report.limit not in {"", "budget"}:
+                self.unmet[report.question] = message
+
+    def _make_safe(self, text: str, chars_max: int) -> str:
+        """Return `text` as one line that the log accepts."""
+        line = sanitize_line(text, chars_max)
+        return WITHHELD_TEXT if self._space.scan_for_secrets(line, place="reason") else line
+
+
+def describe_end(report: GoalReport, number: int, rounds_max: int) -> str:
+    """Return how a goal has ended in the round `number`, and what it still lacks."""
+    text = f"{report.state} in round {number} of {rounds_max}"
+    if report.reason:
+        text += f": {report.reason}"
+    if report.missing:
+        text += f". Still missing: {'; '.join(report.missing)}"
+    return text
+
+
+def _hash_basis(text: tuple[str, str], results: Sequence[TaskResult]) -> str:
+    outcomes = [(result.task, result.is_done, result.candidate) for result in results]
+    return blake2b(msgspec.json.encode((text, outcomes)), digest_size=16).hexdigest()
+
+
+def _read_next_steps(answer: GoalAnswer | None) -> list[ImportStep]:
+    """Return the tasks that the follow-ups of `answer` may become, within the limits of a plan."""
+    lines = parse_follow_ups(answer.follow_ups) if answer else ()
+    if not lines:
+        return []
+    try:
+        return read_set_steps(format_plan(lines))
+    except WaggleError:  # they wait for each other, and the report shows them as missing
+        return []
+
+
+def _is_held_by_budget(
+    goal: Goal, snapshot: Snapshot, is_over_budget: Callable[[QueuedTask | None], bool]
+) -> bool:
+    """Return whether nothing of `goal` is running, and a budget holds all that could start."""
+    members = (task for task in (*goal.tasks, goal.question) if task in snapshot.tasks)
+    states: Mapping[str, str] = {task: snapshot.tasks[task].state for task in members}
+    if "running" in states.values():
+        return False
+    if ready := [task for task, state in states.items() if state == "ready"]:
+        return all(is_over_budget(snapshot.queue.tasks[task]) for task in ready)
+    is_answered = states.get(goal.question, "done") == "done"
+    return is_answered and is_over_budget(None)
+
+
+def _list_missing_parts(
+    decision: GoalDecision,
+    answer: GoalAnswer | None,
+    goal: Goal,
+    snapshot: Snapshot,
+    reader: OutcomeReader,
+) -> list[str]:
+    """Return the follow-ups of `answer`, or else the titles of the round's undone tasks."""
+    if decision.state == "met":
+        return []
+    missing = list(answer.follow_ups) if answer else []
+    if not missing:
+        loaded = (snapshot.queue.tasks.get(task) for task in goal.rounds[-1].tasks)
+        wanted = (task for task in loaded if task and not task.dropped)
+        missing = [task.title for task in wanted if reader.read_outcome(task.id).state != "done"]
+    if len(missing) > MISSING_MAX:
+        missing[MISSING_MAX - 1 :] = [f"{len(missing) - MISSING_MAX + 1} more"]
+    return missing
+
+
+def _build_question_edit(
+    space: LocalSpace,
+    question: Task,
+    goal: Goal,
+    results: Sequence[TaskResult],
+    text: tuple[str, str],
+    note: str,
+) -> list[Draft]:
+    """Return the edit, if any, that gives `question` its `text` and `note`, and lets it start."""
+    done = {result.task for result in results if result.is_done}
+    others = set(question.body.depends).difference(goal.tasks)  # a person has added those
+    depends = tuple(sorted(others | done.intersection(goal.rounds[-1].tasks)))[:DEPENDS_MAX]
+    title, prompt = text
+    wanted = TaskEdit(
+        task=question.id,
+        title=title,
+        prompt=prompts.truncate_for_entry(prompt),
+        note=note,
+        depends=depends,
+    )
+    # A field that is written again would conflict with a person's concurrent edit of it.
+    registers = read_task_fields(space.refresh_view(), question.id, *_QUESTION_FIELDS)
+    changed = {
+        name: register
+        for name, register in registers.items()
+        if register.latest_head.value != encode_field_value(wanted, name)
+    }
+    if not changed:
+        return []
+    over = {head.id: None for register in changed.values() for head in register.heads}
+    unchanged = {name: UNSET for name in _QUESTION_FIELDS if name not in changed}
+    edit = replace(wanted, over=tuple(over)[:SUPERSEDED_MAX], **unchanged)
+    content = prompts.build_prompt_attachment(prompt) if "prompt" in changed else {}
+    return [Draft(body=edit, content=content)]

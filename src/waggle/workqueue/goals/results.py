@@ -1,0 +1,104 @@
+"""Reads a goal's text and the results of its tasks, and finds the commits that have them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cache, partial
+
+from waggle.agents.records.steering import GOAL_WRITER
+from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import get_writer_name
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import prompts
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.votes import candidates
+from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.leaderboard import load_briefing
+from waggle.workqueue.goals.questions import TaskResult
+from waggle.workqueue.integration.goal_chains import Goal
+from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.task_outcomes import OutcomeReader
+
+
+def find_latest_text(space: LocalSpace, goal: Goal) -> tuple[str, str]:
+    """Return the title and the prompt of the question of `goal` that a person has edited last."""
+    view = space.read_snapshot()
+
+    def get_edit_time(question: Task) -> tuple[int, int]:
+        fields = read_task_fields(view.db, question.id, "title", "prompt")
+        heads = (field.latest_head for field in fields.values())
+        edits = (head for head in heads if get_writer_name(head.by) != GOAL_WRITER)
+        return max((edit.at for edit in edits if view.may_decide(edit.by)), default=0), question.at
+
+    # Under this worker's name, another device's text would pass for a trusted one.
+    trusted = [
+        question
+        for question in list_tasks_by_id(view.db, goal.questions)
+        if not prompts.find_untrusted_editor(space, question.id) or question.id == goal.question
+    ]
+    latest = max(trusted, key=get_edit_time)
+    return latest.body.title, prompts.load_full_prompt(space, latest) if latest.body.prompt else ""
+
+
+def read_results(
+    space: LocalSpace, goal: Goal, snapshot: Snapshot, reader: OutcomeReader
+) -> list[TaskResult] | None:
+    """Return how each task of `goal` has ended, or None while any is unfinished."""
+    outcomes = {task: reader.read_outcome(task) for task in goal.tasks}
+    if any(outcome.state == "unfinished" for outcome in outcomes.values()):
+        return None
+    load_status = cache(
+        partial(status_cache.load_status, space.store_dir, snapshot.target.selector)
+    )
+    answers = AnswerReader(space)
+    results = []
+    for task in list_tasks_by_id(space.refresh_view(), goal.tasks):
+        is_done, report = outcomes[task.id].state == "done", outcomes[task.id].reason
+        candidate = ""
+        if is_done and (chosen := answers.read_decision(task).chosen):
+            candidate = chosen.id
+            try:
+                report = read_answer_text(space, chosen)
+            except WaggleError:  # it is a file that is still on its way
+                return None
+        elif is_done and not task.body.wants_answer:
+            if task.id in snapshot.tasks:
+                candidate = snapshot.tasks[task.id].candidate or ""
+            elif (status := load_status()) and task.id in status.tasks:
+                candidate = status.tasks[task.id].result or ""
+            else:
+                return None  # the next snapshot loads the task again
+            report = load_briefing(space, candidate or None).report
+        results.append(
+            TaskResult(
+                task=task.id,
+                title=task.body.title,
+                is_done=is_done,
+                candidate=candidate,
+                report=report,
+            )
+        )
+    return results
+
+
+def find_commit_to_check(
+    snapshot: Snapshot, results: Sequence[TaskResult], *, has_tests: bool
+) -> str | None:
+    """Return the last commit of the branch that has passed, if it has all the `results`."""
+    if snapshot.branch.blocked_reason:
+        return None
+    merged = [commit.candidate for commit in snapshot.branch.commits]
+    length = len(merged)
+    while has_tests and length and snapshot.trees[length] not in snapshot.queue.passing:
+        length -= 1
+    # A commit without a candidate reverts rejected changes.
+    needed = {None, *(result.candidate for result in results)}
+    return snapshot.tips[length] if needed.isdisjoint(merged[length:]) else None
+
+
+def find_harness_commit(space: LocalSpace, goal: Goal) -> str | None:
+    """Return the commit on which the first change for `goal` was made, if there is any."""
+    landable = candidates.list_landable(space.read_snapshot(), goal.tasks)
+    first = min(landable, key=lambda candidate: candidate.at, default=None)
+    return first.base if first else None

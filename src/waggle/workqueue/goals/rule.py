@@ -1,0 +1,94 @@
+"""What a goal needs next, and what has stopped it. Pure.
+
+A goal is met only on evidence: a chosen answer that says yes and, if the goal has a test, a
+recorded pass of that test on the current results.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.workqueue.records.goals import GoalLimit
+
+
+class GoalAnswer(Struct, frozen=True):
+    """What the chosen answer to a round's question says."""
+
+    conclusion: Literal["yes", "no", "unclear"]
+    follow_ups: tuple[str, ...] = ()
+
+
+class GoalFacts(Struct, frozen=True, kw_only=True):
+    """Everything that decides about a goal that no person has paused, dropped or closed."""
+
+    number: int
+    rounds_max: int
+    has_unfinished_tasks: bool = False
+    has_changed: bool = True
+    """Whether any task of the latest round is done."""
+    is_checked: bool = False
+    """Whether the current results have been checked, and the question has them."""
+    has_test: bool = False
+    has_passed: bool = False
+    test_failure: str = ""
+    question_failure: str = ""
+    answer: GoalAnswer | None = None
+    has_next_tasks: bool = False
+    """Whether any follow-up of the answer is a valid task."""
+    is_budget_spent: bool = False
+    """Whether a budget keeps the next agent of the goal from starting."""
+
+
+class GoalDecision(Struct, frozen=True):
+    """The state of a goal, and what a worker does for it next."""
+
+    state: Literal["working", "met", "stopped"]
+    limit: GoalLimit = ""
+    reason: str = ""
+    action: Literal["", "check", "add_round"] = ""
+
+
+_WORKING = GoalDecision("working")
+_AT_BUDGET = GoalDecision("stopped", "budget", "the budget is used up")
+
+
+def decide_goal(facts: GoalFacts) -> GoalDecision:
+    """Return how the goal that `facts` describe stands."""
+    waiting = _AT_BUDGET if facts.is_budget_spent else _WORKING
+    if facts.has_unfinished_tasks:
+        return waiting
+    if not facts.is_checked:
+        return GoalDecision("working", action="check")
+    if facts.question_failure:
+        reason = f"its question got no answer: {facts.question_failure}"
+        return GoalDecision("stopped", "question_failed", reason)
+    if facts.answer is None:
+        return waiting
+    if facts.answer.conclusion == "yes" and (facts.has_passed or not facts.has_test):
+        return GoalDecision("met")
+    return _decide_unmet_goal(facts, facts.answer)
+
+
+def _decide_unmet_goal(facts: GoalFacts, answer: GoalAnswer) -> GoalDecision:
+    finding = _describe_finding(facts, answer)
+    if facts.number >= facts.rounds_max:
+        return GoalDecision("stopped", "rounds", f"no round is left; {finding}")
+    if not facts.has_changed:
+        return GoalDecision("stopped", "unchanged", f"the round changed nothing; {finding}")
+    if not facts.has_next_tasks:
+        return GoalDecision("stopped", "no_follow_up", f"no follow-up was proposed; {finding}")
+    if facts.is_budget_spent:
+        return GoalDecision("stopped", "budget", f"{_AT_BUDGET.reason}; {finding}")
+    return GoalDecision("working", reason=finding, action="add_round")
+
+
+def _describe_finding(facts: GoalFacts, answer: GoalAnswer) -> str:
+    finding = f"the answer is {answer.conclusion}"
+    if answer.conclusion == "unclear":
+        finding = "the answer is neither yes nor no"
+    if not facts.has_test or facts.has_passed:
+        return finding
+    conjunction = "but" if answer.conclusion == "yes" else "and"
+    return f"{finding}, {conjunction} the goal's test did not pass: {facts.test_failure}"

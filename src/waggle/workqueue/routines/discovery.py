@@ -1,0 +1,19 @@
+"""Whether a clone has routines at all. Most have none, and should not load what runs them."""
+
+from __future__ import annotations
+
+from waggle.base.git import lookups
+from waggle.base.git.locate import Repository
+from waggle.isolation.worktree.commits import open_common_git
+from waggle.workqueue.integration.target import Target, read_primary_target
+
+_POLICY_FILE = ".waggle.toml"
+
+
+def find_target_with_schedules(repository: Repository) -> Target | None:
+    """Return the primary target as it was last fetched, if its settings may have schedules."""
+    target = read_primary_target(repository)
+    if target is None:
+        return None
+    data = lookups.read_committed_file(open_common_git(repository), target.commit, _POLICY_FILE)
+    return target if b"schedules" in data.replace(b"\0", b"") else None  # it may be UTF-16

@@ -1,0 +1,114 @@
+"""What became of each period of a routine, as the log shows it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.workqueue.integration.surplus_sets import find_kept_set, find_surplus_sets
+from waggle.workqueue.records import routines, task_sets
+from waggle.workqueue.records.routines import RoutineVersion
+from waggle.workqueue.routines.schedules import Schedule
+
+RECENT_PERIODS = 8
+"""Devices that were apart can leave an unfinished period before the latest one."""
+PeriodState = Literal["due", "unfinished", "done", "failed", "dropped", "skipped", "missed"]
+"""`due` is the latest period until a device adds it. It is `missed` once the next one begins."""
+
+
+class Period(Struct, frozen=True, kw_only=True):
+    """One period of a routine."""
+
+    start_ms: int
+    state: PeriodState
+    task_set: str = ""
+    tasks: tuple[Task, ...] = ()
+    failure: str = ""
+
+    def list_open_tasks(self) -> list[Task]:
+        return [task for task in self.tasks if task.visible and task.state == "open"]
+
+
+def list_current_versions(
+    versions: Sequence[RoutineVersion], onto: str, name: str
+) -> list[RoutineVersion]:
+    """Return those `versions` of the schedule `name` on `onto` that no other has replaced."""
+    named = [item for item in versions if (item.body.onto, item.body.name) == (onto, name)]
+    replaced = {older for item in named for older in item.body.over}
+    return [item for item in named if item.id not in replaced]
+
+
+def find_start_ms(current: Sequence[RoutineVersion], schedule: Schedule) -> int | None:
+    """Return since when `schedule` has had its timing, if one of its `current` versions has it."""
+    same = (item.body for item in current if item.body.timing == schedule.timing_digest)
+    return min((version.since_ms for version in same), default=None)
+
+
+def iter_recorded_periods(view: ViewSnapshot, name: str) -> Iterator[Period]:
+    """Yield the periods of the routine `name` that were added or skipped, newest first."""
+    surplus = find_surplus_sets(view)
+    for start_ms, ids in routines.iter_recorded_periods(view, name):
+        added = [set_id for set_id in ids if set_id]
+        # A device that skipped the period may not have known what another one did.
+        if added and (kept := find_kept_set(task_sets.list_sets_by_id(view, added), surplus)):
+            yield _read_added_period(view, start_ms, kept)
+        elif len(added) < len(ids):
+            yield Period(start_ms=start_ms, state="skipped")
+
+
+def list_recent_periods(view: ViewSnapshot, name: str) -> list[Period]:
+    """Return the last few periods that have tasks, and those skipped since, newest first."""
+    periods = []
+    added = 0
+    for period in iter_recorded_periods(view, name):
+        periods.append(period)
+        added += bool(period.tasks)
+        if added == RECENT_PERIODS:
+            break
+    return periods
+
+
+def find_last_done_period(view: ViewSnapshot, name: str) -> Period | None:
+    """Return the latest period of the routine `name` whose tasks are all done."""
+    return next((item for item in iter_recorded_periods(view, name) if item.state == "done"), None)
+
+
+def _read_added_period(view: ViewSnapshot, start_ms: int, task_set: task_sets.TaskSet) -> Period:
+    tasks = tuple(list_tasks_by_id(view.db, task_set.tasks))
+    failure = ""
+    state: PeriodState = "done"
+    if not all(task.state == "done" for task in tasks):
+        failure = routines.find_failure_reason(view, task_set.id)
+        if failure:
+            state = "failed"
+        elif any(task.visible and task.state == "open" for task in tasks):
+            state = "unfinished"
+        else:
+            state = "dropped"
+    return Period(
+        start_ms=start_ms, state=state, task_set=task_set.id, tasks=tasks, failure=failure
+    )
+
+
+def list_periods(
+    view: ViewSnapshot, schedule: Schedule, since_ms: int, now_ms: int, limit: int
+) -> list[Period]:
+    """Return the latest periods of `schedule`, newest first, with those that no device has seen."""
+    recorded = islice(iter_recorded_periods(view, schedule.name), limit)
+    periods = {item.start_ms: item for item in recorded}
+    begun = islice(schedule.timing.iter_past_ms(since_ms, now_ms), limit)
+    for index, start_ms in enumerate(begun):
+        periods.setdefault(start_ms, Period(start_ms=start_ms, state="missed" if index else "due"))
+    return sorted(periods.values(), key=lambda period: -period.start_ms)[:limit]
+
+
+def read_last_change_ms(view: ViewSnapshot, period: Period) -> int:
+    """Return when the state of one of the tasks of `period` was last set."""
+    states = (read_task_fields(view.db, task.id, "state")["state"] for task in period.tasks)
+    return timestamp_to_millis(max((state.latest_head.at for state in states), default=0))

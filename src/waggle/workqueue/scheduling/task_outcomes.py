@@ -1,0 +1,74 @@
+"""Whether a task is done, has stopped, or is unfinished, for the goals and routines that wait."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state.effect_tasks import list_current_reports
+from waggle.workqueue.scheduling.scheduler import ScheduledTask
+from waggle.workqueue.scheduling.snapshot import Snapshot
+
+
+class TaskOutcome(Struct, frozen=True):
+    """How a task stands. One that has `stopped` does nothing more unless a person acts."""
+
+    state: Literal["done", "stopped", "unfinished"]
+    reason: str = ""
+    is_failure: bool = False
+    """Whether something has gone wrong. An effect that is tried again stays unfinished."""
+
+
+_UNFINISHED = TaskOutcome("unfinished")
+_OUTCOME_BY_STATE = {
+    "done": TaskOutcome("done"),
+    "dropped": TaskOutcome("stopped", "it was dropped"),
+    "stopped": TaskOutcome("stopped", "a person stopped it"),
+}
+
+
+class OutcomeReader:
+    """Reads the outcomes of tasks from one snapshot."""
+
+    def __init__(self, view: ViewSnapshot, snapshot: Snapshot) -> None:
+        self._snapshot = snapshot
+        self._effects = {report.body.task: report.body for report in list_current_reports(view)}
+
+    def read_outcome(self, task: str) -> TaskOutcome:
+        """Return the outcome of `task`. One that the snapshot does not know is unfinished."""
+        own = self._read_own_outcome(task)
+        if own.state != "unfinished":
+            return own
+        for blocker in list_blockers(self._snapshot.tasks, task):
+            if self._read_own_outcome(blocker).state == "stopped":
+                return TaskOutcome("stopped", f"it needs task {shorten_id(blocker)}, which stopped")
+        return own
+
+    def _read_own_outcome(self, task: str) -> TaskOutcome:
+        scheduled = self._snapshot.tasks.get(task)
+        if scheduled is None:
+            return _OUTCOME_BY_STATE.get(self._snapshot.settled.get(task, ""), _UNFINISHED)
+        if scheduled.state == "failed":
+            return TaskOutcome("stopped", f"it failed: {scheduled.reason}", is_failure=True)
+        if scheduled.state in _OUTCOME_BY_STATE:
+            return _OUTCOME_BY_STATE[scheduled.state]
+        report = self._effects.get(task)
+        if report is not None and report.state == "refused":
+            return TaskOutcome("stopped", "its effect was refused")
+        if report is not None and report.state in {"failed", "in doubt"}:
+            reason = f"{report.offer}: {report.state}: {report.reason}"
+            return TaskOutcome("unfinished", reason, is_failure=True)
+        return _UNFINISHED
+
+
+def list_blockers(tasks: Mapping[str, ScheduledTask], task: str) -> list[str]:
+    """Return the tasks that `task` waits for, directly or not, nearest first."""
+    found = [task]
+    for waiting in found:  # the list grows, and has each task once even if they form a cycle
+        if waiting in tasks:
+            found += [other for other in tasks[waiting].waits_for if other not in found]
+    return found[1:]

@@ -1,0 +1,94 @@
+"""Turns a task list into one set of tasks, which is appended whole or not at all.
+
+Unlike an import, this has nobody to read its notes. Whatever an import would skip is an error.
+"""
+
+from __future__ import annotations
+
+import textwrap
+from collections import Counter
+from collections.abc import Callable, Sequence
+
+from msgspec import structs
+
+from waggle.base.errors import WaggleError
+from waggle.core.log.format.line import validate_name
+from waggle.core.log.space import Draft, build_draft_id
+from waggle.core.state import prompts
+from waggle.core.state.task_entries import TaskAdd
+from waggle.workqueue.taskfile.line import starts_with_attribute
+from waggle.workqueue.taskfile.line_keys import build_line_key
+from waggle.workqueue.taskfile.list_plan import ImportStep, plan_import
+from waggle.workqueue.taskfile.source import Source
+from waggle.workqueue.taskfile.term_tags import apply_tagged_terms
+
+_LIST_NAME = "tasks.md"
+_NEXT_STEP = "Correct the list."
+
+
+def read_set_steps(text: str) -> list[ImportStep]:
+    """Return the tasks in the list `text`, each after its dependencies. Raise `invalid`."""
+    lines = [
+        # Without a bullet, the indented lines below a task would not belong to it.
+        f"- {line}" if starts_with_attribute(line) and line.startswith("[") else line
+        for line in textwrap.dedent(text).split("\n")
+    ]
+    try:
+        task_list = Source(path=_LIST_NAME, text="\n".join(lines)).read_tasks(None, ())
+    except WaggleError as error:
+        raise _refuse("no line starts with `- ` or with a tag such as [seq:1]") from error
+    plan = plan_import(task_list, (), origin=_LIST_NAME, statuses={}, keeps_items=True)
+    for part in (*plan.outcome.refused, *plan.outcome.skipped):
+        raise _refuse(f"line {part.line}: {part.reason}")
+    for step in plan.steps:
+        if step.unknown_depends:
+            raise _refuse(f"line {step.item.line}: no line has [seq:{step.unknown_depends[0]}]")
+        if step.item.status != "open":
+            raise _refuse(f"line {step.item.line}: it is marked as {step.item.status}")
+        if step.item.agent:
+            validate_name("agent name", step.item.agent)
+    for note in plan.outcome.notes:
+        raise _refuse(note)
+    if not plan.steps:
+        raise _refuse("it has no task")
+    return plan.steps
+
+
+def _refuse(problem: str) -> WaggleError:
+    return WaggleError("invalid", problem, _NEXT_STEP)
+
+
+def build_set_drafts(
+    steps: Sequence[ImportStep],
+    slot: str,
+    build_template: Callable[[ImportStep], TaskAdd],
+    first_text: str = "",
+) -> list[Draft]:
+    """Return the tasks of `steps` as the first drafts for `append_linked`.
+
+    `first_text` is added to the prompt of each task that depends on no other in the list. A
+    template's own dependencies are kept.
+    """
+    ids = {step.index: build_draft_id(position) for position, step in enumerate(steps)}
+    assigned: Counter[str] = Counter()
+    drafts = []
+    for step in steps:
+        values = step.build_values(ids)
+        template = apply_tagged_terms(build_template(step), step.item)
+        prompt = step.prompt
+        if first_text and not step.depends:
+            prompt = f"{prompt or step.item.title}\n\n{first_text}"
+        # The ledger key of an effect must not change if the list is renumbered or reworded.
+        assigned[values.assignee] += 1
+        body = structs.replace(
+            template,
+            title=values.title,
+            prompt=prompts.truncate_for_entry(prompt),
+            priority=values.priority,
+            labels=tuple(sorted({*template.labels, *values.labels})),
+            depends=(*template.depends, *values.depends),
+            assignee=values.assignee,
+            line_key=build_line_key(slot, values.assignee, assigned[values.assignee]),
+        )
+        drafts.append(Draft(body=body, content=prompts.build_prompt_attachment(prompt)))
+    return drafts
