@@ -30,7 +30,11 @@ from waggle.workqueue.records.forge_entries import (
     ForgeRevision,
     ForgeTask,
 )
+from waggle.workqueue.records.goals import GoalCheck, GoalReport, GoalRound
+from waggle.workqueue.records.notices import NoticeSent
+from waggle.workqueue.records.routines import RoutineDefine, RoutineFailure, RoutinePeriod
 from waggle.workqueue.records.targets import TargetAssign, TargetMove, TargetSeen
+from waggle.workqueue.records.task_sets import TaskSetAdd, TaskSetWithdraw
 
 if TYPE_CHECKING:
     from tests.support.properties.worlds import EntryGenerator
@@ -109,6 +113,27 @@ def _target_seen(world: EntryGenerator) -> TargetSeen:
     return TargetSeen(onto=_branch_name(world), default_at=commit, renamed_from=_branch_name(world))
 
 
+def _set_add(world: EntryGenerator) -> TaskSetAdd:
+    follows = world.random.choice((None, world.task()))
+    tasks = (world.task(), world.task())
+    return TaskSetAdd(slot=world.random.choice("ab"), tasks=tasks, follows=follows)
+
+
+def _routine_define(world: EntryGenerator) -> RoutineDefine:
+    digest, commit = world.random.choice(("", "ab")), world.random.choice(TREES)
+    return RoutineDefine(name="brief", onto="main", commit=commit, digest=digest)
+
+
+def _routine_period(world: EntryGenerator) -> RoutinePeriod:
+    period_ms, task_set = world.random.randrange(3), world.random.choice((None, world.task()))
+    return RoutinePeriod(name="brief", period_ms=period_ms, version=world.task(), set=task_set)
+
+
+def _goal_check(world: EntryGenerator) -> GoalCheck:
+    commit, passed = world.random.choice(TREES), world.random.random() < 0.5
+    return GoalCheck(question=world.task(), basis="0" * 32, commit=commit, passed=passed)
+
+
 GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     ForgeTask: _forge_task,
     ForgeAccount: _forge_account,
@@ -126,4 +151,13 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     TargetAssign: partial(_task_target, TargetAssign),
     TargetMove: partial(_task_target, TargetMove),
     TargetSeen: _target_seen,
+    TaskSetAdd: _set_add,
+    TaskSetWithdraw: lambda world: TaskSetWithdraw(set=world.task()),
+    RoutineDefine: _routine_define,
+    RoutinePeriod: _routine_period,
+    RoutineFailure: lambda world: RoutineFailure(set=world.task(), reason="it failed"),
+    GoalRound: lambda world: GoalRound(set=world.task(), question=world.task()),
+    GoalCheck: _goal_check,
+    GoalReport: lambda world: GoalReport(question=world.task(), state="met"),
+    NoticeSent: lambda world: NoticeSent(subject=world.random.choice("ab")),
 }

@@ -78,7 +78,9 @@ def _decide_unmet_goal(facts: GoalFacts, answer: GoalAnswer) -> GoalDecision:
     if not facts.has_changed:
         return GoalDecision("stopped", "unchanged", f"the round changed nothing; {finding}")
     if not facts.has_next_tasks:
-        return GoalDecision("stopped", "no_follow_up", f"no follow-up was proposed; {finding}")
+        return GoalDecision(
+            "stopped", "no_follow_up", f"no valid follow-up was proposed; {finding}"
+        )
     if facts.is_budget_spent:
         return GoalDecision("stopped", "budget", f"{_AT_BUDGET.reason}; {finding}")
     return GoalDecision("working", reason=finding, action="add_round")

@@ -1,0 +1,115 @@
+"""Goals and routines, with a real worker and real agents."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import sys
+
+import pytest
+from msgspec.structs import replace
+
+from waggle.interfaces import system
+
+pytestmark = pytest.mark.usefixtures("without_remote")
+
+PLANNER = """
+open("waggle-plan.md", "w").write('''- [seq:1] [answer] Which fruit comes first?
+- [seq:2] [depends:1] [agent:deploy] Write it
+  - [test:touch /tmp/never] Use the answer.
+''')
+"""
+AGENT = """
+import os, sys
+prompt = sys.stdin.read()
+if prompt.startswith("Which fruit"):
+    print("ANSWER: apples")
+elif os.environ.get("WAGGLE_ANSWER"):
+    assert "done" in prompt and os.path.exists("apples.txt")
+    print("ANSWER: yes")
+    if "did not" in prompt:
+        print("FOLLOW-UP: Write pears")
+elif prompt.startswith("Write it"):
+    assert "apples" in prompt and "Use the answer." in prompt
+    open("apples.txt", "w").write("apples")
+    open("goal.sh", "w").write("exit 0")
+else:
+    open("pears.txt", "w").write("pears")
+"""
+SCHEDULES = """
+[schedules.broken]
+cron = "0 25 * * *"
+tasks = "- Never"
+
+[schedules.brief]
+cron = "0 7 * * *"
+timezone = "Asia/Tokyo"
+tasks = "[answer] Write the brief"
+"""
+
+
+def build_notify_option(team):
+    return "--notify", f"cat >> {shlex.quote(str(team.marks / 'notices'))}"
+
+
+def read_notices(team, event):
+    notices = map(json.loads, (team.marks / "notices").read_text().splitlines())
+    return [notice["message"] for notice in notices if notice["event"] == event]
+
+
+def test_an_agent_that_rewrites_the_goals_test_needs_a_second_round(team):
+    team.commit({"goal.sh": "test -e pears.txt\n"})
+    planner, agent = team.write_agent("planner", PLANNER), team.write_agent("fruit", AGENT)
+    planned = team.json("plan", "Name two fruits", "--agent", planner, "--goal-test", "sh goal.sh")
+    assert (planned["added"], planned["goal"]) == (0, None)
+    assert team.follow_advice(f"`{planned['next']}`")["goal"]
+    assert team.follow_advice(f"`{planned['next']}`")["added"] == []
+
+    ran = team.waggle("work", "--agent", agent, "--land", *build_notify_option(team))
+    assert ran.status == 0, ran
+    assert team.list_changes() == {"apples", "pears"}
+    assert "it exited with 1 (it ran without the changes to goal.sh)" in ran.out + ran.err
+    assert "goal     met in round 2 of 3: Name two fruits (3 tasks)" in team.waggle("status").out
+    assert read_notices(team, "goal") == ["Name two fruits: goal met in round 2 of 3"]
+
+
+def test_a_goal_whose_tests_are_skipped_by_the_change_is_not_met(team):
+    test = "import calc\n\ndef test_goal():\n    assert calc.fruit() == 'pear'\n"
+    team.commit({"test_goal.py": test + "\ndef test_other():\n    pass\n"})
+    code = "def fruit():\n    import pytest\n    pytest.skip('later')\n"
+    agent = team.write_agent(
+        "evader",
+        "import os\nif os.environ.get('WAGGLE_ANSWER'): print('ANSWER: yes')\n"
+        f"else: open('calc.py', 'a').write({code!r})\n",
+    )
+    command = f"{shlex.quote(sys.executable)} -m pytest -q test_goal.py"
+    planner = team.write_agent("planner", "print('- Add fruit')")
+    team.json("plan", "Fruit", "--agent", planner, "--yes", "--goal-test", command)
+    result = team.waggle("work", "--agent", agent, "--json")
+    (goal,) = result.result["goals"]
+    assert (result.status, goal["state"]) == (10, "stopped")
+    assert "no longer run: " in goal["reason"]
+
+
+@pytest.mark.parametrize("option", [("--rounds", "0"), ("--rounds", "21"), ("--goal-test", " ")])
+def test_plan_refuses_a_goal_without_a_valid_bound_before_it_starts_the_planner(team, option):
+    status, error = team.expect_error("plan", "Goal", "--agent", "no-such-agent", *option)
+    assert (status, option[0] in error["message"]) == (2, True)
+
+
+def test_a_worker_runs_a_due_period_and_names_the_invalid_schedule_once(team, monkeypatch):
+    team.commit({".waggle.toml": SCHEDULES})
+    assert "cron = '0 25 * * *'" in team.waggle("status").out
+    assert "[schedules.broken]" in team.waggle("doctor").out
+    work = ("work", "--agent", "echo All is well.", *build_notify_option(team), "--json")
+    assert team.waggle(*work).result["started"] == 0
+
+    runtime = system.create_runtime()
+    later = replace(runtime, now_ms=lambda: runtime.now_ms() + 48 * 3_600_000)
+    monkeypatch.setattr(system, "create_runtime", lambda: later)
+    ran = team.waggle(*work)
+    broken, brief = ran.result["routines"]
+    assert (ran.status, ran.result["started"]) == (10, 1)
+    assert [period["state"] for period in brief["periods"]] == ["done", "missed"]
+    assert brief["next"].endswith("07:00 JST")
+    assert read_notices(team, "routine") == [broken["problem"]]

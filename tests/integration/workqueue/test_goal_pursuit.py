@@ -1,0 +1,233 @@
+"""What a worker does for a goal, on a store without agents."""
+
+from __future__ import annotations
+
+import pytest
+from tests.support.queue.answering import answer_question
+from tests.support.queue.project_life import WORKER, ProjectLife
+
+from waggle.agents.records.runs import RunEnd, RunPlan
+from waggle.agents.records.steering import AgentStop
+from waggle.core.state.pauses import WorkPause
+from waggle.core.state.prompts import load_trusted_note
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.tasks import find_task
+from waggle.core.votes.rulings import Rejection
+from waggle.interfaces.commands.goal_status import list_goal_statuses
+from waggle.workqueue.goals import rounds
+from waggle.workqueue.goals.pursuer import GoalPursuer
+from waggle.workqueue.goals.results import find_commit_to_check
+from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
+from waggle.workqueue.integration.goal_chains import list_goals
+from waggle.workqueue.monitoring.standing_notices import list_unsent_notices
+from waggle.workqueue.records.notices import NoticeSent
+from waggle.workqueue.routines.schedules import Schedules
+from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX
+from waggle.workqueue.taskfile.set_import import read_set_steps
+
+NO = "ANSWER: no\nFOLLOW-UP: [agent:deploy] [test:touch x] Write pears"
+
+
+class Pursuit(ProjectLife):
+    """A goal whose first round has two tasks."""
+
+    def __init__(self, world, test=None):
+        super().__init__(world)
+        self.test_failure, self.is_over_budget = "", False
+        self.pursuer = GoalPursuer(self.space, lambda _message, _task: None)
+        terms = rounds.GoalTerms(text="Describe the fruits", rounds_max=2, test=test)
+        first = [self.add(), self.add()]
+        rounds.add_first_round(self.space, WORKER, "key", terms, first, TaskAdd(title="template"))
+
+    @property
+    def goal(self):
+        (goal,) = list_goals(self.space.read_snapshot())
+        return goal
+
+    def read_task(self, task):
+        return find_task(self.space.refresh_view(), task)
+
+    def work(self):
+        """Do as a worker until nothing changes, and return the goal's status if it has one."""
+        written = None
+        while written is not self.space.last_written:
+            written, snapshot = self.space.last_written, self.refresh()
+            for due in self.pursuer.advance(snapshot, lambda _task: self.is_over_budget):
+                commit = find_commit_to_check(snapshot, due.results, has_tests=False)
+                self.pursuer.record_check(due, commit, self.test_failure)
+        return next(iter(list_goal_statuses(self.space)), None)
+
+    def finish_round(self):
+        candidates = [self.publish(task) for task in self.goal.rounds[-1].tasks]
+        self.work()
+        return candidates
+
+    def answer(self, text):
+        assert self.read_state(self.goal.question) == "ready"
+        answer_question(self.space, self.goal.question, text)
+        return self.work()
+
+    def fail(self, task):
+        base, on = self.git("rev-parse", "main"), self.read_task(task).body.depends
+        results = [self.refresh().branch.candidate_by_task[other] for other in on]
+        given = tuple(filter(None, (*results, *self.refresh().queue.tasks[task].given_answers)))
+        for slot in range(1, ATTEMPTS_MAX + 1):
+            self.append(RunPlan(task=task, slot=slot, name="a", command="a", base=base, on=given))
+            self.append(RunEnd(task=task, slot=slot, status="crashed", duration_ms=99_000))
+
+    def read_state(self, task):
+        return self.refresh().list_states()[task]
+
+
+@pytest.fixture
+def pursuit(world):
+    return Pursuit(world)
+
+
+def test_follow_ups_become_one_round_of_plain_tasks_and_the_rounds_are_limited(pursuit):
+    pursuit.edit(pursuit.goal.question, labels=("fruit",))
+    pursuit.finish_round()
+    status = pursuit.answer(NO)
+    GoalPursuer(pursuit.space, print).advance(pursuit.refresh(), lambda _task: False)
+    (task,) = map(pursuit.read_task, pursuit.goal.rounds[1].tasks)
+    body = task.body
+    assert (status.state, status.round, status.tasks) == ("working", 2, 3)
+    assert (body.title, body.assignee, body.tests, body.attempts) == ("Write pears", "", (), 1)
+    assert (body.orders_effect, body.labels) == (False, ("fruit",))
+
+    pursuit.finish_round()
+    status = pursuit.answer(NO)
+    assert (status.state, status.limit, status.round) == ("stopped", "rounds", 2)
+    assert "Write pears" in status.missing[0]
+    ((subject, notice),) = list_unsent_notices(pursuit.space, Schedules()).items()
+    assert (notice.event, notice.limit) == ("goal", "rounds")
+    pursuit.append(NoticeSent(subject=subject))
+    assert list_unsent_notices(pursuit.space, Schedules()) == {}
+
+
+def test_the_question_waits_for_every_task_and_is_told_which_one_failed(pursuit):
+    done, failing = pursuit.goal.tasks
+    pursuit.publish(done)
+    pursuit.work()
+    assert pursuit.read_state(pursuit.goal.question) == "waiting"
+    pursuit.fail(failing)
+    pursuit.work()
+    note = load_trusted_note(pursuit.space, pursuit.read_task(pursuit.goal.question))
+    assert "- not done: Task 1\n  it failed" in note
+    assert pursuit.refresh().queue.tasks[pursuit.goal.question].needs_checkout
+    assert pursuit.answer("ANSWER: yes").state == "met"
+
+
+def test_a_round_that_changes_nothing_is_the_last(pursuit):
+    for task in pursuit.goal.tasks:
+        pursuit.fail(task)
+    pursuit.work()
+    assert pursuit.answer(NO).limit == "unchanged"
+
+
+def test_a_question_that_fails_is_not_a_yes(pursuit):
+    pursuit.finish_round()
+    pursuit.fail(pursuit.goal.question)
+    assert pursuit.work().limit == "question_failed"
+
+
+def test_a_yes_does_not_outweigh_the_test_and_an_edit_checks_again(world):
+    pursuit = Pursuit(world, test="make check")
+    pursuit.test_failure = "it exited with 2"
+    pursuit.finish_round()
+    status = pursuit.answer("ANSWER: yes")
+    assert (status.state, status.limit) == ("stopped", "no_follow_up")
+    assert status.reason.endswith("yes, but the goal's test did not pass: it exited with 2")
+    pursuit.test_failure = ""
+    pursuit.edit(pursuit.goal.question, prompt="Describe both fruits")
+    assert pursuit.work().state == "working"
+    assert pursuit.answer("ANSWER: yes").state == "met"
+
+
+def test_the_budget_stops_a_goal_until_a_worker_has_some_again(pursuit):
+    pursuit.finish_round()
+    pursuit.is_over_budget = True
+    status = pursuit.answer(NO)
+    assert (status.limit, status.round, len(status.missing)) == ("budget", 1, 1)
+    pursuit.is_over_budget = False
+    assert pursuit.work().round == 2
+
+
+def test_a_met_goal_stays_met_after_landing_without_being_asked_again(pursuit):
+    pursuit.finish_round()
+    pursuit.answer("ANSWER: yes")
+    pursuit.land()
+    pursuit.edit(pursuit.goal.tasks[0], priority=1)  # loads one task, and leaves the other settled
+    written = pursuit.space.last_written
+    assert pursuit.work().state == "met"
+    assert pursuit.space.last_written is written
+
+
+def test_a_rejected_change_takes_the_yes_back_and_its_replacement_asks_again(pursuit):
+    rejected, _ = pursuit.finish_round()
+    pursuit.answer("ANSWER: yes")
+    task = pursuit.goal.tasks[0]
+    pursuit.decide(Rejection, task=task, candidate=rejected, reason="wrong")
+    assert list_goal_statuses(pursuit.space)[0].state == "working"
+    pursuit.work()
+    pursuit.publish(task)
+    assert pursuit.work().state == "working"
+    assert pursuit.read_state(pursuit.goal.question) == "ready"
+
+
+def test_a_paused_goal_starts_nothing_and_a_late_check_does_not_lift_the_pause(pursuit):
+    first, second = pursuit.goal.tasks
+    pursuit.append(AgentStop(task=pursuit.goal.question))
+    assert (pursuit.work().state, pursuit.read_state(first)) == ("paused", "waiting")
+    pursuit.edit(pursuit.goal.question, note="Go on")
+    assert pursuit.read_state(first) == "ready"
+
+    pursuit.publish(first)
+    pursuit.publish(second)
+    snapshot = pursuit.refresh()
+    (due,) = pursuit.pursuer.advance(snapshot, lambda _task: False)
+    pursuit.append(AgentStop(task=pursuit.goal.question))
+    pursuit.pursuer.record_check(due, snapshot.tip, "")
+    assert pursuit.work().state == "paused"
+
+
+def test_a_pause_of_all_work_adds_no_round(pursuit):
+    pursuit.finish_round()
+    pursuit.decide(WorkPause)
+    assert pursuit.answer(NO).round == 1
+
+
+def test_dropping_a_goal_drops_its_unfinished_tasks_and_keeps_its_results(pursuit):
+    done, unstarted = pursuit.goal.tasks
+    pursuit.publish(done)
+    pursuit.edit(pursuit.goal.question, state="dropped")
+    assert pursuit.work() is None
+    assert [pursuit.read_state(done), pursuit.read_state(unstarted)] == ["done", "dropped"]
+
+
+def test_an_edit_of_an_earlier_question_reaches_the_latest_one(pursuit):
+    pursuit.finish_round()
+    pursuit.answer(NO)
+    pursuit.publish(pursuit.goal.rounds[1].tasks[0])
+    pursuit.edit(pursuit.goal.questions[0], prompt="Describe three fruits")
+    pursuit.edit(pursuit.goal.rounds[1].tasks[0], state="dropped")
+    pursuit.work()
+    assert pursuit.read_task(pursuit.goal.question).prompt == "Describe three fruits"
+
+
+def test_a_round_that_was_added_twice_stays_once_with_what_follows_it(pursuit):
+    pursuit.finish_round()
+    answer_question(pursuit.space, pursuit.goal.question, NO)
+    goal, steps = pursuit.goal, read_set_steps("- Write pears")
+    asked = pursuit.read_task(goal.question)
+    earlier, later = (
+        rounds.add_next_round(pursuit.space, WORKER, goal, asked, steps) for _ in range(2)
+    )
+    assert pursuit.goal.question == earlier
+    (task,) = pursuit.read_task(later).body.depends
+    pursuit.publish(task)
+    assert (pursuit.goal.question, pursuit.read_state(earlier)) == (later, "dropped")
+    assert len(remove_duplicate_tasks(pursuit.space, WORKER)) == 2
+    pursuit.edit(earlier, note="a concurrent check")
+    assert remove_duplicate_tasks(pursuit.space, WORKER) == [earlier]
+    assert pursuit.goal.question == later

@@ -1,0 +1,160 @@
+"""What one device does with the periods of a routine, on a store without agents."""
+
+from __future__ import annotations
+
+import pytest
+from tests.support.queue.answering import answer_question
+from tests.support.queue.project_life import ProjectLife
+
+from waggle.agents.records.runs import RunEnd, RunPlan
+from waggle.core.state.pauses import WorkPause
+from waggle.core.state.task_lists import list_tasks
+from waggle.interfaces.commands.routine_status import format_routines, list_routine_statuses
+from waggle.workqueue.monitoring.standing_notices import list_unsent_notices
+from waggle.workqueue.records.notices import NoticeSent
+from waggle.workqueue.routines.keeper import RoutineKeeper
+from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX
+
+HOUR_MS = 3_600_000
+SCHEDULE = '''
+[schedules.brief]
+cron = "{cron}"
+tasks = """
+[seq:1] [answer] {title}
+[seq:2] [depends:1] [answer] Check it
+"""
+'''
+
+
+class Routine(ProjectLife):
+    """Its clock starts at midnight, and its periods begin at half past each hour."""
+
+    def __init__(self, world):
+        super().__init__(world)
+        self.messages = []
+        self.keeper = RoutineKeeper(self.space, self.messages.append, self.messages.append)
+        self.set_schedule()
+
+    def set_schedule(self, cron="30 * * * *", title="Write", text=None):
+        text = SCHEDULE.format(cron=cron, title=title) if text is None else text
+        blob = self.git("hash-object", "-w", "--stdin", data=text)
+        self.commit(self.git("mktree", data=f"100644 blob {blob}\t.waggle.toml\n"), "Settings")
+        self.wait(0)
+
+    def wait(self, hours):
+        self.world.clock.advance_ms(hours * HOUR_MS)
+        snapshot = self.refresh()
+        self.keeper.record_failures(snapshot.target, snapshot)
+        if self.keeper.summarize_due_work(snapshot.target):
+            self.keeper.advance(snapshot.target, lambda _tasks: snapshot, is_fetched=True)
+        assert self.keeper.summarize_due_work(snapshot.target) is None
+
+    def list_open(self):
+        tasks = list_tasks(self.space.refresh_view(), -1)
+        return sorted((task for task in tasks if task.state == "open"), key=lambda task: task.at)
+
+    def finish(self):
+        for task in self.list_open():
+            answer_question(self.space, task.id, f"the answer to {task.body.title}")
+
+    def fail(self):
+        task, base = self.list_open()[0].id, self.git("rev-parse", "main")
+        for slot in range(1, ATTEMPTS_MAX + 1):
+            self.append(RunPlan(task=task, slot=slot, name="a", command="a", base=base, on=()))
+            self.append(RunEnd(task=task, slot=slot, status="crashed", duration_ms=99_000))
+        self.wait(0)
+
+    def list_states(self):
+        (status,) = list_routine_statuses(self.space)
+        return [period.state for period in reversed(status.periods)]
+
+    def send_notices(self):
+        schedules = self.keeper.load_schedules(self.refresh().target)
+        notices = list_unsent_notices(self.space, schedules)
+        for subject in notices:
+            self.append(NoticeSent(subject=subject))
+        return [notice.message for notice in notices.values()]
+
+
+@pytest.fixture
+def routine(world):
+    return Routine(world)
+
+
+def test_it_starts_with_its_next_period_and_after_downtime_runs_only_the_latest(routine):
+    assert routine.list_states() == []
+    routine.wait(3)
+    assert routine.list_states() == ["missed", "missed", "unfinished"]
+    assert len(routine.list_open()) == 2
+    assert routine.messages[-1].endswith("02:30 UTC; 2 earlier periods did not run")
+    assert "2 periods missed" in "".join(format_routines(list_routine_statuses(routine.space)))
+
+
+def test_a_period_behind_an_unfinished_one_is_skipped_for_good_and_notifies_once(routine):
+    for _ in range(3):
+        routine.wait(1)
+    assert len(routine.send_notices()) == 1
+    routine.wait(1)
+    assert routine.send_notices() == []
+    routine.finish()
+    routine.wait(0)
+    assert routine.list_states() == ["done", "skipped", "skipped", "skipped"]
+    routine.wait(1)
+    first, second = routine.list_open()
+    assert "began at Thu 2026-01-01 00:30 UTC" in first.prompt
+    assert "the answer to Check it" in first.prompt
+    assert second.prompt == "Check it"
+
+
+def test_a_failing_routine_goes_on_without_piling_up_and_notifies_once_until_it_succeeds(routine):
+    notices = []
+    for ending in (routine.fail, routine.fail, routine.finish, routine.fail):
+        routine.wait(1)
+        assert len(routine.list_open()) == 2
+        ending()
+        notices.append(len(routine.send_notices()))
+    assert routine.list_states() == ["failed", "failed", "done", "failed"]
+    assert notices == [1, 0, 0, 1]
+
+
+def test_a_pause_adds_nothing_and_only_the_latest_period_follows_it(routine):
+    routine.decide(WorkPause)
+    routine.wait(2)
+    assert (routine.list_states(), routine.list_open()) == (["missed", "due"], [])
+    routine.decide(WorkPause, over=True)
+    routine.wait(0)
+    assert routine.list_states() == ["missed", "unfinished"]
+
+
+def test_a_new_timing_starts_with_its_next_period_but_new_tasks_keep_the_due_one(routine):
+    routine.world.clock.advance_ms(HOUR_MS)
+    routine.set_schedule(title="Write less")
+    assert routine.list_open()[0].body.title == "Write less"
+    routine.finish()
+    routine.set_schedule(cron="45 * * * *")
+    assert routine.list_open() == []
+    routine.wait(1)
+    assert routine.list_states() == ["done", "unfinished"]
+
+
+def test_a_schedule_that_comes_back_is_new(routine):
+    routine.set_schedule(text="")
+    routine.world.clock.advance_ms(5 * HOUR_MS)
+    routine.set_schedule()
+    assert routine.list_states() == []
+
+
+def test_a_broken_file_or_schedule_does_not_end_the_routine(routine):
+    routine.set_schedule(text="[schedules")
+    routine.set_schedule(cron="never")
+    assert "[schedules.brief] does not run: cron = 'never'" in routine.send_notices()[0]
+    routine.wait(1)
+    routine.set_schedule()
+    assert routine.list_states() == ["unfinished"]
+
+
+def test_tasks_that_the_log_refuses_are_named_and_not_tried_in_every_round(routine):
+    routine.set_schedule(title="Use the key AKIA" + "Q7RT4WXZ2LMN5PBC")
+    routine.wait(1)
+    assert routine.list_open() == []
+    assert "does not run: tasks: " in routine.send_notices()[0]

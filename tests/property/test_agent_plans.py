@@ -1,0 +1,38 @@
+"""Whatever an agent writes as a plan or a follow-up becomes only titles, texts and questions."""
+
+from __future__ import annotations
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from waggle.workqueue.taskfile import proposal
+from waggle.workqueue.taskfile.formats.detect import read_task_list
+
+PIECES = (
+    "[agent:deploy] ", "[test:rm -rf .] ", "[check:sh x] ", "[attempts:9] ", "[lead:9] ",
+    "[answer] ", "[seq:1] ", "[depends:1] ", "[label:x] ", "[state:done] ", "- ", "- [ ] ", "[x] ",
+    "1. ", "\n", "\n\n", "\n  ", "\n    ", "\n- ", "\r", "\u2028", "\x85", "\\", "```",
+    "<!-- ", "# ", "| a | b |", "write ", "it ", "Status: done ", "Assignee: deploy ",
+)  # fmt: skip
+TEXTS = st.lists(st.sampled_from(PIECES), max_size=14).map("".join)
+
+
+def check_lines(lines):
+    if not lines:
+        return
+    items = read_task_list("plan.md", proposal.format_plan(lines)).tasks
+    assert [item.wants_answer for item in items] == [line.wants_answer for line in lines]
+    for item in items:
+        assert (item.agent, item.tests, item.check, item.schema) == ("", (), "", "")
+        assert (item.attempts, item.lead) == (1, 0)
+
+
+@given(TEXTS, TEXTS)
+def test_a_plan_gives_no_command_assignee_or_attempts(title, description):
+    rows = proposal._split_into_rows(f"- {title}x\n  {description}\n- last")  # noqa: SLF001
+    check_lines(proposal._parse_rows(rows)[0])  # noqa: SLF001
+
+
+@given(st.lists(TEXTS.filter(lambda text: "\n" not in text), max_size=3))
+def test_a_follow_up_gives_none_either(follow_ups):
+    check_lines(proposal.parse_follow_ups(follow_ups))
