@@ -34,6 +34,7 @@ from waggle.core.state.effect_tasks import is_ordered
 from waggle.core.votes import briefings, candidates, rulings
 from waggle.interfaces import system
 from waggle.interfaces.commands.context import Context, Executable, RaceAccess
+from waggle.interfaces.commands.effects.refusal import EFFECT_REFUSAL_HINT
 from waggle.interfaces.commands.operation import Tool, load_command
 from waggle.interfaces.commands.race.broker_launcher import get_viewed_marker_path
 from waggle.interfaces.mcp.dispatch import Dispatcher, EventListener, ignore_event
@@ -262,9 +263,8 @@ class BrokerContext(Context):
         self._require_own_identity_and_space()
         if operation.in_race is None:
             reason = operation.race_refusal
-            raise _build_not_allowed_error(
-                f"`waggle {operation.name}` was not run: {reason}", _CONTINUE_HINT
-            )
+            hint = _HINTS_BY_COMMAND.get(operation.name, _CONTINUE_HINT)
+            raise _build_not_allowed_error(f"`waggle {operation.name}` was not run: {reason}", hint)
         for check in (
             _CHECKS_BY_RULE.get(operation.in_race),
             _CHECKS_BY_COMMAND.get(operation.name),
@@ -377,6 +377,7 @@ ADDED_TASKS_MAX = 20
 # --- permission checks ---------------------------------------------------------------------------
 
 _CONTINUE_HINT = "Continue with the race's task. Run `waggle prime` to see your current state."
+_HINTS_BY_COMMAND = {"once": EFFECT_REFUSAL_HINT, "ask": EFFECT_REFUSAL_HINT}
 
 
 def _require_race_task(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - several request types

@@ -2,5 +2,6 @@
 
 once     the `once` and `lock` commands
 effects  lists, requests, approves and resolves effects; configures the ledger
+refusal  what an agent is told when it tries to cause an effect
 service  connects the queue's effects to `work` and `up`
 """

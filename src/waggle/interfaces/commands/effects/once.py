@@ -14,6 +14,7 @@ from waggle.core.ledger.locks import LEASE_S, LEASE_S_MAX, Lock
 from waggle.core.ledger.once import OnceRequest, compute_command_digest, read_cached_done_effect
 from waggle.core.state.effects import State
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.effects.refusal import EFFECT_REFUSAL, EFFECT_REFUSAL_HINT
 from waggle.interfaces.commands.operation import arg, operation, opt
 
 if TYPE_CHECKING:
@@ -61,10 +62,7 @@ def _get_once_status(result: Once) -> int:
     consistency="strong",
     output_style="as it is",
     status=_get_once_status,
-    race_refusal=(
-        "a race must not have external side effects; put the command in your candidate, for the "
-        "user who applies it"
-    ),
+    race_refusal=EFFECT_REFUSAL,
 )
 def once(
     context: Context,
@@ -97,10 +95,7 @@ def once(
     """
     if context.in_race:
         raise WaggleError(
-            "not_allowed",
-            "a race must not have external side effects; nothing was run",
-            "Publish your candidate. The user who applies it can run `waggle once` outside the "
-            "race.",
+            "not_allowed", f"`waggle once` was not run: {EFFECT_REFUSAL}", EFFECT_REFUSAL_HINT
         )
     if not command_:
         raise WaggleError(
