@@ -74,6 +74,7 @@ from waggle.interfaces.commands.device.init_result import DraftedSettings, Initi
 from waggle.interfaces.commands.device.services import DeclaredService, ServiceList
 from waggle.interfaces.commands.device.skip_refused import Skipped
 from waggle.interfaces.commands.device.sync import SpaceSynced, Synced
+from waggle.interfaces.commands.effect_answers import CoveredAnswer
 from waggle.interfaces.commands.effect_status import EffectTask
 from waggle.interfaces.commands.effects.effects import (
     Approved,
@@ -311,6 +312,7 @@ __all__ = [
     "CostRow",
     "Costs",
     "Counts",
+    "CoveredAnswer",
     "Decision",
     "DeclaredService",
     "DecreeShape",

@@ -55,3 +55,24 @@ def test_from_asking_to_voting_and_choosing(web_project: WebProject, page: Page)
     page.goto(url)
     expect(page.locator("h1")).to_have_text("Nothing needs your attention.")
     expect(page.locator("#answers")).to_contain_text(f"Redis {MARKUP}")
+
+
+def test_the_approval_of_an_effect_shows_its_whole_answer(
+    web_project: WebProject, page: Page
+) -> None:
+    (web_project.repo_root / ".git/waggle/effects.toml").write_text('[mail]\nrun = ["true"]\n')
+    question = web_project.json("task", "add", "Draft it", "--answer")["task"]["id"]
+    web_project.json("task", "add", "Send it", "--depends", question, "--assignee", "mail")
+    text = f"{MARKUP}\u202e\n" + "Come at seven.\n" * 60 + "x" * 300
+    web_project.json("publish", question, "--text", text)
+    web_project.json("task", "done", question)
+    assert web_project.waggle("work").status == 0
+    page.set_viewport_size({"width": 390, "height": 800})
+    page.goto(web_project.start_web_ui())
+    shown = page.locator(".covered pre")
+    assert shown.text_content() == text.replace("\u202e", r"\u202e") + "\n"
+    assert shown.evaluate("e => e.scrollHeight <= e.clientHeight && e.scrollWidth <= e.clientWidth")
+    page.get_by_text("Approve …").click()
+    page.locator(".popup[open]").get_by_label("Your passphrase").fill(PASSPHRASE)
+    page.get_by_role("button", name="Approve", exact=True).click()
+    expect_action_result(page, "is approved")

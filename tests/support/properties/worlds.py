@@ -430,7 +430,10 @@ def _leave(world: EntryGenerator) -> Leave:
 
 def _request(world: EntryGenerator) -> EffectRequest:
     values = ("version=1.4",) * world.random.randrange(2)
-    return EffectRequest(offer="deploy", values=values, effect="deploy-1.4", within_s=60)
+    answers = (UNKNOWN_ID,) * len(values)
+    return EffectRequest(
+        offer="deploy", values=values, effect="deploy-1.4", within_s=60, candidates=answers
+    )
 
 
 def _approval(world: EntryGenerator) -> EffectApproval:

@@ -35,6 +35,7 @@ OBSTACLES = [
     {"request": None},
     {"request": replace(APPROVED, is_approved=None)},
     {"request": replace(APPROVED, is_approved=False)},
+    {"request": replace(APPROVED, is_approved_unread=True)},
     {"request": replace(APPROVED, due_ms=NOW_MS + 1)},
     {"record": DOUBT, "can_resolve_doubt": False},
     {"record": replace(DOUBT, state="running")},

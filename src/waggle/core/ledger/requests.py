@@ -205,12 +205,22 @@ def find_open_request(space: LocalSpace, name: str) -> RecordedRequest:
 
 
 def sign_approval(
-    space: LocalSpace, key: Ed25519PrivateKey, request_id: str, *, is_refused: bool
+    space: LocalSpace,
+    key: Ed25519PrivateKey,
+    request_id: str,
+    *,
+    is_refused: bool,
+    shows_answers: bool = False,
 ) -> EffectApproval:
     """Return the operator's decision on a request, which overrides all earlier ones."""
     made_ms = space.next_decision_time(get_last_decision_ms(space, request_id))
     unsigned = EffectApproval(
-        request=request_id, refused=is_refused, made=made_ms, operator="", signature=""
+        request=request_id,
+        refused=is_refused,
+        shows_answers=shows_answers,
+        made=made_ms,
+        operator="",
+        signature="",
     )
     return sign_statement(key, unsigned, space.name)
 
@@ -221,6 +231,14 @@ def is_approved(space: LocalSpace, request_id: str) -> bool | None:
     if approval is None:
         return None
     return not approval.refused
+
+
+def is_approved_unread(space: LocalSpace, request: RecordedRequest) -> bool:
+    """Return whether `request` has answers, and was approved on a device that did not show them."""
+    approval = _find_latest_approval(space, request.id)
+    if approval is None or approval.refused:
+        return False
+    return bool(request.body.candidates) and not approval.shows_answers
 
 
 def get_last_decision_ms(space: LocalSpace, request_id: str) -> int:

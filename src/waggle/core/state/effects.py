@@ -21,6 +21,7 @@ from waggle.base.utils.parsing import decode_json
 from waggle.core.log.format.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, ShortText
 from waggle.core.log.format.statements import SignedStatement
 from waggle.core.log.view.view import Tables, build_filter_sql, build_upsert_sql
+from waggle.core.state.task_entries import DEPENDS_MAX
 
 OUT_CHARS_MAX = 32 * 1024
 MESSAGE_CHARS_MAX = 2048
@@ -42,6 +43,7 @@ class EffectRequest(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "effect.request"
     UNINVITED_ACTION: ClassVar[str] = "request effects"
     TEXTS: ClassVar[tuple[str, ...]] = ("values",)
+    REFS: ClassVar[tuple[str, ...]] = ("candidates",)
     offer: Name
     """The effect's name in the coordinator's settings."""
     values: Annotated[tuple[ShortText, ...], Meta(max_length=VALUES_MAX)] = ()
@@ -50,6 +52,8 @@ class EffectRequest(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The idempotency key. Two requests with the same key are the same effect."""
     within_s: Annotated[int, Meta(ge=1, le=WITHIN_S_MAX)]
     """The request expires after this many seconds."""
+    candidates: Annotated[tuple[Id, ...], Meta(max_length=DEPENDS_MAX)] = ()
+    """The answers that a task's effect gets. One of `values` is a digest of their texts."""
 
 
 class EffectApproval(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
@@ -60,6 +64,8 @@ class EffectApproval(SignedStatement, frozen=True, kw_only=True, omit_defaults=T
     REFS: ClassVar[tuple[str, ...]] = ("request",)
     request: Id
     refused: bool
+    shows_answers: bool = False
+    """Whether the device has shown the request's answers, which older versions cannot."""
 
     def get_bytes_to_sign(self, space: str) -> bytes:
         """Return the bytes that the operator signs."""
@@ -141,7 +147,7 @@ class EffectFold:
     """The fold of effect requests, approvals and outcomes."""
 
     name = "effects"
-    version = 3
+    version = 4
     kinds: tuple[type[Body], ...] = (EffectRequest, EffectApproval, EffectEnd, EffectReport)
     schema = """
 CREATE TABLE effect_request(id TEXT PRIMARY KEY, by TEXT NOT NULL, at_ms INTEGER NOT NULL,

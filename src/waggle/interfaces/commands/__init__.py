@@ -9,6 +9,7 @@
   effect_status    what the tasks that are effects wait for
   goal_status      how each goal stands
   routine_status   the recent periods of each routine, and its next one
+  effect_answers   the answers that the approval of an effect covers
   last_sync        when this device last synced, for the views of other devices
   status_refresh   refreshes the queue snapshot after a decision
   shared_attempts  exchanges logs for a task that several devices attempt

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from msgspec import Struct
+
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
@@ -11,6 +13,11 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state import effect_tasks
 from waggle.core.state.effects import RecordedReport, TaskEffectState, iter_unexpired_requests
 from waggle.core.state.tasks import Task, find_task
+from waggle.interfaces.commands.effect_answers import (
+    CoveredAnswer,
+    format_covered_answers,
+    read_coverage,
+)
 
 
 class EffectTask(Model, frozen=True, kw_only=True):
@@ -31,6 +38,14 @@ class EffectTask(Model, frozen=True, kw_only=True):
     """The device that reported this."""
     since: str
     """When it did. A device reports only while it runs `work` or `up`."""
+    answers: tuple[CoveredAnswer, ...] = ()
+    """The texts that an approval of `request` covers."""
+
+
+class _Standing(Struct, frozen=True):
+    state: TaskEffectState
+    why: str
+    answers: tuple[CoveredAnswer, ...] = ()
 
 
 def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
@@ -40,18 +55,18 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
     rows = []
     for report in {report.body.task: report for report in reports}.values():
         task = find_task(db, report.body.task)
-        state, why = _apply_later_decision(space, report)
-        why = _explain_later_progress(space, task, report) or why
+        standing = _apply_later_decision(space, report)
         row = EffectTask(
             task=task.id,
             title=task.body.title,
             offer=report.body.offer,
             key=effect_tasks.build_effect_key(task),
-            state=state,
-            why=why,
+            state=standing.state,
+            why=_explain_later_progress(space, task, report) or standing.why,
             request=report.body.request,
             device=report.replica,
             since=format_epoch_ms(timestamp_to_millis(report.at)),
+            answers=standing.answers,
         )
         rows.append(row)
     return tuple(sorted(rows, key=lambda row: row.state == "waiting"))
@@ -66,31 +81,44 @@ def _explain_later_progress(space: LocalSpace, task: Task, report: RecordedRepor
     return explain_wait_after(space, task, report)
 
 
-def _apply_later_decision(space: LocalSpace, report: RecordedReport) -> tuple[TaskEffectState, str]:
-    """Return the state and reason in `report`, unless its request was decided or has expired."""
+def _apply_later_decision(space: LocalSpace, report: RecordedReport) -> _Standing:
+    """Return what `report` says, unless its request was decided, has expired or is outdated."""
     body = report.body
-    if body.state not in {"needs approval", "refused"} or not (body.request and body.commit):
-        return body.state, body.reason
+    if body.state not in {"needs approval", "refused"} or not body.request:
+        return _Standing(body.state, body.reason)
     # These are slow to load, and `status` rarely needs them.
-    from waggle.core.ledger.requests import is_approved
+    from waggle.core.ledger.requests import is_approved, is_approved_unread
     from waggle.workqueue.effects.rule import CommitRequest, explain_missing_approval
 
     runner = f"`waggle work` or `waggle up` on device {shorten_id(report.replica)}"
     unexpired = iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
-    if body.request not in {request.id for request in unexpired}:
-        return "waiting", f"its request has expired; {runner} renews it"
-    approved = is_approved(space, body.request)
-    if approved:
-        return "waiting", f"it is approved, and waits for {runner}"
-    request = CommitRequest(id=body.request, commit=body.commit, is_approved=approved)
+    recorded = next((request for request in unexpired if request.id == body.request), None)
+    if recorded is None:
+        return _Standing("waiting", f"its request has expired; {runner} renews it")
+    request = CommitRequest(
+        id=recorded.id,
+        commit=body.commit or "".join(recorded.body.values[:1]).removeprefix("commit="),
+        answers=recorded.body.candidates,
+        is_approved=is_approved(space, recorded.id),
+        is_approved_unread=is_approved_unread(space, recorded),
+    )
+    coverage = read_coverage(space, recorded, report)
+    if coverage.is_outdated:
+        return _Standing("waiting", f"{coverage.problem}. {coverage.next_step}")
+    if request.is_approved and not request.is_approved_unread:
+        return _Standing("waiting", f"it is approved, and waits for {runner}", coverage.answers)
+    if coverage.problem:
+        why = f"it cannot be approved here, because {coverage.problem}. {coverage.next_step}"
+        return _Standing("refused" if request.is_approved is False else "on hold", why)
     decision = explain_missing_approval(request)
-    return decision.state, decision.reason
+    return _Standing(decision.state, decision.reason, coverage.answers)
 
 
-def format_effect_tasks(rows: Iterable[EffectTask]) -> Iterator[str]:
-    """Yield each of `rows` with its whole reason."""
+def format_effect_tasks(rows: Iterable[EffectTask], *, is_brief: bool = True) -> Iterator[str]:
+    """Yield each of `rows` with its whole reason, and its answers' starts if `is_brief`."""
     for row in rows:
         title = sanitize_line(row.title, 40)
         yield f"effect   task {shorten_id(row.task)} {title} ({sanitize_line(row.offer)})"
+        yield from format_covered_answers(row.answers, is_brief=is_brief)
         yield f"  {row.state}: {sanitize_line(row.why, len(row.why))}"
         yield f"  reported by device {shorten_id(row.device)} at {row.since}"

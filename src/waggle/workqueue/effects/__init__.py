@@ -3,6 +3,7 @@
 service           one device's rounds over the tasks of the effects that it offers
 launcher          starts `waggle once` in a clean checkout, one task of an effect at a time
 facts             reads what the rule needs from the log and the target
+answers           the texts that an effect gets, and whether a request covers them
 dependency_holds  holds an effect whose imports left it unclear what it depends on
 later_progress    what an effect waits for, if this device knows more than its last report
 deployments       which effects have run with a change, for `waggle reject`

@@ -5,6 +5,8 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Collection, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from waggle.base.utils.text import shorten_id
 from waggle.core.ledger import requests
 from waggle.core.ledger.effects import Effect
@@ -14,7 +16,12 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import effect_tasks, fields
 from waggle.core.state.answers import list_answers_used_by, list_used_answers
-from waggle.core.state.effects import RecordedRequest, iter_unexpired_requests
+from waggle.core.state.effects import (
+    WITHIN_S_MAX,
+    EffectRequest,
+    RecordedRequest,
+    iter_unexpired_requests,
+)
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.task_entries import Field
 from waggle.core.state.tasks import Task, find_task, read_task_fields
@@ -22,6 +29,11 @@ from waggle.core.votes.candidates import get_origin, get_task_id, list_tasks_of
 from waggle.core.votes.rulings import list_tasks_rejected_since
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.worktree.commits import open_common_git
+from waggle.workqueue.effects.answers import (
+    build_answer_values,
+    covers_answers,
+    read_effect_answers,
+)
 from waggle.workqueue.effects.dependency_holds import explain_unclear_dependencies
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 from waggle.workqueue.effects.rule import (
@@ -29,6 +41,7 @@ from waggle.workqueue.effects.rule import (
     CommitRequest,
     Dependency,
     DependencyState,
+    EffectAnswer,
     EffectFacts,
 )
 from waggle.workqueue.records.branch import read_landing_records
@@ -81,9 +94,15 @@ def _is_foreign(write: fields.FieldWrite, task: Task, allows: Callable[[str], bo
     return task.body.parent is not None and write.by == task.by and write.id != task.id
 
 
-def build_request_values(facts: EffectFacts) -> tuple[str, str]:
-    """Return the values of a new request for the effect that `facts` describe."""
-    return f"commit={facts.tip}", f"terms={facts.terms}"
+def build_task_request(name: str, facts: EffectFacts) -> EffectRequest:
+    """Return a new request to run the effect `name` as `facts` describe it."""
+    return EffectRequest(
+        offer=effect_tasks.TASK_PREFIX + name,
+        values=(f"commit={facts.tip}", f"terms={facts.terms}", *build_answer_values(facts.answers)),
+        effect=facts.key,
+        within_s=WITHIN_S_MAX,
+        candidates=tuple(answer.candidate for answer in facts.answers),
+    )
 
 
 def list_needed_tasks(space: LocalSpace, effects: Sequence[Task]) -> set[str]:
@@ -126,9 +145,15 @@ class FactReader:
         needed = effect_tasks.list_all_dependencies(self._db, [task])
         results = {snapshot.branch.candidate_by_task.get(other, "") for other in needed}
         dependencies = tuple(self._read_dependency(other, results) for other in needed)
+        answers = read_effect_answers(self._space, task)
+        dependencies = tuple(self._check_answer(item, task, answers) for item in dependencies)
         terms = self._compute_terms(key, dependencies, records)
         history = self._list_requests(key)
         was_refused = any(requests.is_approved(self._space, item.id) is False for item in history)
+        needs_approval = offer.approve or task.body.review or was_refused
+        if needs_approval:
+            # A request of an older version names no answers, so its approval covers none.
+            history = [item for item in history if covers_answers(item.body, answers)]
         running = (other for other, record in records.items() if record.state == "running")
         return EffectFacts(
             task=task.id,
@@ -139,6 +164,7 @@ class FactReader:
             record=records.get(key),
             can_resolve_doubt=offer.can_resolve_doubt,
             dependencies=dependencies,
+            answers=answers,
             dependency_problem=explain_unclear_dependencies(self._space, task),
             is_target_stale=snapshot.target.is_stale,
             has_pending_revert=self._has_pending_revert(),
@@ -148,7 +174,7 @@ class FactReader:
             running_key=next(running, ""),
             terms=terms,
             request=self._find_current_request(history, terms, offer),
-            needs_approval=offer.approve or task.body.review or was_refused,
+            needs_approval=needs_approval,
         )
 
     def _has_pending_revert(self) -> bool:
@@ -175,6 +201,25 @@ class FactReader:
         if accepted := self._snapshot.branch.candidate_by_task[task_id]:
             return self._locate_changes(task_id, [accepted], results)
         return self._read_completion(task, registers, results)
+
+    def _check_answer(
+        self, dependency: Dependency, task: Task, answers: Sequence[EffectAnswer]
+    ) -> Dependency:
+        """Return `dependency`, as unmet if the effect of `task` cannot be given its answer."""
+        if dependency.state != "met" or dependency.task not in task.body.depends:
+            return dependency
+        given = next((answer for answer in answers if answer.task == dependency.task), None)
+        # The snapshot was taken earlier than the answers were read.
+        chosen = self._snapshot.queue.tasks[dependency.task].answer
+        if given is None:
+            return replace(dependency, state="answer_changed") if chosen else dependency
+        if dependency.answer not in {given.candidate, ""}:
+            return replace(dependency, state="answer_changed")
+        if given.text is None:
+            return replace(dependency, state="answer_missing")
+        if not given.text.strip():
+            return replace(dependency, state="answer_empty")
+        return dependency
 
     def _read_completion(
         self, task: Task, registers: fields.Fields, results: Collection[str]
@@ -283,7 +328,7 @@ class FactReader:
         decided_ms = {item.id: requests.get_last_decision_ms(space, item.id) for item in history}
         for request in sorted(history, key=lambda item: -decided_ms[item.id]):
             values = request.body.values
-            if values[1:] != (f"terms={terms}",) or request.until_ms <= space.runtime.now_ms():
+            if values[1:2] != (f"terms={terms}",) or request.until_ms <= space.runtime.now_ms():
                 continue
             commit = git.find_commit(values[0].removeprefix("commit="))
             if commit and git.is_ancestor(commit, self._snapshot.target.commit):
@@ -291,7 +336,9 @@ class FactReader:
                 return CommitRequest(
                     id=request.id,
                     commit=commit,
+                    answers=request.body.candidates,
                     is_approved=requests.is_approved(space, request.id),
+                    is_approved_unread=requests.is_approved_unread(space, request),
                     due_ms=since_ms + offer.after * 1000 if offer.after else 0,
                 )
         return None

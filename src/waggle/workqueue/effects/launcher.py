@@ -10,13 +10,14 @@ import os
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import IO
 
 from msgspec import Struct
 
 from waggle.base.errors import NotRunError, WaggleError
+from waggle.base.utils.files import write_private_file
 from waggle.base.utils.polling import iter_poll_intervals
 from waggle.base.utils.process import terminate_process
 from waggle.core.ledger import effects, factory, requests
@@ -27,6 +28,7 @@ from waggle.core.ledger.once import EffectDirectory, compute_command_digest
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_tasks import TASK_PREFIX, build_agent_name, build_key_prefix
 from waggle.isolation.worktree import run_dirs
+from waggle.workqueue.effects.rule import EffectAnswer
 
 LOCK_LEASE_S = 60
 LOCK_WAIT_S = 10.0
@@ -50,6 +52,21 @@ class _Launch(Struct, frozen=True):
     process: subprocess.Popen[bytes]
     stderr_file: IO[bytes]
     tree: str
+
+
+def _write_answers(tree: str, answers: Sequence[EffectAnswer]) -> dict[str, str]:
+    """Write `answers` beside the checkout `tree`, and return the variables that name them."""
+    # In the run's directory, they last exactly as long as the checkout.
+    directory = os.path.join(os.path.dirname(tree), "answers")
+    os.mkdir(directory, mode=0o700)
+    variables = {"WAGGLE_ANSWERS": directory}
+    for answer in answers:
+        assert answer.text is not None  # noqa: S101 - the rule waits for it
+        path = os.path.join(directory, f"{answer.task}.md")
+        write_private_file(path, answer.text)
+        if len(answers) == 1:
+            variables["WAGGLE_ANSWER_FILE"] = path
+    return variables
 
 
 class Launcher:
@@ -95,7 +112,7 @@ class Launcher:
         return run_dirs.create_worktree(space.repository, directory, commit).tree
 
     def remove_checkout(self, tree: str) -> None:
-        """Remove a checkout that `check_out` has returned."""
+        """Remove a checkout that `check_out` has returned, and its answers."""
         run_dirs.remove_run_dir(os.path.dirname(tree))
 
     def remove_all_checkouts(self, key: str) -> None:
@@ -106,7 +123,13 @@ class Launcher:
         return os.path.join(self._directory, compute_command_digest(self._space.name, key)[:16])
 
     def start(
-        self, key: str, offer: requests.OfferedEffect, commit: str, tree: str, lock: Lock
+        self,
+        key: str,
+        offer: requests.OfferedEffect,
+        commit: str,
+        tree: str,
+        lock: Lock,
+        answers: Sequence[EffectAnswer],
     ) -> None:
         """Start `offer` in the checkout `tree`, and wait until it has begun or was declined."""
         space = self._space
@@ -116,6 +139,8 @@ class Launcher:
             "WAGGLE_TREE": tree,
             "WAGGLE_CLONE": space.repository.work_tree or space.repository.common_dir,
         }
+        environ.pop("WAGGLE_ANSWER_FILE", None)  # the worker's own would pass for an answer
+        environ.update(_write_answers(tree, answers))
         argv = ["sh", "-c", _ENTER_CHECKOUT, "sh", *requests.build_command(offer, ())]
         effect_dir = EffectDirectory(space, factory.open_ledger(space), key)
         earlier_attempt = effect_dir.find_running_attempt_id()

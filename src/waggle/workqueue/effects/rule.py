@@ -7,14 +7,14 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.core.ledger.effects import Effect, format_resolve_commands
 from waggle.core.state.effects import TaskEffectState
 from waggle.core.state.start_gate import StartBlock
 
 DependencyState = Literal[
     "met", "unfinished", "gone", "unlanded", "removed", "reverted", "foreign_state",
-    "foreign_depends", "outdated",
+    "foreign_depends", "outdated", "answer_changed", "answer_missing", "answer_empty",
 ]  # fmt: skip
 _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
     "gone": ("on hold", "task {other}, which it needs, was dropped or removed. {rewire}"),
@@ -44,6 +44,18 @@ _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
             "`waggle reject {other} --reason outdated` has it made again. {rewire}"
         ),
     ),
+    "answer_empty": (
+        "on hold",
+        "the answer to task {other} has no text. `waggle reject {other} --reason empty` asks again",
+    ),
+    "answer_missing": (
+        "waiting",
+        (
+            "it waits for the text of the answer to task {other}, which has not arrived. Run "
+            "`waggle sync` on its author's device, and then on the one that offers the effect"
+        ),
+    ),
+    "answer_changed": ("waiting", "the answer to task {other} has just changed"),
     "unfinished": ("waiting", "it waits for task {other}"),
     "unlanded": ("waiting", "it waits for the change of task {other} to land on {onto}"),
 }
@@ -61,12 +73,26 @@ class Dependency(Struct, frozen=True):
     """The candidates that completed it, if any."""
 
 
+class EffectAnswer(Struct, frozen=True):
+    """The answer of a direct dependency, which the effect gets as a file."""
+
+    task: str
+    title: str
+    candidate: str
+    text: str | None
+    """The file's content, or None if the answer's text has not arrived."""
+
+
 class CommitRequest(Struct, frozen=True, kw_only=True):
     """A request to run the effect on one commit."""
 
     id: str
     commit: str
+    answers: tuple[str, ...] = ()
+    """The answers that it is for."""
     is_approved: bool | None = None
+    is_approved_unread: bool = False
+    """Whether its approval does not apply, because it was given without seeing `answers`."""
     due_ms: int = 0
     """When other devices have had their time to go first."""
 
@@ -86,6 +112,8 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     can_resolve_doubt: bool = False
     """Whether `once` has a probe, or may repeat the command."""
     dependencies: tuple[Dependency, ...] = ()
+    answers: tuple[EffectAnswer, ...] = ()
+    """Their texts are there if all `dependencies` are met."""
     dependency_problem: str = ""
     """Why `dependencies` may be incomplete, and how to settle that."""
     is_target_stale: bool = False
@@ -205,17 +233,32 @@ def _check_request(facts: EffectFacts, now_ms: int) -> EffectDecision:
     request = facts.request
     if request is None:
         return EffectDecision("waiting", action="request")
-    if facts.needs_approval and not request.is_approved:
+    if facts.needs_approval and (not request.is_approved or request.is_approved_unread):
         return explain_missing_approval(request)
     if now_ms < request.due_ms:
         return EffectDecision("waiting", "it lets other devices go first, as `after` asks", "delay")
-    return EffectDecision("running", f"it is starting on commit {facts.commit[:12]}", "start")
+    inputs = _describe_inputs(facts.commit, [answer.candidate for answer in facts.answers])
+    return EffectDecision("running", f"it is starting {inputs}", "start")
+
+
+def _describe_inputs(commit: str, answers: Sequence[str]) -> str:
+    if not answers:
+        return f"on commit {commit[:12]}"
+    noun = "answer" if len(answers) == 1 else "answers"
+    names = format_truncated_list([shorten_id(answer) for answer in answers], 3)
+    return f"on commit {commit[:12]} with {noun} {names}"
 
 
 def explain_missing_approval(request: CommitRequest) -> EffectDecision:
-    """Return the state of a task whose `request` is undecided or refused."""
+    """Return the state of a task whose `request` is undecided, refused or approved unread."""
     command = f"waggle effects approve {shorten_id(request.id)}"
-    advice = f"`{command}` lets it run on commit {request.commit[:12]}"
+    advice = f"`{command}` lets it run {_describe_inputs(request.commit, request.answers)}"
+    if request.is_approved_unread:
+        return EffectDecision(
+            "needs approval",
+            "it was approved with an older version of waggle, which does not show the text that "
+            f"it gets. On an upgraded device, {advice}",
+        )
     if request.is_approved is None:
         return EffectDecision("needs approval", advice)
     return EffectDecision("refused", f"the operator refused it; {advice}")

@@ -27,9 +27,7 @@ from waggle.core.state.answers import AnswersUsed
 from waggle.core.state.assignees import matches_assignee
 from waggle.core.state.effects import (
     MESSAGE_CHARS_MAX,
-    WITHIN_S_MAX,
     EffectReport,
-    EffectRequest,
     list_unended_reports,
 )
 from waggle.core.state.task_lists import list_assigned_tasks, list_open_assigned_tasks
@@ -40,7 +38,7 @@ from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.effects.dependency_holds import build_dependency_link
 from waggle.workqueue.effects.facts import (
     FactReader,
-    build_request_values,
+    build_task_request,
     explain_invalid_order,
     list_needed_tasks,
 )
@@ -238,13 +236,7 @@ class EffectService:
         if decision.action or decision.state == "needs approval":
             requests.require_no_values(name, offer)
         if decision.action == "request":
-            request = EffectRequest(
-                offer=effect_tasks.TASK_PREFIX + name,
-                values=build_request_values(facts),
-                effect=facts.key,
-                within_s=WITHIN_S_MAX,
-            )
-            self._append(name, request)
+            self._append(name, build_task_request(name, facts))
             return True
         if decision.action == "start":
             self._start_effect(task, offer, facts)
@@ -269,10 +261,11 @@ class EffectService:
                 if self._read_facts_again(task, offer) != facts:
                     return
                 answers = [item.answer for item in facts.dependencies if item.answer]
-                for batch in split_candidates(answers):
+                answers += [item.candidate for item in facts.answers]
+                for batch in split_candidates(list(dict.fromkeys(answers))):
                     self._append(name, AnswersUsed(task=task.id, candidates=batch))
                 self._report(task, decide_effect(facts, self._now_ms()), facts)
-                self._launcher.start(facts.key, offer, facts.commit, tree, lock)
+                self._launcher.start(facts.key, offer, facts.commit, tree, lock, facts.answers)
         finally:
             if facts.key not in self._launcher.list_followed_keys():
                 self._launcher.remove_checkout(tree)
@@ -350,6 +343,9 @@ class EffectService:
         report = EffectReport(task=task.id, offer=name, state=decision.state, reason=reason)
         if facts is not None and facts.request is not None:
             report = replace(report, request=facts.request.id, commit=facts.request.commit)
+            if facts.request.is_approved_unread:
+                # With a commit, an older version would say that it is approved, and not the reason.
+                report = replace(report, commit=None)
         if facts is not None and decision.action == "start":
             report = replace(report, commit=facts.commit, starts=True)
         if decision.state == "done":

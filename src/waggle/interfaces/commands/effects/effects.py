@@ -17,10 +17,12 @@ from waggle.core.ledger.effects import (
 )
 from waggle.core.ledger.resolution import resolve_effect
 from waggle.core.log.format.entry import format_writer
-from waggle.core.state.effect_tasks import TASK_PREFIX
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.effect_tasks import TASK_PREFIX, list_current_reports
 from waggle.core.state.effects import (
     WITHIN_S_MAX,
     EffectApproval,
+    RecordedRequest,
     State,
     find_first_done_outcome,
     find_rejection_reason,
@@ -28,11 +30,17 @@ from waggle.core.state.effects import (
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import find_task
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.effect_answers import (
+    CoveredAnswer,
+    format_covered_answers,
+    read_coverage,
+)
 from waggle.interfaces.commands.effect_status import (
     EffectTask,
     format_effect_tasks,
     list_effect_tasks,
 )
+from waggle.interfaces.commands.effects.refusal import EFFECT_REFUSAL
 from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
 
@@ -86,7 +94,7 @@ _STATE_ORDER = ("in doubt", "running", "open", "done")
 
 
 def _format_effects(result: Effects) -> Iterator[str]:
-    yield from format_effect_tasks(result.tasks)
+    yield from format_effect_tasks(result.tasks, is_brief=False)
     for request in result.requests:
         if request.offer.startswith(TASK_PREFIX):
             continue  # shown with its task
@@ -271,7 +279,7 @@ def _format_request(result: EffectRequested) -> Iterator[str]:
             Arg("arguments", "each NAME=VALUE", name="values"),
         ),
     ),
-    race_refusal="your candidate may not be chosen; describe what it needs in its summary",
+    race_refusal=EFFECT_REFUSAL,
 )
 def ask(
     context: Context,
@@ -318,10 +326,13 @@ class Approved(Model, frozen=True, kw_only=True):
 
     request: str
     allowed: bool
+    answers: tuple[CoveredAnswer, ...] = ()
+    """The texts that the effect may now be given."""
 
 
 def _format_approval(result: Approved) -> Iterator[str]:
     yield f"{shorten_id(result.request)} is {'approved' if result.allowed else 'refused'}"
+    yield from format_covered_answers(result.answers)
 
 
 @operation(
@@ -341,18 +352,42 @@ def approve(
 ) -> Approved:
     """Approve a requested effect.
 
-    Only the operator can do this. The approval is signed with your key.
+    Only the operator can do this. The approval is signed with your key. If the effect gets answers,
+    it covers exactly the texts that `waggle effects` shows.
     """
     if context.earlier_write_with_same_key is not None:  # An approved request is no longer open.
         recorded = context.read_recorded_body(context.earlier_write_with_same_key, EffectApproval)
         return Approved(request=recorded.request, allowed=not recorded.refused)
     space = context.space
     found = requests.find_open_request(space, request)
+    answers: tuple[CoveredAnswer, ...] = ()
     if not refuse:
         requests.validate_request(space.store_dir, found.body.offer, found.body.values)
+        answers = _require_covered_answers(space, found)
     key = context.load_operator_key()
-    context.append(requests.sign_approval(space, key, found.id, is_refused=refuse))
-    return Approved(request=found.id, allowed=not refuse)
+    approval = requests.sign_approval(
+        space, key, found.id, is_refused=refuse, shows_answers=bool(answers)
+    )
+    context.append(approval)
+    return Approved(request=found.id, allowed=not refuse, answers=answers)
+
+
+def _require_covered_answers(
+    space: LocalSpace, request: RecordedRequest
+) -> tuple[CoveredAnswer, ...]:
+    """Return the answers of `request`. Raise `not_found` unless they are here and still chosen."""
+    for report in list_current_reports(space.read_snapshot()):
+        if report.body.request != request.id:
+            continue
+        coverage = read_coverage(space, request, report)
+        if coverage.problem:
+            raise WaggleError(
+                "not_found",
+                f"{shorten_id(request.id)} was not approved, because {coverage.problem}",
+                f"{coverage.next_step}. `waggle effects` then shows the text to approve.",
+            )
+        return coverage.answers
+    return ()  # it is not the request of a task
 
 
 # --- ledger --------------------------------------------------------------------------------------

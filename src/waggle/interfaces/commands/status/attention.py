@@ -34,6 +34,7 @@ from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.effect_answers import CoveredAnswer
 from waggle.interfaces.commands.effect_status import list_effect_tasks
 from waggle.interfaces.commands.effects.effects import effects
 from waggle.interfaces.commands.members.output import list_agents
@@ -85,6 +86,8 @@ class Need(Model, frozen=True, kw_only=True):
     """What the task's candidates show about each other."""
     briefing: Briefing = Briefing()
     """What the author and the reviewer wrote about the task's first candidate."""
+    answers: tuple[CoveredAnswer, ...] = ()
+    """The texts that approving an effect lets it have."""
 
 
 class Needs(Model, frozen=True, kw_only=True):
@@ -278,7 +281,14 @@ def _list_effect_task_items(context: Context) -> Iterator[Need]:
     for row in list_effect_tasks(context.space):
         why = f"effect {row.offer}: {row.why}"
         if row.state == "needs approval" and row.request:
-            yield Need(kind="effect", of=row.request, title=row.title, why=why, task=row.task)
+            yield Need(
+                kind="effect",
+                of=row.request,
+                title=row.title,
+                why=why,
+                task=row.task,
+                answers=row.answers,
+            )
         elif row.state in {"on hold", "failed"}:
             yield Need(kind="on hold", of=row.task, title=row.title, why=why, task=row.task)
 

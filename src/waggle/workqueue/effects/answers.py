@@ -1,0 +1,115 @@
+"""The answers that an effect gets as files, and whether a request still covers them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+
+from waggle.base.errors import NotFoundError
+from waggle.base.utils.text import shorten_id
+from waggle.core.ledger.once import compute_command_digest
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.effects import EffectRequest
+from waggle.core.state.tasks import Task
+from waggle.core.votes import conclusions
+from waggle.core.votes.candidates import list_tasks_of
+from waggle.core.votes.markers import locate_answer
+from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.samples import format_conclusion
+from waggle.workqueue.effects.rule import EffectAnswer
+
+_OPENING_FENCE = re.compile(r"(`{3,}|~{3,})[^\n`]*\n")
+
+
+def read_effect_answers(space: LocalSpace, task: Task) -> tuple[EffectAnswer, ...]:
+    """Return the answers of the direct dependencies of `task`, as its effect gets them."""
+    answers = []
+    for question, candidate in AnswerReader(space).list_given_answers(task):
+        text: str | None
+        try:
+            stored = read_answer_text(space, candidate)
+        except NotFoundError:  # the callers say that it has not arrived
+            text = None
+        else:
+            text = extract_effect_text(stored, candidate.conclusion)
+            if question.body.schema:
+                with suppress(ValueError):  # a person has approved an answer that does not fit
+                    text = format_conclusion(question, candidate, stored)
+            text = text.rstrip() + "\n"
+        answers.append(EffectAnswer(question.id, question.body.title, candidate.id, text))
+    return tuple(sorted(answers, key=lambda answer: answer.task))
+
+
+def extract_effect_text(stored: str, conclusion: conclusions.Span | None) -> str:
+    """Return the answer in `stored`, whose recorded `conclusion` is None if it is an old one.
+
+    Evidence is left out only where the conclusion has a definite end. The second paragraph of a
+    letter looks just like evidence.
+    """
+    (start, end), _ = locate_answer(stored, is_marked=False)
+    if conclusion is None or start > conclusion[0]:
+        # The real marker was removed before the text was stored, so this one is a part of it.
+        start = 0
+    answer = stored[start:end].strip()
+    if conclusion is None:
+        return answer
+    concluded = stored[slice(*conclusion)]
+    if _is_only_code_block(answer, concluded) or _is_json_document(concluded):
+        return concluded
+    if start:
+        return _remove_emphasis_end(answer, marker=stored[:start].rpartition("\n")[2])
+    return answer
+
+
+def _is_only_code_block(answer: str, concluded: str) -> bool:
+    """Return whether `concluded` fills a block that starts `answer`, and has no other end."""
+    fence = _OPENING_FENCE.match(answer)
+    if fence is None:
+        return False
+    return answer.count(fence[1]) == 2 and fence[1] not in concluded
+
+
+def _is_json_document(text: str) -> bool:
+    try:
+        return isinstance(conclusions.decode_json(text), dict | list)
+    except ValueError:  # it is prose
+        return False
+
+
+def _remove_emphasis_end(answer: str, marker: str) -> str:
+    """Return `answer` without the end of an emphasis that its `marker` has left open."""
+    opening = re.search(r"([*_`]+)ANSWER:\Z", marker)
+    if opening is None:
+        return answer
+    line, newline, rest = answer.partition("\n")
+    return line.removesuffix(opening[1][::-1]) + newline + rest
+
+
+def build_answer_values(answers: Sequence[EffectAnswer]) -> tuple[str, ...]:
+    """Return the value that ties a request to the texts of `answers`, if there are any.
+
+    Older versions, which pass on no answers, ignore a request with this value. They therefore
+    never run without a text that was approved.
+    """
+    if not answers:
+        return ()
+    parts = [f"{answer.task} {answer.candidate} {answer.text!a}" for answer in answers]
+    return (f"answers={compute_command_digest(*parts)}",)
+
+
+def find_missing_answer(
+    space: LocalSpace, request: EffectRequest, answers: Sequence[EffectAnswer]
+) -> str:
+    """Return the short id of an answer in `request` whose text this device lacks, or ""."""
+    db = space.refresh_view()
+    without_text = {answer.candidate for answer in answers if answer.text is None}
+    for candidate in request.candidates:
+        if candidate in without_text or not list_tasks_of(db, [candidate]):
+            return shorten_id(candidate)
+    return ""
+
+
+def covers_answers(request: EffectRequest, answers: Sequence[EffectAnswer]) -> bool:
+    """Return whether `request` was made for exactly the texts of `answers`."""
+    return request.values[2:] == build_answer_values(answers)

@@ -1,0 +1,53 @@
+"""Which part of a reply an effect gets."""
+
+from __future__ import annotations
+
+import pytest
+
+from waggle.core.votes.conclusions import locate_conclusion
+from waggle.core.votes.markers import locate_answer
+from waggle.isolation.clients.output.answer_text import parse_answer
+from waggle.workqueue.effects.answers import build_answer_values, extract_effect_text
+from waggle.workqueue.effects.rule import EffectAnswer
+
+LETTER = "Dear Ann,\n\nCome at seven.\n\nBob"
+NESTED = "```\nRun this:\n```\nmake\n```\nThanks\n```"
+
+
+@pytest.mark.parametrize("is_published", [False, True])
+@pytest.mark.parametrize(
+    ("reply", "expected"),
+    [
+        (LETTER, LETTER),
+        (f"ANSWER: {LETTER}\nCONFIDENCE: 80", LETTER),
+        (f"Let me think.\n\nANSWER: {LETTER}", LETTER),
+        (f"ANSWER:\n```text\n{LETTER}\n```\n\nI checked the calendar.", LETTER),
+        (f"```\n{LETTER}\n```", LETTER),
+        ("```\nmake\n```\nbuilds it.", "```\nmake\n```\nbuilds it."),
+        (f"ANSWER:\n{NESTED}", NESTED),
+        (f"ANSWER:\n~~~\n{LETTER} ~~~", f"~~~\n{LETTER} ~~~"),
+        (f"ANSWER:\n````\n{NESTED}\n````\n\nEvidence.", NESTED),
+        ('ANSWER: {"to": "Ann"}\n\nShe asked.', '{"to": "Ann"}'),
+        ("ANSWER: A riddle.\n\nANSWER: a bee", "A riddle.\n\nANSWER: a bee"),
+        ("Well.\n**ANSWER: At seven.**\n\nBob", "At seven.\n\nBob"),
+    ],
+)
+def test_markers_are_removed_and_prose_is_never_cut(reply, expected, is_published):
+    stored, is_marked = reply, False
+    if not is_published:
+        parsed = parse_answer(reply)
+        stored, is_marked = parsed.text, parsed.is_marked
+    part, is_marked = locate_answer(stored, is_marked=is_marked)
+    conclusion = locate_conclusion(stored, part, is_marked=is_marked)
+    assert extract_effect_text(stored, conclusion) == expected
+
+
+def test_an_answer_without_a_recorded_conclusion_is_kept_whole():
+    assert extract_effect_text("A riddle.\nANSWER: a bee", None) == "A riddle.\nANSWER: a bee"
+
+
+def test_a_request_is_tied_to_the_text_and_not_only_to_its_id():
+    texts = ("yes\n", "Yes\n", None)
+    values = {build_answer_values([EffectAnswer("t", "", "c", text)]) for text in texts}
+    assert len(values) == len(texts)
+    assert build_answer_values([]) == ()
