@@ -106,6 +106,8 @@ def describe_answer_format(command: command_lines.AgentCommand) -> str:
 - Your final message is the result, so it must be complete by itself. Start it with \
 `{ANSWER_MARKER}` and your bare conclusion, in as few words as the question allows. Give your \
 evidence after a blank line.
+- If you are asked for a text, such as a message, that text is your conclusion. Put all of it, and \
+nothing else, in one code block that starts on the line after `{ANSWER_MARKER}`.
 - You may change files to try things, but those changes are discarded.
 - You may end with a line `CONFIDENCE: N`, where N is from 0 to 100.
 - Nobody is watching this session. If you cannot answer without a decision, start your final \
