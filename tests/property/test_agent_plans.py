@@ -22,7 +22,8 @@ def check_lines(lines):
         return
     items = read_task_list("plan.md", proposal.format_plan(lines)).tasks
     assert [item.wants_answer for item in items] == [line.wants_answer for line in lines]
-    for item in items:
+    for item, line in zip(items, lines, strict=True):
+        assert bool(item.details) == bool(line.description)
         assert (item.agent, item.tests, item.check, item.schema) == ("", (), "", "")
         assert (item.attempts, item.lead) == (1, 0)
 

@@ -20,7 +20,7 @@ FOLDS = (
     ("claims", 4, "49141a4a", "task.claim task.release task.renew", "core.state.claims:CLAIM_FOLD"),
     (
         "effects",
-        3,
+        4,
         "b5bc72c8",
         "effect.approval effect.end effect.report effect.request",
         "core.state.effects:EFFECT_FOLD",

@@ -161,6 +161,8 @@ def test_a_met_goal_stays_met_after_landing_without_being_asked_again(pursuit):
     written = pursuit.space.last_written
     assert pursuit.work().state == "met"
     assert pursuit.space.last_written is written
+    pursuit.edit(pursuit.goal.tasks[0], title="A better title for what has landed")
+    assert pursuit.work().state == "met"
 
 
 def test_a_rejected_change_takes_the_yes_back_and_its_replacement_asks_again(pursuit):

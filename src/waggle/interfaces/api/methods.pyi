@@ -164,7 +164,7 @@ class _Effects:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Approved:
-        """Approve a requested effect. Only the operator can do this. The approval is signed with your key."""
+        """Approve a requested effect. Only the operator can do this. The approval is signed with your key. If the effect gets answers, it covers exactly the texts that `waggle effects` shows."""
 
 class _Fact:
     def add(

@@ -11,9 +11,8 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line, shorten_id, shorten_prose
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
-from waggle.core.votes.rulings import list_tasks_rejected_since
-from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
+from waggle.workqueue.goals.reports import is_outdated
 from waggle.workqueue.integration.goal_chains import (
     TITLE_PREFIX,
     Goal,
@@ -22,7 +21,6 @@ from waggle.workqueue.integration.goal_chains import (
 )
 from waggle.workqueue.records.goals import (
     GoalLimit,
-    RecordedGoalReport,
     find_latest_report,
     list_checks,
 )
@@ -85,7 +83,7 @@ def _read_status(space: LocalSpace, goal: Goal) -> GoalStatus | None:
     )
     if decision == "paused":
         return replace(status, task=decided_on, state="paused")
-    if latest is None or not _is_current(space, goal, question, latest):
+    if latest is None or latest.body.state == "working" or is_outdated(space, goal, latest):
         return replace(status, reason=_explain_progress(space, question, status))
     report = latest.body
     return replace(
@@ -96,21 +94,6 @@ def _read_status(space: LocalSpace, goal: Goal) -> GoalStatus | None:
         missing=report.missing,
         commit=report.commit,
     )
-
-
-def _is_current(space: LocalSpace, goal: Goal, question: Task, report: RecordedGoalReport) -> bool:
-    """Return whether `report` ends the goal, and no person has changed what it went by."""
-    db = space.refresh_view()
-    chosen = AnswerReader(space).read_decision(question).chosen
-    if report.body.state == "working" or report.body.chosen != (chosen.id if chosen else None):
-        return False
-    if not list_tasks_rejected_since(db, timestamp_to_millis(report.at)).isdisjoint(goal.tasks):
-        return False
-    for task in (*goal.tasks, *goal.questions):
-        texts = read_task_fields(db, task, "title", "prompt").values()
-        if any(text.latest_head.at > report.at for text in texts):
-            return False
-    return True
 
 
 def _explain_progress(space: LocalSpace, question: Task, status: GoalStatus) -> str:

@@ -4,6 +4,7 @@ pursuer    checks finished rounds, adds the next ones and reports, for `work`
 rule       decides what a goal needs next, and what has stopped it
 questions  the question that ends a round, and what its answer says
 results    reads the results of its tasks, and the commits to test
+reports    the words for its end, and whether a report still holds
 rounds     appends a round
 goal_test  runs the goal's test with the test files from before the goal
 """

@@ -34,6 +34,7 @@ from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.samples import extract_conclusion
 from waggle.workqueue.goals import questions, rounds
 from waggle.workqueue.goals.questions import TaskResult
+from waggle.workqueue.goals.reports import describe_end, is_outdated
 from waggle.workqueue.goals.results import (
     find_latest_text,
     read_results,
@@ -79,8 +80,8 @@ class GoalPursuer:
         self._space = space
         self._notify = notify
         self._labels = frozenset(labels)
-        self._decided: dict[str, GoalReport] = {}
-        """This worker's last decision on each question."""
+        self._decided: dict[str, tuple[GoalReport, bool]] = {}
+        """This worker's last decision on each question, and whether the log's was outdated."""
         self.unmet: dict[str, str] = {}
         """Why each goal that this worker saw stop, other than at the budget, has stopped."""
 
@@ -245,16 +246,21 @@ class GoalPursuer:
 
     def _report(self, goal: Goal, report: GoalReport) -> None:
         """Record `report` if it is news. Workers with different budgets must not argue."""
-        if self._decided.get(report.question) == report:
-            return
-        was_working = report.question in self._decided
-        self._decided[report.question] = report
         latest = find_latest_report(self._space.read_snapshot(), report.question)
-        is_news = report != (latest.body if latest else GoalReport(question=report.question))
-        if is_news:
+        recorded = latest.body if latest else GoalReport(question=report.question)
+        has_ended = latest is not None and recorded.state != "working"
+        must_renew = bool(latest and has_ended and is_outdated(self._space, goal, latest))
+        last = self._decided.get(report.question)
+        self._decided[report.question] = report, must_renew
+        if last == (report, must_renew):
+            return
+        if report != recorded or must_renew:
             self._space.append(Draft(body=report), _PURSUER)
+        is_news = report != (last[0] if last else recorded)
+        if not is_news:
+            return
         self.unmet.pop(report.question, None)
-        if report.state != "working" and (is_news or was_working):
+        if report.state != "working":
             message = describe_end(report, len(goal.rounds), goal.rounds_max)
             self._notify(message, report.question)
             if report.limit not in {"", "budget"}:
@@ -264,16 +270,6 @@ class GoalPursuer:
         """Return `text` as one line that the log accepts."""
         line = sanitize_line(text, chars_max)
         return WITHHELD_TEXT if self._space.scan_for_secrets(line, place="reason") else line
-
-
-def describe_end(report: GoalReport, number: int, rounds_max: int) -> str:
-    """Return how a goal has ended in the round `number`, and what it still lacks."""
-    text = f"{report.state} in round {number} of {rounds_max}"
-    if report.reason:
-        text += f": {report.reason}"
-    if report.missing:
-        text += f". Still missing: {'; '.join(report.missing)}"
-    return text
 
 
 def _hash_basis(text: tuple[str, str], results: Sequence[TaskResult]) -> str:

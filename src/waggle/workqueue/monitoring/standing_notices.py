@@ -10,7 +10,7 @@ from waggle.base.utils.text import sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.tasks import find_task
-from waggle.workqueue.goals.pursuer import describe_end
+from waggle.workqueue.goals.reports import describe_end, is_outdated
 from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, list_goals, read_person_decision
 from waggle.workqueue.monitoring.notifier import MESSAGE_CHARS_MAX, Notification
 from waggle.workqueue.records.goals import find_latest_report
@@ -25,7 +25,7 @@ GOAL_NEWS_MS = 24 * 3600 * 1000
 def list_unsent_notices(space: LocalSpace, schedules: Schedules) -> dict[str, Notification]:
     """Return the notifications that no worker has sent yet, by their subjects."""
     view = space.read_snapshot()
-    notices = dict(_iter_goal_notices(view, space.runtime.now_ms()))
+    notices = dict(_iter_goal_notices(space))
     for name, problem in schedules.problems.items():
         message = describe_problem(name, problem)
         digest = blake2b(message.encode(), digest_size=16).hexdigest()
@@ -37,13 +37,16 @@ def list_unsent_notices(space: LocalSpace, schedules: Schedules) -> dict[str, No
     }
 
 
-def _iter_goal_notices(view: ViewSnapshot, now_ms: int) -> Iterator[tuple[str, Notification]]:
+def _iter_goal_notices(space: LocalSpace) -> Iterator[tuple[str, Notification]]:
+    view, now_ms = space.read_snapshot(), space.runtime.now_ms()
     for goal in list_goals(view):
         latest = find_latest_report(view, goal.question)
         if latest is None or now_ms - timestamp_to_millis(latest.at) > GOAL_NEWS_MS:
             continue
         report = latest.body
         if report.state == "working" or read_person_decision(view, goal)[0]:
+            continue
+        if is_outdated(space, goal, latest):
             continue
         title = find_task(view.db, goal.question).body.title.removeprefix(TITLE_PREFIX)
         end = describe_end(report, len(goal.rounds), goal.rounds_max)

@@ -198,12 +198,13 @@ def select_lines(lines: Sequence[QueueLine], numbers: Collection[int]) -> list[Q
 
 def format_plan(lines: Sequence[QueueLine]) -> str:
     """Return the lines as a task list."""
+    descriptions = [line.description if isinstance(line, ProposedLine) else "" for line in lines]
+    bullet = "- " if any(descriptions) else ""  # only an item of a list can have text below it
     rows = []
-    for line in lines:
-        rows.append(format_line(line))
-        if isinstance(line, ProposedLine) and line.description:
-            # Without the blank line, it would continue the title.
-            rows += ["", f"  {_DESCRIPTION_START}{line.description}", ""]
+    for line, description in zip(lines, descriptions, strict=True):
+        rows.append(bullet + format_line(line))
+        if description:  # without the blank line, it would continue the title
+            rows += ["", f"  {_DESCRIPTION_START}{description}", ""]
     return "\n".join(rows).rstrip("\n") + "\n"
 
 
