@@ -8,11 +8,25 @@ from typing import Protocol
 from msgspec import UNSET
 
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.core.state.task_entries import FIELDS, TaskAdd, TaskBound, TaskEdit, TaskRemove
+from waggle.core.state.task_entries import (
+    FIELDS,
+    TaskAdd,
+    TaskBound,
+    TaskEdit,
+    TaskRemove,
+    TaskTerms,
+)
 
 UNKNOWN_ID = "ef" * 32
 TITLES = ("make the parser accept comments", "the parser accepts no comments", "ship it")
 LABELS = ("ui", "db", "slow")
+TERMS = (
+    TaskTerms(),
+    TaskTerms(attempts=3),
+    TaskTerms(wants_answer=True),
+    TaskTerms(wants_answer=True, attempts=8, lead=2),
+    TaskTerms(lead=2),  # not valid
+)
 
 
 class GeneratorState(Protocol):
@@ -68,6 +82,7 @@ def edit(world: GeneratorState) -> TaskEdit:
         note=rng.choice(("", "half of it")) if "note" in fields else UNSET,
         review=rng.random() < 0.5 if "review" in fields else UNSET,
         assignee=rng.choice(("", "claude")) if "assignee" in fields else UNSET,
+        terms=rng.choice(TERMS) if "terms" in fields else UNSET,
         result=rng.choice((None, None, UNKNOWN_ID)),
     )
 

@@ -14,12 +14,12 @@ from waggle.workqueue.records.targets import TargetAssign
 _AUTHOR = Agent(name="agent")
 
 
-def record_finished_task(team: Team, name: str) -> tuple[str, str]:
+def record_finished_task(team: Team, name: str, task: str = "") -> tuple[str, str]:
     """Add the task `name` with an accepted candidate that writes NAME.txt, and return both ids.
 
-    No worker, agent or test runs, and nothing is pushed.
+    No worker, agent or test runs, and nothing is pushed. An existing `task` is used if given.
     """
-    task = team.add_task(name)
+    task = task or team.add_task(name)
     base = team.git("rev-parse", "origin/main")
     team.git("switch", "-q", "--detach", base)
     commit = team.commit({f"{name}.txt": name})

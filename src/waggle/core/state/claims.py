@@ -31,6 +31,8 @@ CLAIMS_MAX = 100
 """How many claims on one task are shown."""
 FENCE_NAME = "needs-newer-waggle"
 """A claim under this name binds only older versions (fences.py). Here it counts as taken over."""
+TERMS_FENCE_NAME = "needs-waggle-after-0.13"
+"""The same for the versions that ignore `FENCE_NAME`, but do not know that terms can be edited."""
 ClaimLeaseSeconds = Annotated[int, Meta(ge=1, le=LEASE_S_MAX)]
 """The duration of a claim, in seconds from its entry's timestamp."""
 
@@ -73,7 +75,7 @@ class ClaimFold:
     """The fold of claims. See view/folds.py for the contract of a fold."""
 
     name = "claims"
-    version = 4
+    version = 5
     kinds: tuple[type[Body], ...] = (TaskClaim, TaskRenew, TaskRelease)
     schema = """
 CREATE TABLE task_claim(id TEXT PRIMARY KEY, task TEXT NOT NULL, by TEXT NOT NULL,
@@ -121,7 +123,7 @@ def _fold_claims(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClai
         flags = _is_from_import(entry), body.is_place
         rows.append((entry.id, body.task, entry.writer, entry.at, ends_ms, *flags))
         taken_over += [(body.task, claim_id) for claim_id in body.over if claim_id != entry.id]
-        if entry.by.name == FENCE_NAME:
+        if entry.by.name in {FENCE_NAME, TERMS_FENCE_NAME}:
             taken_over.append((body.task, entry.id))
     db.executemany("INSERT OR IGNORE INTO task_taken_over VALUES(?,?)", taken_over)
     db.executemany(
@@ -243,12 +245,12 @@ def list_unreleased_claims(db: sqlite3.Connection, task: str) -> list[Claim]:
 
 
 def list_fences(
-    db: sqlite3.Connection, now_ms: int, tasks: Iterable[str] | None = None
+    db: sqlite3.Connection, now_ms: int, tasks: Iterable[str] | None = None, name: str = FENCE_NAME
 ) -> list[Claim]:
-    """Return the claims named `FENCE_NAME` on `tasks`, or on any, that are still in force."""
+    """Return the fences called `name` on `tasks`, or on any, that are still in force."""
     has_task, ids = build_filter_sql("task", tasks)
     condition = f"{has_task} AND released=0 AND ends_ms>? AND by GLOB ?"
-    return _select_claims(db, condition, ids, now_ms, f"*/{FENCE_NAME}")
+    return _select_claims(db, condition, ids, now_ms, f"*/{name}")
 
 
 def list_writer_claims(

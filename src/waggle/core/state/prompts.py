@@ -60,10 +60,10 @@ def load_trusted_note(space: LocalSpace, task: Task) -> str:
 
 
 def find_untrusted_editor(space: LocalSpace, task: str) -> str | None:
-    """Return who wrote the title or prompt of `task` last, if that was on an untrusted device."""
+    """Return who last wrote the title, prompt or terms of `task`, if on an untrusted device."""
     view = space.read_snapshot()
-    fields = read_task_fields(view.db, task, "title", "prompt")
-    writers = (fields["title"].latest_head.by, fields["prompt"].latest_head.by)
+    fields = read_task_fields(view.db, task, "title", "prompt", "terms")
+    writers = (register.latest_head.by for register in fields.values())
     return next((writer for writer in writers if not view.trusts(writer)), None)
 
 

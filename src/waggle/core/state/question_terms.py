@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
-from waggle.core.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, TaskAdd
+from waggle.core.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, TaskAdd, TaskTerms
 from waggle.core.votes.answer_rule import Terms
 from waggle.core.votes.question_records import COUNTER_NAME
 from waggle.core.votes.votes import ANY_DEVICE
@@ -50,6 +50,66 @@ def apply_terms(
     if schema and not (body.rule or body.electorate):
         body = replace(body, electorate=COUNTER_ELECTORATE)
     return replace(body, attempts=attempts or 1)
+
+
+def replace_terms(
+    added: TaskAdd, *, wants_answer: bool, lead: int, attempts: int | None
+) -> TaskAdd:
+    """Return the task `added` as if it had been added with these terms, or raise `usage`.
+
+    Its check, schema and named voters stay, so other terms are no way around them. The fold of
+    tasks calls this, so raise that fold's version when these rules change.
+    """
+    if added.step or added.has_check_function:
+        raise _refuse(
+            "this question belongs to a call of `decide`, which sets its terms",
+            "Change the arguments of that call.",
+        )
+    if not wants_answer and (added.check or added.schema):
+        raise _refuse(
+            "this question has a check or a schema, which a change could not meet",
+            "Ask for the change in a new task, with `waggle task add TITLE`.",
+        )
+    body = replace(added, wants_answer=wants_answer, lead=0, electorate=list_named_voters(added))
+    if wants_answer:
+        body = replace(body, tests=(), results=(), work=(), closed=(), protect=())
+    return apply_terms(
+        body, lead=lead or None, attempts=attempts, schema=added.schema, check=added.check
+    )
+
+
+def apply_edited_terms(added: TaskAdd, terms: TaskTerms) -> TaskAdd:
+    """Return the task `added` with the `terms` of an edit, or unchanged if they are not valid."""
+    try:
+        return replace_terms(
+            added, wants_answer=terms.wants_answer, lead=terms.lead, attempts=terms.attempts
+        )
+    except WaggleError:  # no command writes such an edit
+        return added
+
+
+def select_kept_attempts(current: TaskTerms, lead: int) -> int | None:
+    """Return the attempts that a task keeps if an edit gives it `lead`, or None for the default."""
+    if lead == current.lead:
+        return current.attempts
+    if not lead:  # they were a limit on samples, and not a number of agents
+        return None
+    default = compute_default_attempts(current.lead) if current.lead else 1
+    if current.attempts == default or current.attempts < lead:
+        return None
+    return current.attempts
+
+
+def is_lowered(before: TaskTerms, after: TaskTerms) -> bool:
+    """Return whether less agreement decides a task on the terms `after` than on those `before`."""
+    if before.lead:  # its attempts are only a limit
+        return after.lead < before.lead
+    return not after.lead and after.attempts < before.attempts
+
+
+def lacks_agents(body: TaskAdd) -> bool:
+    """Return whether `body` asks for several agents but allows one. A lead can sample one agent."""
+    return body.attempts > 1 and bool(body.assignee) and not body.lead
 
 
 def _can_count(body: TaskAdd, margin: int, lead: int | None, attempts: int | None) -> bool:

@@ -57,17 +57,17 @@ Name = Annotated[str, Meta(max_length=NAME_CHARS_MAX)]
 Names = Annotated[tuple[Name, ...], Meta(max_length=DEPENDS_MAX)]
 StepHash = Annotated[str, Meta(pattern=r"^[0-9a-f]{0,64}\Z")]
 Field = Literal[
-    "title", "prompt", "note", "priority", "labels", "depends", "state", "review", "assignee"
-]
+    "title", "prompt", "note", "priority", "labels", "depends", "state", "review", "assignee",
+    "terms",
+]  # fmt: skip
 FIELDS: tuple[Field, ...] = get_args(Field)
 
 
 class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A piece of work, with the settings for testing and choosing its candidates.
 
-    The fields that decide between candidates (base, rule, electorate, tests and results) cannot
-    change once they are set. `task.bound` redefines the work paths, and `task.edit` changes the
-    rest.
+    The base, rule, named voters, tests, results, check and schema cannot change once they are set.
+    `task.bound` redefines the work paths, and `task.edit` changes the rest.
     """
 
     KIND: ClassVar[str] = "task.add"
@@ -163,6 +163,19 @@ task_add_decoder = msgspec.json.Decoder(prepare_type(TaskAdd))
 """Decodes the `task.add` bodies that are stored in the view."""
 
 
+class TaskTerms(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The fields of `TaskAdd` that form one register, because only some combinations are valid."""
+
+    wants_answer: bool = False
+    attempts: Count = 1
+    lead: Count = 0
+
+
+def get_terms(body: TaskAdd) -> TaskTerms:
+    """Return the editable terms of the task `body`."""
+    return TaskTerms(wants_answer=body.wants_answer, attempts=body.attempts, lead=body.lead)
+
+
 class TaskEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A write to some fields of a task, which supersedes the writes that its author saw."""
 
@@ -185,6 +198,8 @@ class TaskEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
     state: State | UnsetType = UNSET
     review: bool | UnsetType = UNSET
     assignee: Name | UnsetType = msgspec.field(default=UNSET, name="worker")
+    terms: TaskTerms | UnsetType = UNSET
+    """Versions up to 0.13.0 ignore them, so the task is fenced; see fences.py."""
     result: Id | None = None
     """With `state`, the candidate that the work produced."""
     text_hash: TextHash | None = None
@@ -257,6 +272,8 @@ def encode_field_value(body: TaskAdd | TaskEdit, field: Field) -> str | None:
             value = [body.state, body.result]
     elif field == "note" and isinstance(body, TaskAdd):
         value = ""
+    elif field == "terms" and isinstance(body, TaskAdd):
+        value = get_terms(body)
     else:
         value = getattr(body, field)
     if value is UNSET:
@@ -315,6 +332,8 @@ _DEFERRABLE_FIELDS = ("base", "tests", "setup", "results", "folder")
 def fill_unset_fields(db: sqlite3.Connection, task: str, by: str, body: TaskAdd) -> TaskAdd:
     """Return a task's add body, with unset fields filled from its device's latest bound."""
     unset_fields = [name for name in _DEFERRABLE_FIELDS if not getattr(body, name)]
+    if body.wants_answer:  # it may have been given tests before it became a question
+        unset_fields = [name for name in unset_fields if name not in {"tests", "results"}]
     if not unset_fields:
         return body
     bound = find_latest_task_bound_entry(db, task, get_writer_replica(by))

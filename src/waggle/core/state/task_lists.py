@@ -235,6 +235,11 @@ def list_dependencies(db: sqlite3.Connection, task: str) -> list[TaskDependency]
     return [TaskDependency(id=task_id, state=state) for task_id, state in rows]
 
 
+def list_direct_dependents(db: sqlite3.Connection, task: str) -> list[str]:
+    """Return all tasks that name `task` as a dependency."""
+    return [item for (item,) in db.execute("SELECT task FROM task_dep WHERE needs=?", (task,))]
+
+
 def list_dependents(db: sqlite3.Connection, task: str) -> list[str]:
     """Return up to `DEPENDENTS_MAX` tasks that depend on `task`, ordered by id."""
     rows = db.execute(

@@ -34,6 +34,7 @@ from waggle.core.state.task_entries import (
     TaskBound,
     TaskEdit,
     TaskRemove,
+    TaskTerms,
     WorkPaths,
     task_add_decoder,
 )
@@ -48,9 +49,11 @@ __all__ = [
     "list_visible_tasks",
 ]
 
-COLUMNS = "id, by, at, seq, coalesce(now, body), state, visible, conflicts, blockers, gone"
+COLUMNS = (
+    "id, by, at, seq, coalesce(now, body), state, visible, conflicts, blockers, gone, terms_by"
+)
 """The columns that `row_to_task` expects."""
-_Columns = tuple[str, str, int, int, str, State, int, int, int, int]
+_Columns = tuple[str, str, int, int, str, State, int, int, int, int, str]
 
 
 class Task(Struct, frozen=True, kw_only=True):
@@ -73,6 +76,8 @@ class Task(Struct, frozen=True, kw_only=True):
     """How many of its dependencies are not done."""
     gone: int
     """How many of those nobody can work on, because they are dropped, removed or unknown."""
+    terms_by: str = ""
+    """Who has edited its terms, as `replica/agent`, or "" if nobody has."""
 
     @property
     def prompt(self) -> str:
@@ -97,8 +102,9 @@ STUCK = "visible = 1 AND state = 'open' AND gone > 0"
 ASSIGNED = """visible = 1 AND state = 'open' AND instr(coalesce(now, body), '"worker":')"""
 HAS_TARGET = """instr(body, '"onto":')"""
 """The condition for a task that was added for a branch. Within text, JSON escapes the quotes."""
-WANTS_ANSWER = """instr(body, '"wants_answer":')"""
-WANTS_ATTEMPTS = """instr(body, '"attempts":')"""
+WANTS_ANSWER = """instr(coalesce(now, body), '"wants_answer":')"""
+WANTS_ATTEMPTS = """instr(coalesce(now, body), '"attempts":')"""
+HAS_EDITED_TERMS = "terms_by <> ''"
 IS_STEP = """instr(body, '"step":')"""
 STEP = "json_extract(body, '$.step')"
 STEP_KEY = "json_extract(body, '$.step_key')"
@@ -109,7 +115,8 @@ CREATE TABLE task(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, by TEXT NOT NU
   at INTEGER NOT NULL, body TEXT NOT NULL, seq INTEGER NOT NULL DEFAULT 0, now TEXT,
   priority INTEGER NOT NULL DEFAULT 5, state TEXT NOT NULL DEFAULT 'open',
   visible INTEGER NOT NULL DEFAULT 1, conflicts INTEGER NOT NULL DEFAULT 0,
-  blockers INTEGER NOT NULL DEFAULT 0, gone INTEGER NOT NULL DEFAULT 0);
+  blockers INTEGER NOT NULL DEFAULT 0, gone INTEGER NOT NULL DEFAULT 0,
+  terms_by TEXT NOT NULL DEFAULT '');
 CREATE INDEX task_at ON task(visible, at);
 CREATE INDEX task_state ON task(state, priority, at) WHERE visible = 1;
 CREATE INDEX task_ready ON task(priority, at) WHERE {READY};
@@ -119,6 +126,7 @@ CREATE INDEX task_assigned ON task(priority, at) WHERE {ASSIGNED};
 CREATE INDEX task_conflict ON task(priority, at) WHERE visible = 1 AND conflicts > 0;
 CREATE INDEX task_onto ON task(at) WHERE {HAS_TARGET};
 CREATE INDEX task_answer ON task(id) WHERE {WANTS_ANSWER};
+CREATE INDEX task_terms ON task(id) WHERE {HAS_EDITED_TERMS};
 CREATE INDEX task_step ON task({STEP}) WHERE {IS_STEP};
 CREATE INDEX task_chain ON task({CHAIN}, {STEP_KEY}) WHERE {IS_STEP};
 CREATE TABLE task_dep(task TEXT, needs TEXT, PRIMARY KEY(task, needs)) WITHOUT ROWID;
@@ -137,8 +145,8 @@ CREATE TEMP VIEW task AS SELECT * FROM main.task
 """An agent in a race does not see the tasks that the other agents added during the race."""
 
 DIGESTS: Mapping[str, str] = {
-    "task": "SELECT id, by, at, body, seq, now, priority, state, visible, conflicts, blockers, gone"
-    " FROM task ORDER BY id",
+    "task": "SELECT id, by, at, body, seq, now, priority, state, visible, conflicts, blockers,"
+    " gone, terms_by FROM task ORDER BY id",
     "task_dep": "SELECT * FROM task_dep ORDER BY task, needs",
     "task_label": "SELECT label, id FROM task_label JOIN task USING(n) ORDER BY label, id",
     "task_word": "SELECT word, id FROM task_word JOIN task USING(n) ORDER BY word, id",
@@ -154,7 +162,7 @@ class TaskFold:
     """The fold of the set of tasks. See view/folds.py for the contract of a fold."""
 
     name = "tasks"
-    version = 15
+    version = 16
     kinds: tuple[type[Body], ...] = KINDS
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = DIGESTS
@@ -195,7 +203,7 @@ TASK_FOLD = TaskFold()
 
 def row_to_task(db: sqlite3.Connection, row: _Columns) -> Task:
     """Build a task from a row of `COLUMNS`."""
-    task_id, by, at, seq, body, state, visible, conflicts, blockers, gone = row
+    task_id, by, at, seq, body, state, visible, conflicts, blockers, gone, terms_by = row
     return Task(
         id=task_id,
         by=by,
@@ -207,6 +215,7 @@ def row_to_task(db: sqlite3.Connection, row: _Columns) -> Task:
         conflicts=conflicts,
         blockers=blockers,
         gone=gone,
+        terms_by=terms_by,
     )
 
 
@@ -283,12 +292,23 @@ def list_tasks_by_id(db: sqlite3.Connection, ids: Iterable[str]) -> list[Task]:
 
 def read_title_history(db: sqlite3.Connection, task: Task) -> dict[str, str]:
     """Return every title that a task has had, each with the entry that last set it."""
-    (body,) = db.execute("SELECT body FROM task WHERE id=?", (task.id,)).fetchone()
     edits = {
         str(write.decoded_value): write.id
         for write in reversed(fields.list_field_history(db, task.id, "title"))
     }
-    return {task_add_decoder.decode(body).title: task.id} | edits
+    return {read_added_body(db, task.id).title: task.id} | edits
+
+
+def read_added_body(db: sqlite3.Connection, task: str) -> TaskAdd:
+    """Return the body with which the existing `task` was added, without any edit."""
+    (body,) = db.execute("SELECT body FROM task WHERE id=?", (task,)).fetchone()
+    return task_add_decoder.decode(body)
+
+
+def list_tasks_with_edited_terms(db: sqlite3.Connection) -> list[Task]:
+    """Return the tasks in any state whose terms were edited, by id."""
+    query = f"SELECT {COLUMNS} FROM task WHERE {HAS_EDITED_TERMS} ORDER BY id"
+    return [row_to_task(db, row) for row in db.execute(query)]
 
 
 def find_task(db: sqlite3.Connection, prefix: str) -> Task:
@@ -362,7 +382,7 @@ def read_allowed_and_denied_globs(db: sqlite3.Connection, task: Task) -> WorkPat
 # These functions compute a task's displayed values and whether it is ready. Their rows depend only
 # on the other tables, never on previous rows, so the order and batching of entries do not matter.
 
-_FIELDS_NOT_IN_ADD = frozenset({"note", "state"})
+_FIELDS_NOT_IN_ADD = frozenset({"note", "state", "terms"})
 """The fields that an add entry does not have."""
 
 
@@ -372,6 +392,11 @@ def _encode_body(body: TaskAdd) -> str:
 
 def _apply_edits(body: TaskAdd, edits: Fields) -> TaskAdd:
     """Return a task's add body with the edited fields set to their current values."""
+    if "terms" in edits:
+        from waggle.core.state.question_terms import apply_edited_terms  # slow to load
+
+        terms = msgspec.json.decode(edits["terms"].latest_head.value, type=TaskTerms)
+        body = apply_edited_terms(body, terms)
     changes: dict[str, object] = {
         field: getattr(body, field) for field in ("labels", "depends") if getattr(body, field)
     }
@@ -461,9 +486,10 @@ def _refresh_task(db: sqlite3.Connection, task: str, changes: TaskChanges) -> No
     visible = int(find_edits_surviving_removal(db, task, edits) != [])
     conflicts = sum(register.has_conflict for register in edits.values())
     current_json = None if after == body else _encode_body(after)
+    terms_by = edits["terms"].latest_head.by if "terms" in edits else ""
     db.execute(
-        "UPDATE task SET now=?, priority=?, state=?, visible=?, conflicts=? WHERE n=?",
-        (current_json, after.priority, state, visible, conflicts, n),
+        "UPDATE task SET now=?, priority=?, state=?, visible=?, conflicts=?, terms_by=? WHERE n=?",
+        (current_json, after.priority, state, visible, conflicts, terms_by, n),
     )
     was_open = was_visible and old_state == "open"
     is_open = visible and state == "open"

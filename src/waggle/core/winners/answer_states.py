@@ -13,7 +13,7 @@ from waggle.core.state.fences import update_fences
 from waggle.core.state.question_terms import is_counted
 from waggle.core.state.task_entries import TaskEdit, encode_field_value
 from waggle.core.state.task_lists import list_dependent_questions
-from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_added_body, read_task_fields
 from waggle.core.state.voters import parse_task_rule
 from waggle.core.votes import candidates, outcome
 from waggle.core.votes.answer_rule import RuleProposal
@@ -62,10 +62,16 @@ def record_choice(
         answer = proposal.conclusions[0].first
     else:
         answer = _rank_first(space, task, proposal)
-    if is_counted(task.body):
+    questions = [task.body]
+    if task.terms_by:
+        # Older versions go by the terms of the add, and would otherwise reopen the question.
+        added = read_added_body(space.refresh_view(), task.id)
+        if added.wants_answer:
+            questions.append(added)
+    if any(map(is_counted, questions)):
         vote = Vote(candidate=answer.id, score=100, reason=proposal.reason or None, raced=True)
         space.append(Draft(body=vote), _COUNTER)
-    else:
+    if not all(map(is_counted, questions)):
         space.append(Draft(body=ResultChosen(candidate=answer.id)), by)
     return answer
 

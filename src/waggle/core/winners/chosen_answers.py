@@ -215,10 +215,12 @@ class AnswerReader:
     # --- one question ----------------------------------------------------------------------------
 
     def _decide(self, task: Task, version: TextVersion) -> AnswerDecision:
+        # The fold cannot leave out an untrusted edit, so only a person decides on its terms.
+        has_untrusted_terms = bool(task.terms_by) and not self._view.may_decide(task.terms_by)
         evidence = AnswerEvidence(
             answers=(),
             task=task.id,
-            needs_approval=task.body.review,
+            needs_approval=task.body.review or has_untrusted_terms,
             electorate=question_terms.list_named_voters(task.body),
             terms=question_terms.read_terms(task.body),
         )

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import sqlite3
 from collections.abc import Sequence
+from hashlib import blake2b
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
@@ -14,6 +16,7 @@ from waggle.core.log.view.mentions import get_mention_cursor, read_mentions_sinc
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import encode_json_array
 from waggle.core.state.task_lists import add_dependent_answer_tasks
+from waggle.core.state.tasks import list_tasks_with_edited_terms
 from waggle.core.votes import candidates
 
 if TYPE_CHECKING:
@@ -49,6 +52,15 @@ def group_by_cycle(tasks: Sequence[Task]) -> list[list[Task]]:
     return groups[::-1]
 
 
+def _hash_edited_questions(db: sqlite3.Connection) -> str:
+    """Return a hash that changes when an edit turns a task into a question.
+
+    That question has no row, so nothing else would make the rows of its dependents suspect.
+    """
+    ids = [task.id for task in list_tasks_with_edited_terms(db) if task.body.wants_answer]
+    return blake2b("".join(ids).encode(), digest_size=8).hexdigest()
+
+
 class ChosenDigests:
     """The stored digests that are still valid, and those that a reader has computed since."""
 
@@ -65,7 +77,7 @@ class ChosenDigests:
         """The stored rows that new entries may have changed, which the reader must read again."""
         # A sandboxed agent reads through a filter, and must neither see nor store other results.
         self._may_save = db is space.view.db
-        premises = f"{view.trust_digest} {_RULES_VERSION}"
+        premises = f"{view.trust_digest} {_RULES_VERSION} {_hash_edited_questions(db)}"
         self._state = CacheState(premises, get_mention_cursor(db))
         self._stored_state = digest_cache.read_state(db) if self._may_save else None
         self._find_suspects()

@@ -33,8 +33,8 @@ def _prepare_sync(context: Context) -> GitSync:
     return GitSync(context.space, transport, hidden=context.space.get_distrusted_replicas())
 
 
-def send_task(context: Context, task: Task) -> None:
-    """Send a new task with several attempts, so that any device's worker can be the first."""
+def send_task(context: Context, task: Task, verb: str = "added") -> None:
+    """Send a task with several attempts, so that any device's worker can be the first."""
     if not _involves_other_devices(context, task):
         return
     from waggle.core.sync.upkeep import upload_content  # slow to load
@@ -47,7 +47,7 @@ def send_task(context: Context, task: Task) -> None:
     except WaggleError as error:
         reasons = [error.message]
     for reason in reasons:
-        context.emit("warning", f"the task was added but not sent ({reason}); run `waggle sync`")
+        context.emit("warning", f"the task was {verb} but not sent ({reason}); run `waggle sync`")
 
 
 def fetch_attempts(context: Context, task: Task) -> list[str]:

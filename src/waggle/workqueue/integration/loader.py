@@ -431,6 +431,8 @@ def _load_tasks(
             edits.get((task.id, name)) for name in ("title", "prompt", "note", "state")
         )
         writers = [task.by, *(edit.by for edit in (title, prompt) if edit)]
+        if task.terms_by:
+            writers.append(task.terms_by)
         untrusted = [
             device for device in map(get_writer_replica, writers) if not view.trusts(device)
         ]
@@ -480,12 +482,10 @@ def _is_done_manually(
     was applied from a race is in the user's working tree, and reaches the target from there.
     """
     _, candidate_id = msgspec.json.decode(state.value)
-    if task.body.wants_answer and candidate_id:
-        return False  # it is done only while it has a chosen answer
-    candidate, is_by_worker = (
-        queued_candidates.get(candidate_id),
-        f"/{WORKER_NAME_PREFIX}" in state.by,
-    )
+    is_by_worker = f"/{WORKER_NAME_PREFIX}" in state.by
+    if candidate_id and (task.body.wants_answer or (task.terms_by and is_by_worker)):
+        return False  # an answer counts only while it is chosen, and the task is still a question
+    candidate = queued_candidates.get(candidate_id)
     is_for_queue = candidate is not None and (
         is_by_worker or candidate.accepted or candidate.approved_at or candidate.rejected_at
     )

@@ -13,6 +13,7 @@ from collections.abc import Collection, Mapping, Sequence
 from msgspec import Struct, structs
 
 from waggle.base.utils.grouping import group_by
+from waggle.base.utils.text import shorten_id
 from waggle.workqueue.taskfile.document import ParsedDocument, TaskEntry
 from waggle.workqueue.taskfile.formats.model import UnimportedPart
 from waggle.workqueue.taskfile.header import MARK
@@ -198,8 +199,8 @@ class _Comparison:
         original = parse_line(format_line(row.line))
         if line.title and not _has_same_fixed_tags(line, original):
             reason = (
-                f"{FIXED_TAGS_REASON}; to replace the task, give this line an unused [seq:N] and "
-                f"delete any other line with [seq:{row.line.seq}]"
+                f"{FIXED_TAGS_REASON.format(task=shorten_id(row.task))}; to replace the task, give "
+                f"this line an unused [seq:N] and delete any other line with [seq:{row.line.seq}]"
             )
             self.refused.append(UnimportedPart(number, source_text, reason))
             return

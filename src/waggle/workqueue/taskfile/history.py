@@ -58,6 +58,8 @@ class ImportedTask(Struct, kw_only=True):
     has_candidates: bool = False
     depends_device: str = ""
     """The device whose import last set its dependencies, if that is known."""
+    added_body: TaskAdd | None = None
+    """The task as it was added, if `task edit` has changed its terms since."""
 
 
 class ImportHistory(Struct, frozen=True, kw_only=True):
@@ -155,6 +157,8 @@ def _apply_entry(
                 has_candidates=candidates.exist_for_task(space.view.db, task_id),
                 depends_device=device if body else "",
             )
+            if task.terms_by:
+                latest[task_id].added_body = tasks.read_added_body(space.view.db, task_id)
     record = latest.get(task_id)
     if record is not None and edit is not None:
         changes: dict[str, Any] = {

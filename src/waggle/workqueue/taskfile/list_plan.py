@@ -210,7 +210,7 @@ def _match_and_check_fixed_tags(
         return _match_and_check_fixed_tags(task_list, remaining)
     for item, task in changed:
         item.problem = item.problem or (
-            f"{FIXED_TAGS_REASON}; to replace the task, run "
+            f"{FIXED_TAGS_REASON.format(task=shorten_id(task.id))}; to replace the task, run "
             f"`waggle task remove {shorten_id(task.id)}` and import again"
         )
     for index, item in enumerate(task_list.tasks):

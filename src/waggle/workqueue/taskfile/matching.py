@@ -71,8 +71,12 @@ def has_same_fixed_tags(item: SourceTask, record: ImportedTask) -> bool:
     """Return whether `item` asks for the same kind of result as its task, on the same terms."""
     body = record.task.body
     tagged = (item.wants_answer, item.attempts, item.lead, item.schema)
-    stored = (body.wants_answer, body.attempts, body.lead, body.schema)
-    return tagged == stored and is_same_check(item.check, body.check or "")
+    # A line need not follow an edit of its task's terms.
+    stored = [
+        (version.wants_answer, version.attempts, version.lead, version.schema)
+        for version in (body, record.added_body or body)
+    ]
+    return tagged in stored and is_same_check(item.check, body.check or "")
 
 
 def _can_match(task_list: ParsedTaskList, record: ImportedTask) -> bool:

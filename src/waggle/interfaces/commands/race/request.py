@@ -258,7 +258,8 @@ def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceReque
         raise WaggleError(
             "usage",
             f"task {shorten_id(task.id)} asks for a change, not an answer; nothing was started",
-            "Omit --answer, or ask a new question with `waggle race --answer PROMPT`.",
+            "Omit --answer, or ask a new question with `waggle race --answer PROMPT`. Until the "
+            f"task has started, `waggle task edit {shorten_id(task.id)} --answer` makes it one.",
         )
     terms.require_same_terms(context, task, request.lead, request.check, request.schema)
     _require_lead_for_attempts(task.body, request)

@@ -6,6 +6,7 @@ claims         takes, renews and releases claims
 places         takes and ends one attempt at a question
 free_places    finds the questions that have a place for the caller
 terms          the options that say how a question is decided
+term_edits     the options of `task edit` that change those terms
 listing        lists and shows tasks
 text_edits     refreshes the queue after a new text
 given_answers  the answers of a task's dependencies

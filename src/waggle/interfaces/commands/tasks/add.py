@@ -51,6 +51,7 @@ ResultsOpt = Annotated[
     tuple[str, ...], opt("glob of the JUnit XML or TAP reports that the tests write", "GLOB")
 ]
 FROM_FILE_HELP = "; @FILE reads it from a file (up to 1 MiB)"
+ATTEMPTS_HELP = "how many agents attempt it independently; with --lead or --check, the most samples"
 PromptOpt = Annotated[str | None, opt(f"the full prompt for agents{FROM_FILE_HELP}", "TEXT")]
 BaseOpt = Annotated[str | None, opt("the commit to start from (default: HEAD)", "COMMIT")]
 AnswerOpt = Annotated[bool, opt("ask for an answer in text, and discard changes to files")]
@@ -88,12 +89,7 @@ class TaskAddRequest(Struct, frozen=True, kw_only=True):
     answer: AnswerOpt = False
     attempts: Annotated[
         int,
-        opt(
-            "how many agents attempt it independently; with --lead or --check, the most samples",
-            "N",
-            minimum=1,
-            maximum=SAMPLES_MAX,
-        ),
+        opt(ATTEMPTS_HELP, "N", minimum=1, maximum=SAMPLES_MAX),
     ] = terms.Attempts.UNSPECIFIED
     lead: terms.LeadOpt = None
     check: terms.CheckOpt = None
@@ -150,7 +146,11 @@ def refuse_change_options(**options: object) -> None:
 
 
 def _refuse_single_agent_for_attempts(body: TaskAdd) -> None:
-    if body.attempts > 1 and body.assignee and not body.lead:  # a lead can sample one agent
+    if not body.assignee:
+        return
+    from waggle.core.state.question_terms import lacks_agents  # slow to load
+
+    if lacks_agents(body):
         raise WaggleError(
             "usage",
             "the task was not added: --attempts needs several agents, but --assignee allows one",

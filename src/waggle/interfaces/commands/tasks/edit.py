@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated
 
-from msgspec import UNSET, Struct
+from msgspec import UNSET, Struct, convert
 from msgspec.structs import replace
 
 from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.ledger import task_locks
@@ -24,6 +25,7 @@ from waggle.core.state.task_entries import (
     TaskBound,
     TaskEdit,
     TaskRemove,
+    TaskTerms,
 )
 from waggle.core.state.tasks import (
     Task,
@@ -47,7 +49,14 @@ from waggle.interfaces.commands.operation import (
 )
 from waggle.interfaces.commands.status_refresh import refresh_snapshot
 from waggle.interfaces.commands.tasks import output
-from waggle.interfaces.commands.tasks.add import PromptOpt, ProtectOpt, WorkOpt, validate_agent_name
+from waggle.interfaces.commands.tasks.add import (
+    ATTEMPTS_HELP,
+    AnswerOpt,
+    PromptOpt,
+    ProtectOpt,
+    WorkOpt,
+    validate_agent_name,
+)
 
 if TYPE_CHECKING:
     from waggle.workqueue.records.targets import TargetMove
@@ -141,6 +150,23 @@ class EditRequest(Struct, frozen=True, kw_only=True):
     ] = False
     supersedes: SupersedesOpt = ()
     onto: Annotated[str | None, opt("put the task into this branch's queue", "BRANCH")] = None
+    answer: AnswerOpt = False
+    no_answer: Annotated[bool, opt("ask for a change instead of an answer")] = False
+    attempts: Annotated[int | None, opt(ATTEMPTS_HELP, "N", minimum=1, maximum=SAMPLES_MAX)] = None
+    lead: Annotated[
+        int | None,
+        opt(
+            "sample until one answer is K ahead; 0 removes the lead",
+            "K",
+            minimum=0,
+            maximum=SAMPLES_MAX,
+        ),
+    ] = None
+
+    @property
+    def has_terms(self) -> bool:
+        """Whether it sets the kind of result, the attempts or the lead."""
+        return self.answer or self.no_answer or (self.attempts, self.lead) != (None, None)
 
 
 class TaskWritten(Model, frozen=True, kw_only=True):
@@ -223,6 +249,7 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
     Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`.
     A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates
     that have not landed are then out of date until an agent revises them, unless you pass `--keep`.
+    `--answer`, `--no-answer`, `--attempts` and `--lead` apply only until the task has started.
     """
     if request.no_review and is_race_agent(context.environ):
         raise WaggleError(
@@ -248,6 +275,8 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         "review": True if request.review else False if request.no_review else None,
         "assignee": validate_agent_name(request.assignee) or ("" if request.no_assignee else None),
     }
+    if request.has_terms:
+        requested["terms"] = _resolve_terms(context, task, request)
     values = {name: value for name, value in requested.items() if value is not None}
     settings = _build_setting_entries(context, task, request)
     if settings and not (values or request.keep):
@@ -262,7 +291,30 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         context.space, context.writer, task, values, request.supersedes
     )
     body = TaskEdit(task=task, over=superseded, **values)  # type: ignore[arg-type] # validated on append
+    if request.has_terms:
+        return _append_terms_edit(context, body, settings, prompt, keep=request.keep)
     return _append_text_edit(context, body, settings, prompt, keep=request.keep)
+
+
+def _resolve_terms(context: Context, task: str, request: EditRequest) -> TaskTerms:
+    from waggle.interfaces.commands.tasks import term_edits  # slow to load
+
+    options = convert(request, term_edits.TermOptions, from_attributes=True)
+    return term_edits.resolve_terms(context, context.resolve_task(task), options)
+
+
+def _append_terms_edit(
+    context: Context, body: TaskEdit, settings: Sequence[Body], prompt: str, *, keep: bool
+) -> TaskWritten:
+    """Do as `_append_text_edit` for an edit that also sets the task's terms."""
+    from waggle.interfaces.commands.tasks import term_edits  # slow to load
+
+    before = context.resolve_task(body.task)
+    outcome = _append_text_edit(context, body, settings, prompt, keep=keep)
+    task = context.resolve_task(body.task)
+    term_edits.announce_terms(context, task)
+    effects = [outcome.effect, *term_edits.explain_terms(context, before, task)]
+    return replace(outcome, effect="; ".join(filter(None, effects)))
 
 
 def _build_setting_entries(

@@ -6,6 +6,7 @@ import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
+import msgspec
 from msgspec.structs import replace
 
 from waggle.base.utils.ids import SEEN_ID_CHARS
@@ -31,9 +32,10 @@ from waggle.core.state.fields import (
     FieldWrite,
     find_edits_surviving_removal,
     list_current_writes,
+    list_field_history,
 )
 from waggle.core.state.registers import Register
-from waggle.core.state.task_entries import Field, State
+from waggle.core.state.task_entries import Field, State, TaskTerms, get_terms
 from waggle.core.state.task_lists import TaskDependency
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
@@ -217,6 +219,7 @@ def _query_task_row(
         seen=encode_current_writes_token(fields),
         notes=(
             *_format_removal_notes(db, task, fields),
+            *_format_terms_notes(db, task),
             *format_unblock_hints(task, waits, render_command),
         ),
         forge=links,
@@ -228,6 +231,31 @@ def _format_removal_notes(db: sqlite3.Connection, task: Task, fields: Fields) ->
     if unseen_edits:
         editors = ", ".join(sorted({format_writer(head.by) for head in unseen_edits}))
         yield f"not removed: the removal did not include an edit by {editors}"
+
+
+def _format_terms_notes(db: sqlite3.Connection, task: Task) -> Iterator[str]:
+    """Yield who lowered the terms of `task`, which another device may have started meanwhile."""
+    if not task.terms_by:
+        return
+    from waggle.core.state.question_terms import is_lowered  # slow to load
+
+    history = list_field_history(db, task.id, "terms")
+    earlier = [_decode_terms(write) for write in history]
+    earlier.append(get_terms(tasks.read_added_body(db, task.id)))
+    for terms in earlier:
+        if is_lowered(terms, get_terms(task.body)):
+            yield f"{format_writer(task.terms_by)} lowered its terms from {_format_terms(terms)}"
+            return
+
+
+def _decode_terms(write: FieldWrite) -> TaskTerms:
+    return msgspec.json.decode(write.value, type=TaskTerms)
+
+
+def _format_terms(terms: TaskTerms) -> str:
+    """Return the options of `task edit` that set `terms`."""
+    kind = "--answer" if terms.wants_answer else "--no-answer"
+    return f"{kind} --attempts {terms.attempts} --lead {terms.lead}"
 
 
 def list_unfinished_dependencies(db: sqlite3.Connection, task: Task) -> tuple[TaskDependency, ...]:
@@ -298,6 +326,8 @@ def _format_field_values(field: Field, register: Register[FieldWrite]) -> Iterat
         if field == "state" and isinstance(value, list):
             state, result = value
             yield f"{state} with {shorten_id(result)}" if result else str(state)
+        elif field == "terms":
+            yield _format_terms(_decode_terms(head))
         elif isinstance(value, list):
             yield ", ".join(value)
         else:

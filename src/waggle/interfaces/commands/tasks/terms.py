@@ -93,9 +93,15 @@ def require_same_terms(
     }
     for name, value in requested.items():
         if value and value != getattr(task.body, name):
+            task_id = shorten_id(task.id)
+            next_step = (
+                f"Omit --{name}, or ask again with `waggle race --answer PROMPT --{name} ...`."
+            )
+            if name == "lead":
+                command = f"waggle task edit {task_id} --answer --lead {lead}"
+                next_step += f" Until the task has started, `{command}` sets its lead."
             raise WaggleError(
                 "usage",
-                f"--{name} differs from the terms of task {shorten_id(task.id)}, which cannot "
-                "change; nothing was started",
-                f"Omit --{name}, or ask again with `waggle race --answer PROMPT --{name} ...`.",
+                f"--{name} differs from the terms of task {task_id}; nothing was started",
+                next_step,
             )
