@@ -65,6 +65,8 @@ class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
     """Whether the event belongs to a race on a question."""
     is_shared_only: bool = False
     """At the end of a run: whether its agent has edited shared files and nothing else."""
+    is_answer: bool = False
+    """Whether `question` holds an answer that the agent gave instead of a change."""
 
 
 PHASE_BY_EVENT: dict[EventName, WorkPhase] = {

@@ -254,12 +254,15 @@ def test_what_an_agent_publishes_is_its_answer_and_shows_it_no_other(team):
     script = (
         f"{waggle} publish --text Mine --confidence 90; "
         f"{waggle} choose --top 9 >{team.marks}/seen; "
-        f"{waggle} task add More --attempts 2 2>>{team.marks}/seen; echo Done"
+        f"{waggle} task add More --attempts 2 2>>{team.marks}/seen; "
+        f"own=$({waggle} task add Own --assignee nobody | cut -c6-13); "
+        f"{waggle} task edit $own --answer --lead 2 2>>{team.marks}/seen; echo Done"
     )
     run(team, "work", f"--agent=bob=sh -c {shlex.quote(script)}")
     seen = (team.marks / "seen").read_text()
     assert read_winner(team, task) == "Mine"
     assert "cannot set --attempts" in seen
+    assert "cannot change how a task is decided" in seen
     assert "ann" not in seen.replace("cannot", "")
 
 
@@ -268,10 +271,32 @@ def test_an_explicit_answer_to_a_coding_task_waits_for_the_person(team):
     task = team.add_task("Fix it")
     result = run(team, "work", "--agent=ann=echo ANSWER: It is fixed already.").result
     assert (result["started"], result["branch"]["counts"]) == (1, {"needs_input": 1})
-    team.follow_advice(team.entries("run.question")[0]["text"])
+    (offered,) = team.json("status")["work"]["questions"][0]["offered_answers"]
+    assert offered["text"] == "It is fixed already."
+    assert f"`{offered['accept']}`" in team.entries("run.question")[0]["text"]  # for older versions
+    for command in (["status"], ["next"], ["prime"], ["task", "show", task]):
+        shown = team.waggle(*command).out
+        assert shown.index(offered["accept"]) < shown.index("waggle answer"), command
+        assert "question" not in shown, command
+    team.follow_advice(team.waggle("status").out)
+    assert not team.json("status")["work"]["questions"]
     team.add_task("Go on", "--depends", task)
     run(team, "work", "--land", "--agent", COPIER)
     assert "It is fixed already." in read_landed_prompt(team)
+
+
+@pytest.mark.usefixtures("without_remote")
+def test_accepting_the_answer_of_a_race_gives_it_to_the_dependents(team):
+    agent = "--agent=ann=echo ANSWER: It is fixed already."
+    task = run(team, "race", "Fix it", agent, status=EXIT_FAILED).result["task"]
+    dependent = team.add_task("Go on", "--depends", task)
+    status = team.waggle("status").out
+    assert status.startswith("answer ")
+    for _ in range(2):
+        team.follow_advice(status)
+    assert len(team.entries("candidate.publish")) == 1
+    (given,) = team.json("task", "show", dependent)["given_answers"]
+    assert (read_state(team, task), given["text"]) == ("done", "It is fixed already.")
 
 
 def test_a_race_without_changes_still_fails_and_names_the_option(team):

@@ -76,3 +76,17 @@ def test_the_approval_of_an_effect_shows_its_whole_answer(
     page.locator(".popup[open]").get_by_label("Your passphrase").fill(PASSPHRASE)
     page.get_by_role("button", name="Approve", exact=True).click()
     expect_action_result(page, "is approved")
+
+
+def test_an_answer_to_a_coding_task_is_accepted_with_one_click(
+    web_project: WebProject, page: Page
+) -> None:
+    web_project.waggle("race", "Fix it", f"--agent=ann=echo 'ANSWER: {MARKUP}'", "--test=true")
+    page.goto(web_project.start_web_ui())
+    expect(page.locator(".kind")).to_have_text("Agent answer")
+    expect(page.locator(".question")).to_have_text(MARKUP)
+    expect(page.get_by_role("button", name="Insist on a change")).to_be_visible()
+    assert Axe().run(page).violations_count == 0
+    page.get_by_role("button", name="Accept the answer").click()
+    expect_action_result(page, "done")
+    expect(page.locator(".question")).to_have_count(0)

@@ -68,7 +68,8 @@ def _review_failure(world: EntryGenerator) -> ReviewFailure:
 
 def _run_question(world: EntryGenerator) -> RunQuestion:
     text = world.random.choice(("EUR or USD?", "two\nlines"))
-    return RunQuestion(task=world.task(), slot=world.random.randrange(1, 3), text=text)
+    slot = world.random.randrange(1, 3)
+    return RunQuestion(task=world.task(), slot=slot, text=text, is_answer=slot == 2)
 
 
 def _run_answer(world: EntryGenerator) -> RunAnswer:

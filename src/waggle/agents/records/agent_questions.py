@@ -8,6 +8,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Body, Entry, Id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables
@@ -16,6 +17,8 @@ QUESTION_CHARS_MAX = 8000
 ANSWER_CHARS_MAX = 8000
 QUESTION_NOTE_PREFIX = "asks (reply with "
 """Starts the line of a run's stored note that holds its agent's question."""
+ANSWER_NOTE_PREFIX = "answered (accept with "
+"""The same for an answer that the agent gave instead of a change."""
 
 Slot = Annotated[int, Meta(ge=1, le=9999)]
 
@@ -25,10 +28,17 @@ class RunQuestion(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     KIND: ClassVar[str] = "run.question"
     TEXTS: ClassVar[tuple[str, ...]] = ("text",)
-    REFS: ClassVar[tuple[str, ...]] = ("task",)
+    REFS: ClassVar[tuple[str, ...]] = ("task", "candidate")
     task: Id
     slot: Slot
     text: Annotated[str, Meta(min_length=1, max_length=QUESTION_CHARS_MAX)]
+    is_answer: bool = False
+    """Whether the agent answered a task that asks for a change.
+
+    Its answer then follows the first paragraph of `text`, which explains that to older versions.
+    """
+    candidate: Id | None = None
+    """That answer, if it was published. In a race it is not, until a person accepts it."""
 
 
 class RunAnswer(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -48,12 +58,12 @@ class AgentQuestionFold:
     """The fold of questions and answers. See view/folds.py for the contract of a fold."""
 
     name = "agent_questions"
-    version = 1
+    version = 2
     kinds: tuple[type[Body], ...] = (RunQuestion, RunAnswer)
     schema = """
 CREATE TABLE run_question(id TEXT PRIMARY KEY, task TEXT NOT NULL, replica TEXT NOT NULL,
-  slot INTEGER NOT NULL, text TEXT NOT NULL, at INTEGER NOT NULL, writer TEXT NOT NULL)
-  WITHOUT ROWID;
+  slot INTEGER NOT NULL, text TEXT NOT NULL, at INTEGER NOT NULL, writer TEXT NOT NULL,
+  is_answer INTEGER NOT NULL, candidate TEXT) WITHOUT ROWID;
 CREATE INDEX run_question_task ON run_question(task);
 CREATE TABLE run_answer(id TEXT PRIMARY KEY, question TEXT NOT NULL, replica TEXT NOT NULL,
   slot INTEGER, text TEXT NOT NULL, at INTEGER NOT NULL) WITHOUT ROWID;
@@ -71,9 +81,9 @@ CREATE INDEX run_answer_question ON run_answer(question);
             body = entry.body
             if isinstance(body, RunQuestion):
                 tables.db.execute(
-                    "INSERT OR IGNORE INTO run_question VALUES(?,?,?,?,?,?,?)",
+                    "INSERT OR IGNORE INTO run_question VALUES(?,?,?,?,?,?,?,?,?)",
                     (entry.id, body.task, entry.replica, body.slot, body.text, entry.at,
-                     entry.writer),
+                     entry.writer, body.is_answer, body.candidate),
                 )  # fmt: skip
             elif isinstance(body, RunAnswer):
                 tables.db.execute(
@@ -102,6 +112,30 @@ class AgentQuestion(Struct, frozen=True):
     text: str
     at: int
     answer: str | None = None
+    is_answer: int = 0
+    """Whether the agent asks nothing, but has answered a task that asks for a change."""
+    candidate: str | None = None
+
+    @property
+    def offered_text(self) -> str:
+        """The agent's own words, if it `is_answer`."""
+        return self.text.partition("\n\n")[2]
+
+    @property
+    def result(self) -> str:
+        """The id by which a person accepts those words."""
+        return self.candidate or self.id
+
+    @property
+    def accept_command(self) -> str:
+        """The command that does so."""
+        return format_accept_command(self.task, self.result)
+
+
+def format_accept_command(task: str, result: str | None) -> str:
+    """Return the command that completes `task` with `result`, or without any."""
+    command = f"waggle task done {shorten_id(task)}"
+    return f"{command} --result {shorten_id(result)}" if result else command
 
 
 def list_questions(view: ViewSnapshot, task: str | None = None) -> list[AgentQuestion]:
@@ -111,7 +145,7 @@ def list_questions(view: ViewSnapshot, task: str | None = None) -> list[AgentQue
     again.
     """
     rows = view.db.execute(
-        """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text
+        """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text, q.is_answer, q.candidate
         FROM run_question q LEFT JOIN run_answer a ON a.id = (
           SELECT id FROM run_answer
           WHERE question = q.id AND replica IN (SELECT value FROM json_each(?1))
@@ -138,7 +172,7 @@ def find_question_that_started_run(
 ) -> AgentQuestion | None:
     """Return the question whose answer started the run `slot`, if `waggle answer` started it."""
     row = db.execute(
-        """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text
+        """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text, q.is_answer, q.candidate
         FROM run_question q JOIN run_answer a ON a.question = q.id AND a.replica = q.replica
         WHERE q.task = ? AND q.replica = ? AND a.slot = ? AND q.slot < a.slot
         ORDER BY a.at LIMIT 1""",

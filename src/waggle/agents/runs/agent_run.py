@@ -389,7 +389,10 @@ class AgentRun:
         exceeds_context = error_kind == "too_long" and candidate is None
         if exceeds_context:  # this comes first, so that truncation cannot hide it
             note = f"{_CONTEXT_EXCEEDED.format(len(self.prompt))}\n{note}"
-        if self._question:
+        offered = reports.find_offered_answer(self.space, self.run) if self._question else None
+        if offered:
+            note = reports.format_answer_note(offered)
+        elif self._question:
             question_note = reports.format_question_note(self.task.id, self._question)
             note = f"{note}\n{question_note}" if status in {"held", "limit"} else question_note
         note = note if candidate else self._denied.append_to_note(note)
@@ -418,6 +421,7 @@ class AgentRun:
             duration_ms=body.duration_ms,
             message=note or None,
             question=self._question or None,
+            is_answer=offered is not None,
             log=self.log_path,
             is_shared_only=self.is_shared_only,
         )

@@ -189,22 +189,20 @@ class AttemptRunner(AgentRun):
     def _end_with_unrequested_answer(
         self, text: str, report: AgentReport, process_end: ProcessEnd
     ) -> None:
-        """Put `text` to the person as a question, because another attempt would only repeat it."""
-        accept = f"waggle task done {shorten_id(self.task.id)}"
+        """Offer `text` to the person, because another attempt would only repeat it."""
+        candidate = None
         if self.run.base is not None:  # in a race, a candidate would compete with the changes
             try:
                 reply = run_answers.Reply(text)
                 candidate = run_answers.publish_reply(self, reply, report, self._classify_origin())
                 self._offer_shared_edits(candidate)
-                accept += f" --result {shorten_id(candidate)}"
             except WaggleError as error:
                 self._end_after_refusal(error, process_end)
                 return
-        question = (
-            f"The agent answered instead of changing files, which `{accept}` accepts:\n\n"
-            + final_message.strip_terminal_controls(text)
+        text = final_message.strip_terminal_controls(text)
+        self._question = reports.record_offered_answer(
+            self.space, self.run, text, candidate, self.by
         )
-        self._question = reports.record_question(self.space, self.run, question, self.by)
         self._record_run_end("empty", process_end, "")
 
     def _end_after_refusal(self, error: WaggleError, process_end: ProcessEnd) -> None:

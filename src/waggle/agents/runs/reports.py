@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import msgspec
+from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.records.agent_questions import (
+    ANSWER_NOTE_PREFIX,
     QUESTION_CHARS_MAX,
     QUESTION_NOTE_PREFIX,
+    AgentQuestion,
     RunQuestion,
     find_question,
+    format_accept_command,
 )
 from waggle.agents.records.runs import Run
 from waggle.base.utils.parsing import (
@@ -87,16 +91,37 @@ def sanitize_commit_message(space: LocalSpace, text: str) -> str | None:
 
 def record_question(space: LocalSpace, run: Run, text: str, by: Agent) -> str:
     """Append the question `text` of `run` to the log, once, and return it as it was stored."""
-    question = command_lines.abbreviate_home(final_message.remove_follow_ups(text))
+    return _append_question(space, run, RunQuestion(task=run.task, slot=run.slot, text=text), by)
+
+
+def record_offered_answer(
+    space: LocalSpace, run: Run, text: str, candidate: str | None, by: Agent
+) -> str:
+    """Do as `record_question` for the `text` that `run` has given instead of a change."""
+    accept = format_accept_command(run.task, candidate)
+    preface = f"The agent answered instead of changing files, which `{accept}` accepts:"
+    body = RunQuestion(
+        task=run.task,
+        slot=run.slot,
+        text=f"{preface}\n\n{text}",
+        is_answer=True,
+        candidate=candidate,
+    )
+    return _append_question(space, run, body, by)
+
+
+def _append_question(space: LocalSpace, run: Run, body: RunQuestion, by: Agent) -> str:
+    question = command_lines.abbreviate_home(final_message.remove_follow_ups(body.text))
     stored = final_message.truncate_middle(question, QUESTION_CHARS_MAX)
     if _may_hold_secret(space, question, stored):
+        body = replace(body, is_answer=False)  # nobody can accept a text that was not stored
         stored = (
             "The agent's question may contain a secret, so it was not stored. To read it, run "
             f"`waggle transcript {shorten_id(run.task)}` on the device that ran the agent."
         )
     existing = find_question(space.read_snapshot(), run.task, space.replica, run.slot)
     if existing is None or existing.text != stored:  # a killed process may have recorded it already
-        space.append(Draft(body=RunQuestion(task=run.task, slot=run.slot, text=stored)), by)
+        space.append(Draft(body=replace(body, text=stored)), by)
     return stored
 
 
@@ -104,6 +129,19 @@ def format_question_note(task: str, question: str) -> str:
     """Return a one-line note for a run. The command comes first, so truncation cannot hide it."""
     command = f"waggle answer {shorten_id(task)} TEXT"
     return f"{QUESTION_NOTE_PREFIX}`{command}`): {' '.join(question.split())}"
+
+
+def find_offered_answer(space: LocalSpace, run: Run) -> AgentQuestion | None:
+    """Return the answer that the local `run` has given instead of a change, if it has."""
+    question = find_question(space.read_snapshot(), run.task, space.replica, run.slot)
+    return question if question and question.is_answer else None
+
+
+def format_answer_note(offered: AgentQuestion) -> str:
+    """Do as `format_question_note` for an answer that was `offered` instead of a change."""
+    insist = f"waggle answer {shorten_id(offered.task)} TEXT"
+    commands = f"`{offered.accept_command}`, or insist on a change with `{insist}`"
+    return f"{ANSWER_NOTE_PREFIX}{commands}): {' '.join(offered.offered_text.split())}"
 
 
 def _may_hold_secret(space: LocalSpace, *texts: str) -> bool:

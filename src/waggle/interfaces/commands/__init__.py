@@ -19,6 +19,7 @@
   answer_checks    runs a question's check outside a race or a worker
   chain_status     each chain of `decide` as one line
   verdict_text     formats verdicts and questions as text
+  offered_answers  what agents answered to a task that asks for a change
   briefing_lines   formats an author's report and a review
   change_rows      the list of changes, the riskiest first
   forge_links      each task's issue and pull request

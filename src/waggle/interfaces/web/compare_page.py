@@ -108,7 +108,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     """Build a task's page: a comparison of its candidates, or its details if it has none."""
     task = context.resolve_task(request.path["task"])
     outcome = leaderboard.rank_candidates(context.space, task.id)
-    agent_question = need.why if (need := _find_need(request, task, "input")) else ""
+    agent_question = _find_need(request, task, "input")
     names_hidden = request.get_query_param("names") == "no"
     if task.body.wants_answer and names_hidden:
         return _build_blind_answers_page(context, task)
@@ -157,7 +157,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "anchor_id": request.get_query_param("at"),
             "anchor": _parse_comment_anchor(request, diff),
             "question": None if names_hidden else _find_need(request, task, "question"),
-            "agent_question": "" if names_hidden else agent_question,
+            "agent_question": None if names_hidden else agent_question,
             "queue_state": queue_status.state if queue_status and queue_status.result else "",
             "diffs": {
                 review_diff.candidate: review_diff
@@ -542,7 +542,9 @@ def _build_blind_answers_page(context: Context, task: Task) -> PageView:
     )
 
 
-def _build_details_page(context: Context, task: Task, outcome: Outcome, question: str) -> PageView:
+def _build_details_page(
+    context: Context, task: Task, outcome: Outcome, question: Need | None
+) -> PageView:
     attempts = [
         FailedAttempt(
             agent=item["agent"],

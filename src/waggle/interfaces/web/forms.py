@@ -36,8 +36,8 @@ FORM_COMMANDS = frozenset(
     {
         "answer", "apply", "approve", "combine", "effects approve", "effects resolve", "fact add",
         "fact retract", "land", "members admit", "members distrust", "members trust", "pause",
-        "question", "reject", "release", "remark", "resume", "stop", "task add", "task edit",
-        "task release", "task remove", "try", "vote",
+        "question", "reject", "release", "remark", "resume", "stop", "task add", "task done",
+        "task edit", "task release", "task remove", "try", "vote",
     }
 )  # fmt: skip
 """The commands that the web UI has forms for."""

@@ -30,7 +30,7 @@ from waggle.interfaces.commands.landing.land import next_
 from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfinished_tasks
 from waggle.interfaces.commands.log.log import format_entry_fields, hide_counter, log
 from waggle.interfaces.commands.members.trust import members
-from waggle.interfaces.commands.status.attention import Needs
+from waggle.interfaces.commands.status.attention import Need, Needs
 from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
 from waggle.interfaces.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
 from waggle.interfaces.web.activity_chart import summarize_activity
@@ -177,10 +177,12 @@ def _summarize_landing(summary: QueueSummary) -> str:
 
 
 def _summarize_pending_decisions(summary: QueueSummary) -> str:
-    """Summarize the pending reviews and questions."""
+    """Summarize the pending reviews, questions and answers."""
+    answered = sum(bool(task.offered_answers) for task in summary.questions)
     counts = (
         (len(summary.for_you), "change", "to review"),
-        (len(summary.questions), "question", "to answer"),
+        (len(summary.questions) - answered, "question", "to answer"),
+        (answered, "answer", "to accept"),
     )
     return f"{', '.join(f'{format_count(n, noun)} {label}' for n, noun, label in counts if n)}."
 
@@ -204,6 +206,12 @@ def _group_tasks_by_state(
     return cards
 
 
+def _describe_input(need: Need) -> str:
+    if need.offered_answers:
+        return f"answered: {need.offered_answers[0].text}"
+    return need.why
+
+
 def _iter_task_states(
     context: Context, request: PageRequest
 ) -> Iterator[tuple[str, str, str, str]]:
@@ -216,7 +224,9 @@ def _iter_task_states(
     awaiting_decision = {
         row.task for row in request.needs.waits if row.kind not in {"review", "answers"}
     }
-    questions = {need.task: need.why for need in request.needs.waits if need.kind == "input"}
+    questions = {
+        need.task: _describe_input(need) for need in request.needs.waits if need.kind == "input"
+    }
     holds = {need.task: need.why for need in request.needs.waits if need.kind == "on hold"}
     running = describe_running_tasks(list_running_agents(context.space))
     unjudged = runs.filter_unjudged_tasks(context.space.refresh_view(), titles)

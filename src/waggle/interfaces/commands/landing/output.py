@@ -38,6 +38,12 @@ from waggle.interfaces.commands.landing.untrusted import (
     count_untrusted_candidates,
     format_untrusted_candidates,
 )
+from waggle.interfaces.commands.offered_answers import (
+    OfferedAnswer,
+    format_question_or_answers,
+    get_waiting_label,
+    list_offered_answers,
+)
 from waggle.interfaces.commands.queue_notices import (
     QueueNotice,
     build_notices,
@@ -99,6 +105,8 @@ class QueuedTaskState(Model, frozen=True, kw_only=True):
     """What the task's candidates show about each other."""
     briefing: Briefing = Briefing()
     """What the author and the reviewer wrote about `result`."""
+    offered_answers: tuple[OfferedAnswer, ...] = ()
+    """What its agents answered instead of changing files, if that is what it waits with."""
 
 
 TaskStanding = QueuedTaskState  # the released name
@@ -243,6 +251,9 @@ def _build_task_status_model(
         stands_on=tuple(other for other in queue.tasks[task].depends if other in placed),
         verdict=candidate.verdict if candidate else None,
         waits_for=scheduled.waits_for,
+        offered_answers=list_offered_answers(space, task, scheduled.reason)
+        if scheduled.state == "needs_input"
+        else (),
         forge=links.get(task),
         briefing=leaderboard.load_briefing(space, scheduled.candidate),
         finding=queue.findings.get(task) or load_finding(space, task, scheduled.candidate)
@@ -384,7 +395,11 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
 def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
     counts = {**(Counter(branch.counts) - Counter(branch.race_counts)), "held": len(branch.held)}
     counts["waiting"] = counts.get("waiting", 0) - len(branch.held)
-    named = {_STATE_NAMES.get(state, state): count for state, count in counts.items() if count}
+    counts["with an answer"] = sum(
+        bool(task.offered_answers) for task, _ in list_unfinished_tasks(branch)
+    )
+    counts["needs_input"] = counts.get("needs_input", 0) - counts["with an answer"]
+    named = {_STATE_NAMES.get(state, state): count for state, count in counts.items() if count > 0}
     yield f"all queued tasks: {verdict_text.format_counts(named)}" if named else "no tasks queued"
     listed_elsewhere = {*branch.open_races, *(notice.task for notice in branch.notices)}
     unfinished = [
@@ -394,11 +409,13 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
     ]
     shown = max(SHOWN_MAX, sum(task.state in {"failed", "needs_input"} for task, _ in unfinished))
     for task, conflicting in unfinished[:shown]:
-        state = "question" if task.state == "needs_input" else task.state
+        state = (
+            get_waiting_label(task.offered_answers) if task.state == "needs_input" else task.state
+        )
         heading = f"{state:<8} task {shorten_id(task.task)} {shorten_prose(task.title, 50)}"
         if task.state == "needs_input":
             yield heading
-            yield from verdict_text.format_question(task.task, task.why)
+            yield from format_question_or_answers(task.task, task.why, task.offered_answers)
             continue
         yield from verdict_text.format_heading_with_reason(heading, task.why)
         yield from _format_finding(task)

@@ -84,11 +84,11 @@ def format_run_note(run: ShownRun) -> str:
     """Return the note of `run`, with the answer in place of a question that was answered."""
     if run["answer"] is None:
         return run["note"]
-    from waggle.agents.records.agent_questions import QUESTION_NOTE_PREFIX
+    from waggle.agents.records.agent_questions import ANSWER_NOTE_PREFIX, QUESTION_NOTE_PREFIX
 
     answered = f"its question was answered: {quote_untrusted(run['answer'], ANSWER_BYTES_SHOWN)}"
     return "\n".join(
-        answered if line.startswith(QUESTION_NOTE_PREFIX) else line
+        answered if line.startswith((QUESTION_NOTE_PREFIX, ANSWER_NOTE_PREFIX)) else line
         for line in run["note"].splitlines()
     )
 

@@ -38,6 +38,9 @@ from waggle.interfaces.commands.effect_answers import CoveredAnswer
 from waggle.interfaces.commands.effect_status import list_effect_tasks
 from waggle.interfaces.commands.effects.effects import effects
 from waggle.interfaces.commands.members.output import list_agents
+from waggle.interfaces.commands.offered_answers import (
+    OfferedAnswer,
+)
 from waggle.interfaces.commands.queue_notices import (
     load_cached_notices,
 )
@@ -88,6 +91,8 @@ class Need(Model, frozen=True, kw_only=True):
     """What the author and the reviewer wrote about the task's first candidate."""
     answers: tuple[CoveredAnswer, ...] = ()
     """The texts that approving an effect lets it have."""
+    offered_answers: tuple[OfferedAnswer, ...] = ()
+    """What its agents answered instead of changing files, if that is what it waits with."""
 
 
 class Needs(Model, frozen=True, kw_only=True):
@@ -105,7 +110,14 @@ def collect_attention_items(context: Context, effects_in_doubt: Iterable[Need] =
     items = [
         *effects_in_doubt,
         *(
-            Need(kind="input", of=task.task, title=task.title, why=task.why, task=task.task)
+            Need(
+                kind="input",
+                of=task.task,
+                title=task.title,
+                why=task.why,
+                task=task.task,
+                offered_answers=task.offered_answers,
+            )
             for task in race_questions
         ),
         *_list_queue_items(summary),
@@ -172,6 +184,7 @@ def _list_queue_items(summary: QueueSummary | None) -> Iterator[Need]:
                 verdict=task.verdict,
                 finding=task.finding,
                 briefing=task.briefing,
+                offered_answers=task.offered_answers,
             )
 
 

@@ -9,6 +9,10 @@ from waggle.core.state import claims, task_lists
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, read_task_fields
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.offered_answers import (
+    OfferedAnswer,
+    list_offered_answers,
+)
 from waggle.interfaces.commands.status.token_budget import Section
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.status_cache import CachedTask
@@ -58,7 +62,18 @@ def _describe_outcome(context: Context, task: Task, cached: CachedTask | None) -
     if claim := claims.find_working_claim(db, task.id, context.runtime.now_ms()):
         holder = quote_untrusted(format_writer(claim.by), _TITLE_BYTES)
         return "" if claim.by == context.writer else f"claimed by {holder}"
+    if cached and cached.state == "needs_input":
+        offered = list_offered_answers(context.space, task.id, cached.why)
+        if offered:
+            return _describe_offered_answer(context, task, offered[0])
     return _describe_queue_state(cached) if cached else ""
+
+
+def _describe_offered_answer(context: Context, task: Task, offered: OfferedAnswer) -> str:
+    accept = context.render_command(offered.accept)
+    insist = context.render_command(f"waggle answer {shorten_id(task.id)} TEXT")
+    text = quote_untrusted(offered.text, _ANSWER_BYTES)
+    return f"`{accept}` accepts its agent's answer {text}; `{insist}` insists on a change"
 
 
 def _describe_queue_state(cached: CachedTask) -> str:

@@ -7,6 +7,9 @@ from waggle.agents.records.agent_questions import list_questions
 from waggle.base.utils.grouping import group_pairs
 from waggle.core.state import task_lists
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.offered_answers import (
+    list_offered_answers,
+)
 from waggle.interfaces.commands.worker.summary import WaitingTask
 
 
@@ -17,7 +20,9 @@ def list_tasks_awaiting_answer(context: Context) -> list[WaitingTask]:
     unanswered = [entry for entry in list_questions(view.own) if entry.answer is None]
     raced = filter_race_questions(context.space, unanswered)
     texts = group_pairs((question.task, question.text) for question in raced)
-    return [
-        WaitingTask(task=task, title=title, why="\n\n".join(dict.fromkeys(texts[task])))
-        for task, title in task_lists.read_open_titles(db, texts).items()
-    ]
+    waiting = []
+    for task, title in task_lists.read_open_titles(db, texts).items():
+        why = "\n\n".join(dict.fromkeys(texts[task]))
+        offered = list_offered_answers(context.space, task, why)
+        waiting.append(WaitingTask(task=task, title=title, why=why, offered_answers=offered))
+    return waiting

@@ -47,7 +47,7 @@ from waggle.interfaces.commands.operation import (
     operation,
     opt,
 )
-from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.status_refresh import find_cached_task, refresh_snapshot
 from waggle.interfaces.commands.tasks import output
 from waggle.interfaces.commands.tasks.add import (
     ATTEMPTS_HELP,
@@ -406,7 +406,7 @@ def task_done(
     """
     resolved_task = context.resolve_task(task)
     task = resolved_task.id
-    candidate = None if result is None else context.resolve_candidate(result, task)
+    candidate = None if result is None else _resolve_result(context, resolved_task, result)
     if resolved_task.body.wants_answer and not context.in_race:
         from waggle.interfaces.commands.tasks import places  # slow to load
 
@@ -431,7 +431,22 @@ def task_done(
     # Release the claim in the same transaction, so that a crash cannot leave only half done.
     outcome = _append_task_edit(context, body, output.build_claim_release(context, task))
     task_locks.release_task(context.space, task, context.writer, done_entry=outcome.entry)
+    cached = None if context.in_race else find_cached_task(context, task)
+    if cached and cached.state == "needs_input":  # or `status` would go on asking for this
+        refresh_snapshot(context, task)
     return outcome
+
+
+def _resolve_result(context: Context, task: Task, result: str) -> str:
+    """Return the candidate for `--result`, which can also name an answer that a race offers."""
+    if not context.in_race and context.space.read_snapshot().has_entries("agent_questions"):
+        from waggle.interfaces.commands.offered_answers import (
+            publish_answer_of_race,  # slow to load
+        )
+
+        if candidate := publish_answer_of_race(context, task, result):
+            return candidate
+    return context.resolve_candidate(result, task.id)
 
 
 def _end_attempt(

@@ -23,6 +23,11 @@ from waggle.interfaces.commands.answer_text import TaskAnswers, format_answers, 
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import format_links
 from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
+from waggle.interfaces.commands.offered_answers import (
+    OfferedAnswer,
+    format_question_or_answers,
+    list_offered_answers,
+)
 from waggle.interfaces.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
 from waggle.interfaces.commands.status_refresh import find_cached_task
 from waggle.interfaces.commands.tasks import output
@@ -34,7 +39,6 @@ from waggle.interfaces.commands.tasks.given_answers import (
 )
 from waggle.interfaces.commands.verdict_text import (
     format_heading_with_reason,
-    format_question,
     format_verdict_lines,
 )
 from waggle.interfaces.registry import is_package_present
@@ -205,12 +209,16 @@ class TaskDetail(Model, frozen=True, kw_only=True):
     """The texts and the votes on them, if the task asks for an answer."""
     last_sync: LastSync | None = None
     """When this device last synced; None if there is nothing to sync with."""
+    offered_answers: tuple[OfferedAnswer, ...] = ()
+    """What its agents answered instead of changing files, if that is what it waits with."""
 
 
 def _format_progress(result: TaskDetail) -> Iterator[str]:
     if result.queue_state == "needs_input":
-        yield "its agent asks:"
-        yield from format_question(result.task.id, result.queue_reason)
+        yield "its agent has an answer:" if result.offered_answers else "its agent asks:"
+        yield from format_question_or_answers(
+            result.task.id, result.queue_reason, result.offered_answers
+        )
         return
     if result.queue_state in {"review", "failed", "stopped"}:
         heading = "in review" if result.queue_state == "review" else result.queue_state
@@ -298,7 +306,11 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         )
         preferred = answers.ranked[0].candidate if answers.ranked else None
     best = _find_best_candidate(context, resolved_task, preferred)
+    offered: tuple[OfferedAnswer, ...] = ()
+    if queue_task and queue_task.state == "needs_input":
+        offered = list_offered_answers(context.space, resolved_task.id, queue_task.why)
     return TaskDetail(
+        offered_answers=offered,
         task=output.build_task_row(context, resolved_task),
         prompt=resolved_task.prompt,
         note=str(fields["note"].latest_head.decoded_value),

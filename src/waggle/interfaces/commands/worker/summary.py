@@ -45,6 +45,12 @@ from waggle.interfaces.commands.change_rows import (
 )
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import read_forge_links
+from waggle.interfaces.commands.offered_answers import (
+    OfferedAnswer,
+    format_question_or_answers,
+    get_waiting_label,
+    list_offered_answers,
+)
 from waggle.interfaces.commands.worker.unreviewed import (
     UnreviewedChange,
     format_unreviewed_changes,
@@ -81,6 +87,8 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """What the task's candidates show about each other."""
     briefing: Briefing = Briefing()
     """What the author and the reviewer wrote about `result`."""
+    offered_answers: tuple[OfferedAnswer, ...] = ()
+    """What its agents answered instead of changing files, if that is what it waits with."""
 
 
 class ClientBackoff(Model, frozen=True, kw_only=True):
@@ -122,7 +130,7 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     held: list[WaitingTask] = msgspec.field(default_factory=list)
     """Finished tasks that are held until those in `waits_for` are approved."""
     questions: list[WaitingTask] = msgspec.field(default_factory=list)
-    """Tasks whose agents asked something; `why` is the question."""
+    """Tasks whose agents asked something, or have `offered_answers`; `why` is the question."""
     via_pull_requests: int = 0
     """How many of the commits in `to_land` reach the target only through pull requests."""
     race_counts: dict[str, int] = msgspec.field(default_factory=dict)
@@ -270,6 +278,9 @@ def _build_waiting_task_models(
             finding=load_finding(space, task, cached_task.result)
             if cached_task.result or cached_task.state == "failed"
             else RankingFinding(),
+            offered_answers=list_offered_answers(space, task, cached_task.why)
+            if cached_task.state == "needs_input"
+            else (),
         )
         for task, cached_task in shown.items()
     ]
@@ -376,10 +387,10 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
 
 
 def format_questions(tasks: Sequence[WaitingTask]) -> Iterator[str]:
-    """Yield the whole question of each of `tasks`, with the command that answers it."""
+    """Yield the whole question or answer of each of `tasks`, with the commands that settle it."""
     for task in tasks:
-        yield _format_heading("question", task)
-        yield from verdict_text.format_question(task.task, task.why)
+        yield _format_heading(get_waiting_label(task.offered_answers), task)
+        yield from format_question_or_answers(task.task, task.why, task.offered_answers)
 
 
 def _format_heading(label: str, task: WaitingTask) -> str:
