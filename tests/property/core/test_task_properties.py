@@ -19,7 +19,7 @@ from waggle.core.log.format.entry import Body, Entry
 from waggle.core.state import claims, cycles, task_lists, tasks
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.fields import find_edits_surviving_removal
-from waggle.core.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove
+from waggle.core.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove, TaskTerms
 
 START_MS = 1_767_225_600_000
 REPLICAS = 3
@@ -124,6 +124,7 @@ class TaskMachine(RuleBasedStateMachine):
                 else UNSET,
                 review=rng.random() < 0.5 if "review" in names else UNSET,
                 assignee=rng.choice(("", "codex")) if "assignee" in names else UNSET,
+                terms=TaskTerms(attempts=rng.randrange(1, 3)) if "terms" in names else UNSET,
             )
         )  # fmt: skip
 

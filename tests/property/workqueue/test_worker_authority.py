@@ -14,7 +14,7 @@ from tests.support.properties.log_delivery import LogCourier
 from tests.support.properties.worlds import SPACE, START_MS, Log, key
 
 from waggle.core.log.format.invitations import certify_replica
-from waggle.core.state.task_entries import FIELDS, State, TaskAdd, TaskEdit, TaskRemove
+from waggle.core.state.task_entries import FIELDS, State, TaskAdd, TaskEdit, TaskRemove, TaskTerms
 from waggle.core.state.tasks import list_visible_tasks
 from waggle.workqueue.records.forge_entries import ForgeTask
 
@@ -54,6 +54,7 @@ def test_worker_changes_nothing_but_the_progress_of_open_tasks(seed: int, world:
     orders: list[dict[str, Any]] = [
         {"state": "dropped"}, {"state": "done"}, {"depends": ()}, {"priority": 0}, {"note": "a"},
         {"labels": ("a",)}, {"assignee": "a"}, {"review": False}, {"title": "a"}, {"prompt": "a"},
+        {"terms": TaskTerms(wants_answer=True)},
     ]  # fmt: skip
     assert {name for order in orders for name in order} == {*FIELDS}
     for fate in ("open", "finished", "dropped", "done", "removed", "restored"):

@@ -13,7 +13,7 @@ from msgspec import UNSET
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.log.format.entry import Entry
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.core.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove
+from waggle.core.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove, TaskTerms
 
 
 def get_field_value(entry: Entry, field: str) -> object:
@@ -26,6 +26,8 @@ def get_field_value(entry: Entry, field: str) -> object:
         return UNSET if body.state is UNSET else (body.state, body.result)
     if field == "note" and isinstance(body, TaskAdd):
         return ""
+    if field == "terms" and isinstance(body, TaskAdd):
+        return TaskTerms(wants_answer=body.wants_answer, attempts=body.attempts, lead=body.lead)
     value = getattr(body, field)
     return frozenset(value) if isinstance(value, tuple) else value
 
