@@ -149,6 +149,7 @@ from waggle.interfaces.commands.members.trust import (
     TrustDecisionRecorded,
     TrustDecisionShape,
 )
+from waggle.interfaces.commands.offered_answers import OfferedAnswer
 from waggle.interfaces.commands.queue_notices import QueueNotice
 from waggle.interfaces.commands.race.clean import Cleaned, LeftShape, RaceLeftovers
 from waggle.interfaces.commands.race.message import SentMessage
@@ -428,6 +429,7 @@ __all__ = [
     "NotRead",
     "NoticeSent",
     "Obeyed",
+    "OfferedAnswer",
     "Once",
     "PageClosed",
     "PageShape",

@@ -17,7 +17,7 @@ FOLDS = (
         "core.votes.projection:RANKING_FOLD",
     ),
     ("answer_uses", 1, "c2965ce7", "answers.used", "core.state.answers:ANSWER_USE_FOLD"),
-    ("claims", 4, "49141a4a", "task.claim task.release task.renew", "core.state.claims:CLAIM_FOLD"),
+    ("claims", 5, "49141a4a", "task.claim task.release task.renew", "core.state.claims:CLAIM_FOLD"),
     (
         "effects",
         4,
@@ -39,15 +39,15 @@ FOLDS = (
     ),
     (
         "tasks",
-        15,
-        "57e79816",
+        16,
+        "f9b442de",
         "forge.task task.add task.bound task.edit task.remove",
         "core.state.tasks:TASK_FOLD",
     ),
     (
         "agent_questions",
-        1,
-        "2ddfdcc6",
+        2,
+        "9b45fb4f",
         "run.answer run.question",
         "agents.records.agent_questions:AGENT_QUESTION_FOLD",
     ),

@@ -90,8 +90,8 @@ def test_a_month_sends_each_period_at_most_once_and_reports_the_others(open_flee
     assert {time for time, state in states.items() if state == "done"} == sent.keys()
     assert set(states.values()) == {"done", "missed", "skipped"}
     assert len(sent) > DAYS // 2
-    listed = fleet.team.json("task", "list", "--all", "--limit", "0")["tasks"]
-    assert {task["id"] for task in listed} == {
+    listed = laptop.list_tasks()
+    assert {task.id for task in listed} == {
         task for period in first["periods"] for task in period["tasks"]
     }
     assert len(listed) == 2 * len(sent)
@@ -135,6 +135,6 @@ def test_a_device_that_missed_a_change_of_the_schedule_does_not_run_the_old_one(
     assert not fleet.mails
     fleet.run_all(2)
 
-    titles = {task["title"] for task in fleet.team.json("task", "list", "--all")["tasks"]}
+    titles = {task.body.title for task in laptop.list_tasks()}
     assert titles == ({title, "Send it"} if title else set())
     assert len(fleet.mails) == bool(title)

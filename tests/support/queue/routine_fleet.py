@@ -21,6 +21,7 @@ from waggle.core.ledger import effects, factory
 from waggle.core.ledger.base import WriteConflictError
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import list_ready_tasks
+from waggle.core.state.tasks import list_visible_tasks
 from waggle.core.winners.answer_states import record_answer_states
 from waggle.interfaces import system
 from waggle.interfaces.commands.context import Context
@@ -114,6 +115,9 @@ class SimulatedDevice:
             if task.id not in duplicates:
                 period = task.prompt.split("the period that began at ")[1].partition(".")[0]
                 answer_question(self.space, task.id, f"{period} by {self.directory.name}")
+
+    def list_tasks(self):
+        return list_visible_tasks(self.space.refresh_view())
 
     def list_ready_questions(self):
         ready = list_ready_tasks(self.space.refresh_view(), self.fleet.clock(), 100)

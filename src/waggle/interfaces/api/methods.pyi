@@ -477,10 +477,14 @@ class _Task:
         keep: bool = ...,
         supersedes: str | Sequence[str] = ...,
         onto: str | None = ...,
+        answer: bool = ...,
+        no_answer: bool = ...,
+        attempts: int | None = ...,
+        lead: int | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskWritten:
-        """Edit a task. Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`. A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates that have not landed are then out of date until an agent revises them, unless you pass `--keep`."""
+        """Edit a task. Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`. A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates that have not landed are then out of date until an agent revises them, unless you pass `--keep`. `--answer`, `--no-answer`, `--attempts` and `--lead` apply only until the task has started."""
     def take(
         self,
         task: TaskLike | None = ...,

@@ -135,7 +135,7 @@ def describe_task_count(goal: GoalStatus) -> str:
 def describe_next_step(goal: GoalStatus) -> str:
     """Return what a person can do about `goal`, which is not met."""
     name = shorten_id(goal.task)
-    drop = f"`waggle task drop {name}`"
+    drop = f"`waggle task edit {name} --state dropped`"
     if goal.state == "paused":
         return f"`waggle remark {name} TEXT` continues it, and {drop} ends it"
     if goal.state == "working":

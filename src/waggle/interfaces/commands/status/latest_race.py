@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from waggle.agents.records.runs import filter_worker_tasks, list_race_tasks
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
@@ -57,7 +58,9 @@ def find_latest_race(context: Context) -> LatestRace | None:
         taken=names.get(accepted, shorten_id(accepted)) if accepted else None,
         verdict=featured.verdict if featured else None,
         approved=bool(featured and featured.is_chosen_by_operator),
-        queued=any(get_origin(db, candidate).is_from_worker for candidate in names),
+        # An answer that a worker's agent gave instead of a change is not marked as the worker's.
+        queued=any(get_origin(db, candidate).is_from_worker for candidate in names)
+        or (bool(filter_worker_tasks(db, [task.id])) and task.id not in list_race_tasks(db)),
     )
 
 
