@@ -110,7 +110,6 @@ from waggle.interfaces.commands.forge_links import (
     LinkedPullRequest,
     LinkedTask,
 )
-from waggle.interfaces.commands.goal_status import GoalStatus
 from waggle.interfaces.commands.landing.combine import Combined
 from waggle.interfaces.commands.landing.land import Landed
 from waggle.interfaces.commands.landing.output import (
@@ -232,6 +231,7 @@ from waggle.isolation.clients.output.transcript_render import Passage
 from waggle.isolation.sandbox.base import RejectedBackend
 from waggle.testrunner.comparison.cross_tests import BroughtTest, DistinguishingTest
 from waggle.workqueue.decisions.answers import AnswerConsequences
+from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.workqueue.records.branch import (
     LandingRefused,

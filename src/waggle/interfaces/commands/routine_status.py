@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import TYPE_CHECKING, Literal
 
 from waggle.base.errors import InvalidError
+from waggle.base.utils.files import read_file
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.workqueue.records.routines import list_versions
-from waggle.workqueue.routines.discovery import find_target_with_schedules
+from waggle.workqueue.records.routines import ROUTINE_FOLD, list_versions
+from waggle.workqueue.settings.policy_file import POLICY_FILE, may_have_schedules
 
 if TYPE_CHECKING:
     from waggle.workqueue.routines.schedules import Schedule
@@ -56,12 +58,15 @@ class RoutineStatus(Model, frozen=True, kw_only=True):
 
 def list_routine_statuses(space: LocalSpace) -> tuple[RoutineStatus, ...]:
     """Return the routines of the primary target, those with a problem first."""
+    if not _may_have_routines(space):
+        return ()
+    # These load the cron library and the readers of task lists.
+    from waggle.workqueue.routines.discovery import find_target_with_schedules
+    from waggle.workqueue.routines.schedules import describe_problem, read_schedules
+
     target = find_target_with_schedules(space.repository)
     if target is None:
         return ()
-    # These load the cron library and the readers of task lists.
-    from waggle.workqueue.routines.schedules import describe_problem, read_schedules
-
     try:
         schedules = read_schedules(space.repository, target.commit)
     except InvalidError as error:
@@ -72,6 +77,14 @@ def list_routine_statuses(space: LocalSpace) -> tuple[RoutineStatus, ...]:
     )
     valid = (_read_status(space, target.name, item) for item in schedules.valid.values())
     return (*invalid, *valid)
+
+
+def _may_have_routines(space: LocalSpace) -> bool:
+    """Return whether the log or the working tree has a sign of one, which is quick to find out."""
+    if space.read_snapshot().has_entries(ROUTINE_FOLD.name):
+        return True
+    path = os.path.join(space.repository.work_tree or os.devnull, POLICY_FILE)
+    return os.path.isfile(path) and may_have_schedules(read_file(path))
 
 
 def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineStatus:

@@ -6,8 +6,8 @@ from msgspec import Struct
 
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces.commands import goal_status, routine_status
-from waggle.interfaces.commands.goal_status import GoalStatus
 from waggle.interfaces.commands.routine_status import PeriodStatus, RoutineStatus
+from waggle.workqueue.goals.goal_state import GoalStatus
 
 
 class GoalCard(Struct, frozen=True):

@@ -2,6 +2,7 @@
 
 model            the queue's state as plain values
 loader           reads that state from the view
+task_loader      reads its tasks
 answer_tasks     what answers mean for its tasks and attempts
 line_copies      compares the tasks that several devices imported from one line
 duplicate_tasks  removes tasks that several devices imported from the same line

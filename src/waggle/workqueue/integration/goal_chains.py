@@ -27,7 +27,7 @@ TITLE_PREFIX = "Check the goal: "
 UNCHECKED_REASON = "a trusted worker checks the round's results first"
 
 
-class Round(Struct, frozen=True):
+class RoundTasks(Struct, frozen=True):
     """The tasks of one round, and the question that ends it."""
 
     tasks: tuple[str, ...]
@@ -37,7 +37,7 @@ class Round(Struct, frozen=True):
 class Goal(Struct, frozen=True, kw_only=True):
     """A goal with the rounds that it has had."""
 
-    rounds: tuple[Round, ...]
+    rounds: tuple[RoundTasks, ...]
     rounds_max: int
     test: str | None
     task_tests: tuple[str, ...]
@@ -63,13 +63,13 @@ def list_goals(view: ViewSnapshot) -> list[Goal]:
         return []
     bodies = {body.set: body for body in goals.list_rounds(view)}
     surplus = find_surplus_sets(view)
-    firsts: list[tuple[goals.GoalRound, Round]] = []
-    successors: dict[str, Round] = {}
+    firsts: list[tuple[goals.GoalRound, RoundTasks]] = []
+    successors: dict[str, RoundTasks] = {}
     for task_set in task_sets.list_sets_by_id(view, bodies):
         if task_set.is_withdrawn or task_set.id in surplus:
             continue
         body = bodies[task_set.id]
-        found = Round(
+        found = RoundTasks(
             tuple(task for task in task_set.tasks if task != body.question), body.question
         )
         if task_set.follows:

@@ -19,11 +19,11 @@ from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import format_count
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.pools import filter_enrolled, is_enrolled
+from waggle.core.log.view.pools import filter_enrolled
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import claims, pauses, task_lists
 from waggle.core.state.effect_tasks import is_effect_writer
-from waggle.core.state.fields import WORKER_NAME_PREFIX, FieldWrite
+from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.tasks import Task, read_latest_edits
 from waggle.core.votes import candidates, rulings
 from waggle.core.votes.answer_choice import AnswerDecision
@@ -53,9 +53,9 @@ from waggle.workqueue.integration.model import (
     AttemptOutcome,
     ClaimHolder,
     QueuedCandidate,
-    QueuedTask,
     QueueState,
 )
+from waggle.workqueue.integration.task_loader import load_tasks
 from waggle.workqueue.records import branch, forge
 from waggle.workqueue.records.branch import TreeTestResult
 
@@ -139,7 +139,7 @@ def _load_queue_state(
     )
     failures_since_ms = max((candidate.approved_at for candidate in overruled), default=0)
     attempts = _load_attempts(view, planned, queued_candidates, records, answers)
-    tasks = _load_tasks(
+    tasks = load_tasks(
         view,
         listed,
         queued_candidates,
@@ -412,84 +412,6 @@ def _find_revision_candidate(
     source = run.task, f"{run.replica}/{run.name}"
     own = (item for item in queued.values() if (item.task, item.author) == source)
     return max((item for item in own if item.at > run.at), key=lambda item: item.at, default=None)
-
-
-# --- tasks ---------------------------------------------------------------------------------------
-
-
-def _load_tasks(
-    view: ViewSnapshot,
-    listed: Sequence[Task],
-    queued_candidates: Mapping[str, QueuedCandidate],
-    attempted: Collection[str],
-    duplicates: Collection[str],
-) -> dict[str, QueuedTask]:
-    ids = [task.id for task in listed]
-    loaded, edits = {}, read_latest_edits(view.db, ("title", "prompt", "note", "state"), ids)
-    for task in listed:
-        title, prompt, note, state = (
-            edits.get((task.id, name)) for name in ("title", "prompt", "note", "state")
-        )
-        writers = [task.by, *(edit.by for edit in (title, prompt) if edit)]
-        if task.terms_by:
-            writers.append(task.terms_by)
-        untrusted = [
-            device for device in map(get_writer_replica, writers) if not view.trusts(device)
-        ]
-        loaded[intern(task.id)] = QueuedTask(
-            id=intern(task.id),
-            at=task.at,
-            title=task.body.title,
-            priority=task.body.priority,
-            depends=task.body.depends,
-            labels=task.body.labels,
-            assignee=task.body.assignee,
-            attempts=task.body.attempts,
-            wants_answer=task.body.wants_answer,
-            requires_review=task.body.review,
-            parent=task.body.parent or "",
-            pinned_base=(task.body.base or "") if task.body.pins_base else "",
-            dropped=task.state == "dropped" or not task.visible or task.id in duplicates,
-            done_manually=task.state == "done"
-            and state is not None
-            and _is_done_manually(view.db, task, state, queued_candidates),
-            edited_at=max((edit.at for edit in (title, prompt, note) if edit), default=0)
-            if task.id in attempted
-            else 0,
-            is_trusted=not untrusted,
-            untrusted_device=untrusted[0] if untrusted else "",
-        )
-    for task_id in loaded.keys() & steering.list_steered_tasks(view.db):
-        # Like an edit, a message allows new attempts.
-        sent = (message.at for message in steering.list_task_messages(view, task_id))
-        loaded[task_id] = msgspec.structs.replace(
-            loaded[task_id],
-            edited_at=max((loaded[task_id].edited_at, *sent)),
-            is_stopped=bool(steering.list_stops(view, task_id)),
-        )
-    return loaded
-
-
-def _is_done_manually(
-    db: sqlite3.Connection,
-    task: Task,
-    state: FieldWrite,
-    queued_candidates: Mapping[str, QueuedCandidate],
-) -> bool:
-    """Return whether a task was marked as done manually, rather than for a queue candidate.
-
-    A task that a worker marked stays done only while its candidate is accepted. A candidate that
-    was applied from a race is in the user's working tree, and reaches the target from there.
-    """
-    _, candidate_id = msgspec.json.decode(state.value)
-    is_by_worker = f"/{WORKER_NAME_PREFIX}" in state.by
-    if candidate_id and (task.body.wants_answer or (task.terms_by and is_by_worker)):
-        return False  # an answer counts only while it is chosen, and the task is still a question
-    candidate = queued_candidates.get(candidate_id)
-    is_for_queue = candidate is not None and (
-        is_by_worker or candidate.accepted or candidate.approved_at or candidate.rejected_at
-    )
-    return not (is_for_queue or is_enrolled(db, get_writer_replica(state.by)))
 
 
 # --- attempts ------------------------------------------------------------------------------------

@@ -6,8 +6,7 @@ from waggle.base.git import lookups
 from waggle.base.git.locate import Repository
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration.target import Target, read_primary_target
-
-_POLICY_FILE = ".waggle.toml"
+from waggle.workqueue.settings.policy_file import POLICY_FILE, may_have_schedules
 
 
 def find_target_with_schedules(repository: Repository) -> Target | None:
@@ -15,5 +14,5 @@ def find_target_with_schedules(repository: Repository) -> Target | None:
     target = read_primary_target(repository)
     if target is None:
         return None
-    data = lookups.read_committed_file(open_common_git(repository), target.commit, _POLICY_FILE)
-    return target if b"schedules" in data.replace(b"\0", b"") else None  # it may be UTF-16
+    data = lookups.read_committed_file(open_common_git(repository), target.commit, POLICY_FILE)
+    return target if may_have_schedules(data) else None

@@ -1,6 +1,7 @@
 """The project's settings, and the options that add to them.
 
 policy           the project's settings in .waggle.toml
+policy_file      its name, and whether it may have schedules
 forge_settings   its [forge] table
 env_table        its [env] table
 suite_config     the test environment as one value, and its options

@@ -41,7 +41,7 @@ from waggle.isolation.sandbox import service_spec
 from waggle.isolation.sandbox.network import hosts
 from waggle.isolation.sandbox.service_spec import SERVICES_MAX, Service, Services, TrySettings
 from waggle.isolation.worktree.commits import open_common_git, read_blobs
-from waggle.workqueue.settings import env_table
+from waggle.workqueue.settings import env_table, policy_file
 from waggle.workqueue.settings.command_entries import GLOBS_MAX, read_test_entries
 from waggle.workqueue.settings.forge_settings import (
     ForgeSettings,
@@ -49,7 +49,7 @@ from waggle.workqueue.settings.forge_settings import (
     list_missing_settings,
 )
 
-POLICY_FILE = ".waggle.toml"
+POLICY_FILE = policy_file.POLICY_FILE
 POLICY_BYTES_MAX = 256 * 1024
 COMMANDS_MAX = 16
 HOSTS_MAX = 256
@@ -250,7 +250,7 @@ def parse_allowed_hosts(data: bytes, commit: str = "") -> tuple[str, ...] | None
 def read_schedule_tables(repository: Repository, commit: str) -> dict[str, Any]:
     """Return the unchecked tables below `[schedules]` in `commit`. Raise `invalid`."""
     data = _read_regular_file(repository, commit, POLICY_FILE) or b""
-    if b"schedules" not in data.replace(b"\0", b""):  # UTF-16 has a NUL next to each letter
+    if not policy_file.may_have_schedules(data):
         return {}
     return parse_policy(data, commit).policy.schedules
 

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 from collections.abc import Iterator
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
@@ -19,16 +19,32 @@ from waggle.workqueue.records.notices import NoticeSent
 from waggle.workqueue.routines.keeper import RoutineKeeper
 from waggle.workqueue.routines.schedules import Schedules, describe_problem
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.workers.transfers import SyncBarrier
+from waggle.workqueue.workers.branch_gate import BranchTester
+from waggle.workqueue.workers.start_conditions import StartConditions
+from waggle.workqueue.workers.task_runner import AttemptContext
+from waggle.workqueue.workers.transfers import SyncBarrier, Transfers
+from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
-if TYPE_CHECKING:
-    from waggle.workqueue.workers.worker import Worker
+
+class SourcesHost(Protocol):
+    """The worker, whose configuration changes with the target's policy."""
+
+    context: WorkerContext
+    options: WorkerOptions
+    attempts: AttemptContext
+    branch_tester: BranchTester
+    transfers: Transfers
+    wakeup: asyncio.Event
+
+    @property
+    def conditions(self) -> StartConditions:
+        """The current limits on starting agents."""
 
 
 class TaskSources:
     """Adds the rounds of goals and the periods of routines to a worker's queue."""
 
-    def __init__(self, worker: Worker) -> None:
+    def __init__(self, worker: SourcesHost) -> None:
         self._worker = worker
         self._space = space = worker.attempts.space
         notify = worker.context.notify

@@ -60,7 +60,7 @@ from waggle.interfaces.commands.forge_links import (
     format_linked_tasks,
     list_active_linked_tasks,
 )
-from waggle.interfaces.commands.goal_status import GoalStatus, format_goals, list_goal_statuses
+from waggle.interfaces.commands.goal_status import format_goals, list_goal_statuses
 from waggle.interfaces.commands.landing.untrusted import (
     count_untrusted_candidates,
     format_untrusted_candidates,
@@ -118,6 +118,7 @@ from waggle.interfaces.commands.worker.summary import (
     format_questions,
     format_queue_summary,
 )
+from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
 from waggle.workqueue.integration.worker_notes import STALL_CONSEQUENCE, find_stall_start_ms
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice, load_host_notices

@@ -239,12 +239,7 @@ def import_queue_file(
         update_fences(writer.space)
         if writer.last_write and (key := context.get_stored_idempotency_key()):
             context.space.journal.record_idempotency_key(context.space.name, key, writer.last_write)
-    if outcome.edited:
-        db = context.space.refresh_view()
-        edits = read_latest_edits(db, ("title", "prompt"))
-        recent = {task for (task, _), edit in edits.items() if edit.at >> 16 >= started_ms}
-        reworded = list_tasks_by_id(db, filter(recent.__contains__, outcome.edited))
-        outcome.notes += explain_text_changes(context, reworded)
+    outcome.notes += _explain_edits(context, outcome.edited, started_ms)
     return Imported(
         added=outcome.added,
         edited=outcome.edited,
@@ -261,3 +256,14 @@ def import_queue_file(
         goal=goal,
         durable=Durable(journal=not options.dry_run),
     )
+
+
+def _explain_edits(context: Context, edited: Sequence[str], started_ms: int) -> list[str]:
+    """Return what it means for their agents that the import has reworded some of `edited`."""
+    if not edited:
+        return []
+    db = context.space.refresh_view()
+    edits = read_latest_edits(db, ("title", "prompt"))
+    recent = {task for (task, _), edit in edits.items() if edit.at >> 16 >= started_ms}
+    reworded = list_tasks_by_id(db, filter(recent.__contains__, edited))
+    return list(explain_text_changes(context, reworded))

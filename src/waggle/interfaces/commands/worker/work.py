@@ -36,7 +36,7 @@ from waggle.interfaces.commands.forge_links import (
     format_linked_tasks,
     list_active_linked_tasks,
 )
-from waggle.interfaces.commands.goal_status import GoalStatus, format_goals, list_goal_statuses
+from waggle.interfaces.commands.goal_status import format_goals, list_goal_statuses
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.landing.output import (
     BranchShape,
@@ -66,6 +66,7 @@ from waggle.interfaces.commands.worker.config import (
 )
 from waggle.interfaces.commands.worker.departure import Departure
 from waggle.isolation.sandbox.backend import describe_isolation
+from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.integration.task_targets import format_onto_option

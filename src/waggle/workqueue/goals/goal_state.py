@@ -1,0 +1,32 @@
+"""How far a goal has come, as commands return it."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from waggle.base.utils.model import Model
+from waggle.workqueue.records.goals import (
+    GoalLimit,
+)
+
+
+class GoalStatus(Model, frozen=True, kw_only=True):
+    """How far a goal has come."""
+
+    task: str
+    """The question of its latest round, through which a person edits, pauses or drops it."""
+    title: str
+    state: Literal["working", "met", "stopped", "paused"]
+    round: int
+    rounds_max: int
+    tasks: int
+    """The number of tasks in all its rounds."""
+    done: int
+    test: str | None = None
+    limit: GoalLimit = ""
+    """What has stopped it."""
+    reason: str = ""
+    missing: tuple[str, ...] = ()
+    """What it lacks, in an agent's words or as the titles of tasks. These are untrusted."""
+    commit: str | None = None
+    """The commit on which it was checked."""

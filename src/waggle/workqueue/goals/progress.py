@@ -1,0 +1,74 @@
+"""Reads how far each goal has come, from the log alone."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
+from waggle.workqueue.goals.goal_state import GoalStatus
+from waggle.workqueue.goals.reports import is_outdated
+from waggle.workqueue.integration.goal_chains import (
+    TITLE_PREFIX,
+    Goal,
+    list_goals,
+    read_person_decision,
+)
+from waggle.workqueue.records.goals import (
+    find_latest_report,
+    list_checks,
+)
+
+MET_SHOWN_MS = 7 * 24 * 3600 * 1000
+"""How long a goal is shown after it was met."""
+
+
+def read_statuses(space: LocalSpace) -> tuple[GoalStatus, ...]:
+    """Return the unfinished goals, then those that were met recently, each newest first."""
+    statuses = (_read_status(space, goal) for goal in reversed(list_goals(space.read_snapshot())))
+    return tuple(sorted(filter(None, statuses), key=lambda status: status.state == "met"))
+
+
+def _read_status(space: LocalSpace, goal: Goal) -> GoalStatus | None:
+    view = space.read_snapshot()
+    latest = find_latest_report(view, goal.question)
+    is_old = latest and space.runtime.now_ms() - timestamp_to_millis(latest.at) > MET_SHOWN_MS
+    if latest and latest.body.state == "met" and is_old:
+        return None
+    decision, decided_on = read_person_decision(view, goal)
+    if decision in {"dropped", "closed"}:
+        return None
+    question = find_task(view.db, goal.question)
+    tasks = list_tasks_by_id(view.db, goal.tasks)
+    status = GoalStatus(
+        task=question.id,
+        title=question.body.title.removeprefix(TITLE_PREFIX),
+        state="working",
+        round=len(goal.rounds),
+        rounds_max=goal.rounds_max,
+        tasks=len(tasks),
+        done=sum(task.state == "done" for task in tasks),
+        test=goal.test,
+    )
+    if decision == "paused":
+        return replace(status, task=decided_on, state="paused")
+    if latest is None or latest.body.state == "working" or is_outdated(space, goal, latest):
+        return replace(status, reason=_explain_progress(space, question, status))
+    report = latest.body
+    return replace(
+        status,
+        state=report.state,
+        limit=report.limit,
+        reason=report.reason,
+        missing=report.missing,
+        commit=report.commit,
+    )
+
+
+def _explain_progress(space: LocalSpace, question: Task, status: GoalStatus) -> str:
+    if status.done < status.tasks and not list_checks(space.read_snapshot(), question.id):
+        return ""
+    if question.state == "open" and list_checks(space.read_snapshot(), question.id):
+        return "its question waits for an answer"
+    return "`waggle work` on a trusted device checks it"
