@@ -68,7 +68,7 @@ def test_an_agent_that_rewrites_the_goals_test_needs_a_second_round(team):
     ran = team.waggle("work", "--agent", agent, "--land", *build_notify_option(team))
     assert ran.status == 0, ran
     assert team.list_changes() == {"apples", "pears"}
-    assert "it exited with 1 (it ran without the changes to goal.sh)" in ran.out + ran.err
+    assert "it exited with 1; it passes only with the changes to goal.sh" in ran.out + ran.err
     assert "goal     met in round 2 of 3: Name two fruits (3 tasks)" in team.waggle("status").out
     assert read_notices(team, "goal") == ["Name two fruits: goal met in round 2 of 3"]
 

@@ -37,9 +37,13 @@ async def run_goal_test(runner: SuiteRunner, base: str, commit: str) -> str:
     failure = explain_failure(run)
     if not failure and mixed != base:
         failure = explain_evasion((await runner.test_commit(base, "base")).suite, run)
-    if failure and mixed != commit:
-        ignored = (await asyncio.to_thread(mixer.summarize_change, base, commit)).harness
-        failure += f" (it ran without the changes to {format_truncated_list(ignored, 3)})"
+    # Without this, nobody could tell why it passes in their own checkout.
+    if explain_failure(run) and mixed != commit:
+        as_it_is = (await runner.test_commit(commit, "goal")).suite
+        if not explain_failure(as_it_is):
+            ignored = (await asyncio.to_thread(mixer.summarize_change, base, commit)).harness
+            names = format_truncated_list(ignored, 3)
+            failure += f"; it passes only with the changes to {names}, which do not count"
     return failure
 
 

@@ -107,7 +107,7 @@ def _format_planned(result: Planned) -> Iterator[str]:
                 names.get(n, str(n)) for n in proposed.depends if n in names or not result.added
             ]
             name = names.get(proposed.number, str(proposed.number))
-            yield _format_task_row(name, proposed, dependencies)
+            yield from _format_task(name, proposed, dependencies)
     for invalid in result.not_read:
         yield f"skipped: {sanitize_line(invalid.text, 100)}: {sanitize_line(invalid.reason)}"
     if result.left_out:
@@ -128,18 +128,18 @@ def _format_planned(result: Planned) -> Iterator[str]:
         )
 
 
-def _format_task_row(
+def _format_task(
     name: str, task: ProposedShape | ProposedLine, dependencies: Sequence[str]
-) -> str:
-    """Return a task with its description, which is part of what the user confirms."""
+) -> Iterator[str]:
+    """Yield a task with its description, which is part of what the user confirms."""
     row = f"{name:>8}  {sanitize_line(task.title, TITLE_CHARS_MAX)}"
     if task.wants_answer:
         row += " (answer)"
     if dependencies:
         row += f"   (after {', '.join(dependencies)})"
-    description = sanitize_line(task.description, DESCRIPTION_CHARS_MAX)
-    indent = " " * 10
-    return "\n".join([row, *(indent + line for line in textwrap.wrap(description, 88))])
+    yield row
+    for line in textwrap.wrap(sanitize_line(task.description, DESCRIPTION_CHARS_MAX), 88):
+        yield f"{'':>8}  | {line}"
 
 
 @operation(
@@ -302,7 +302,7 @@ def _ask_user_which_tasks_to_add(
     context: Context, lines: Sequence[ProposedLine]
 ) -> Collection[int]:
     """Ask the user at the terminal which tasks to add, and return their numbers."""
-    rows = [_format_task_row(line.seq, line, line.depends) for line in lines]
+    rows = ["\n".join(_format_task(line.seq, line, line.depends)) for line in lines]
     prompt = "Press 1 to add all tasks, 2 to confirm each one, or any other key to add none."
     key = context.prompt_choice("\n".join([*rows, prompt]), 2)
     if key == 1:
