@@ -111,7 +111,7 @@ FOLDS = (
     (
         "task_sets",
         1,
-        "ae166def",
+        "a1ed7be3",
         "set.add set.withdraw",
         "workqueue.records.task_sets:TASK_SET_FOLD",
     ),

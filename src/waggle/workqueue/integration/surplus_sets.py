@@ -24,6 +24,7 @@ from waggle.workqueue.records import routines, task_sets
 from waggle.workqueue.records.branch import filter_landed_or_landing
 from waggle.workqueue.records.task_sets import TaskSet, TaskSetWithdraw
 
+WATCHED_WITHDRAWALS = 16
 SETS_PER_SLOT_MAX = 2
 """Devices that trust different ones could otherwise withdraw and add a set over and over."""
 
@@ -74,6 +75,9 @@ def find_surplus_sets(view: ViewSnapshot) -> dict[str, SurplusSet]:
         for rival in rivals:
             if rival is not kept:
                 surplus[rival.id] = _describe_surplus(view, rival, is_final=is_finished)
+    # A concurrent edit, such as the completion of an effect, brings a removed task back.
+    for withdrawn in task_sets.list_recently_withdrawn_sets(view, WATCHED_WITHDRAWALS):
+        surplus[withdrawn.id] = _describe_surplus(view, withdrawn, is_final=True)
     _add_following_sets(view, surplus)
     return surplus
 
@@ -84,7 +88,6 @@ def _add_following_sets(view: ViewSnapshot, surplus: dict[str, SurplusSet]) -> N
         task: item.is_final for item in surplus.values() for task in item.task_set.tasks
     }
     for following in task_sets.list_following_sets(view):  # each comes after the one it follows
-        # A worker's concurrent edit of a goal's question brings it back after its removal.
         if following.is_withdrawn or following.follows in is_final_by_task:
             is_final = following.is_withdrawn or is_final_by_task[following.follows or ""]
             surplus[following.id] = _describe_surplus(view, following, is_final=is_final)

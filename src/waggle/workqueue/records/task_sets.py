@@ -50,6 +50,7 @@ class TaskSetFold:
 CREATE TABLE task_set(id TEXT PRIMARY KEY, slot TEXT NOT NULL, at INTEGER NOT NULL,
   replica TEXT NOT NULL, tasks TEXT NOT NULL, follows TEXT) WITHOUT ROWID;
 CREATE INDEX task_set_slot ON task_set(slot);
+CREATE INDEX task_set_at ON task_set(at);
 CREATE INDEX task_set_follows ON task_set(follows) WHERE follows IS NOT NULL;
 CREATE TABLE task_set_member(task TEXT, id TEXT, PRIMARY KEY(task, id)) WITHOUT ROWID;
 CREATE TABLE task_set_withdrawn(id TEXT, replica TEXT, PRIMARY KEY(id, replica)) WITHOUT ROWID;
@@ -128,6 +129,12 @@ def list_sets_of_slot(view: ViewSnapshot, slot: str) -> list[TaskSet]:
 def list_following_sets(view: ViewSnapshot) -> list[TaskSet]:
     """Return the sets that were made from the result of a task."""
     return _query_sets(view, "follows IS NOT NULL")
+
+
+def list_recently_withdrawn_sets(view: ViewSnapshot, limit: int) -> list[TaskSet]:
+    """Return the newest sets that were withdrawn."""
+    newest = f"SELECT id FROM task_set s WHERE {_IS_WITHDRAWN} ORDER BY at DESC LIMIT {limit:d}"
+    return _query_sets(view, f"id IN ({newest})")
 
 
 def list_rival_sets(view: ViewSnapshot) -> list[TaskSet]:
