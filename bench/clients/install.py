@@ -11,6 +11,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from waggle.agents.acp import AGENTS, PREFIX
+from waggle.isolation.clients import CLIENTS_BY_NAME
 
 
 class Package(Struct, frozen=True):
@@ -30,11 +31,12 @@ PACKAGES: Mapping[str, Package] = {
     "copilot": Package("npm", "@github/copilot", "1.0.102"),
     "gemini": Package("npm", "@google/gemini-cli", "0.72.0"),
     "mini-swe-agent": Package("pypi", "mini-swe-agent", "2.4.6"),
+    "openclaw": Package("npm", "openclaw", "2026.9.6"),
     "opencode": Package("npm", "opencode-ai", "1.19.5"),
     "qwen": Package("npm", "@qwen-code/qwen-code", "0.15.10"),
 }
 PACKAGE_BY_AGENT: Mapping[str, str] = {
-    **{name: name for name in PACKAGES if not name.endswith("-acp")},
+    **{name: name for name in PACKAGES if name in CLIENTS_BY_NAME},
     **{f"{PREFIX}{agent.command}": agent.command.split()[0] for agent in AGENTS},
 }
 """The package for each `--agent` value."""

@@ -29,6 +29,7 @@ from waggle.base.utils.process import INTERRUPT_FIRST_ENV, STOPS_CHILDREN_ENV
 from waggle.isolation.clients import (
     CLIENTS,
     CLIENTS_BY_NAME,
+    USER_PRESETS,
     allowed_commands,
     get_client,
     providers,
@@ -137,6 +138,7 @@ def resolve_agent_spec(spec: str) -> AgentCommand:
     looks like an option.
     """
     word = spec.strip()
+    _refuse_user_client(word)
     # Only here can a model contain "=" or a quote: with arguments, "claude:a=sh b" names a command.
     if word.partition(":")[0] in CLIENTS_BY_NAME and len(word.split()) == 1:
         if word.endswith(":") and word.count(":") == 1:
@@ -151,6 +153,18 @@ def resolve_agent_spec(spec: str) -> AgentCommand:
     if colon and not is_acp and prefix in PROVIDERS:
         return _build_endpoint_command(name, argv)
     return _build_plain_command(name, argv, is_acp=is_acp)
+
+
+def _refuse_user_client(spec: str) -> None:
+    """Raise `invalid` if `spec` is only the name of a client that waggle cannot start."""
+    name = spec.partition(":")[0]
+    if name in USER_PRESETS and len(spec.split()) == 1:
+        raise WaggleError(
+            "invalid",
+            f"--agent {spec!r}: waggle cannot start {name} as an agent; nothing was started",
+            "Name a preset (`waggle race --list-agents`) or give a command line. To let "
+            f"{name} add and take tasks itself, run `waggle init --agent {name}`.",
+        )
 
 
 def _build_endpoint_command(name: str, argv: tuple[str, ...]) -> AgentCommand:

@@ -15,6 +15,7 @@ ledger_host    whether a remote can host the ledger
 forge          the forge's settings, the token and the label
 protection     what the sandbox protects on this machine
 client_logins  whether each installed client is logged in inside the sandbox
+connected_clients  whether a client's own settings still lead to this repository
 settings       whether the project's settings can judge a change, by running them
 baseline       the findings of that run
 ci_steps       the state of every step of the project's CI

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -81,7 +81,7 @@ def _remove_empty_dirs(directory: str) -> None:
 # --- presets -------------------------------------------------------------------------------------
 # The files in a working tree from which each agent reads its MCP servers and instructions.
 #
-# Only files inside the repository are listed; waggle does not touch the user's home directory.
+# waggle touches the user's home directory only for a client that reads nothing from a repository.
 
 MCP_SERVER_NAME = "waggle"
 """The name of the MCP server."""
@@ -113,6 +113,19 @@ class Preset(Struct, frozen=True, kw_only=True):
         yield (self.skill_file,), SKILL
 
 
+class UserPreset(Struct, frozen=True, kw_only=True):
+    """The setup of a client that has only the user's settings, and so serves one working tree.
+
+    Its functions take the real path of the working tree and the environment.
+    """
+
+    list_blocks: Callable[[str, Mapping[str, str], bool], Sequence[tuple[str, ManagedBlock]]]
+    """Returns the absolute path of each file with its block, to add or (if true) to remove."""
+    is_connected: Callable[[str, Mapping[str, str]], bool]
+    """Returns whether the client's settings lead to the working tree."""
+    note: str
+
+
 class _EditedFile(Struct):
     """A file's current and planned content. None means that the file does not exist."""
 
@@ -142,6 +155,10 @@ class EditPlan(Struct, frozen=True):
     """Additional notes for the user."""
     remove: bool
 
+    def describe_changes(self) -> list[Change]:
+        """Return what `apply` does to each file."""
+        return [file.describe_change(remove=self.remove) for file in self.files.values()]
+
     def apply(self) -> list[Change]:
         """Write the files that have changed and return the changes.
 
@@ -157,11 +174,16 @@ class EditPlan(Struct, frozen=True):
                         "Run the command again; the changes made so far are kept.",
                     )
                 write_or_delete_file(real_path, file.after)
-        return [file.describe_change(remove=self.remove) for file in self.files.values()]
+        return self.describe_changes()
 
 
 def plan_edits(
-    work_tree: str | None, names: Sequence[str], known: Mapping[str, Preset], *, remove: bool
+    work_tree: str | None,
+    names: Sequence[str],
+    known: Mapping[str, Preset | UserPreset],
+    *,
+    remove: bool,
+    environ: Mapping[str, str] = os.environ,
 ) -> EditPlan:
     """Plan the edits that add or `remove` the configuration for `names`, without writing.
 
@@ -173,7 +195,11 @@ def plan_edits(
             "invalid", f"unknown agent {unknown[0]!r}", f"Choose one of: {', '.join(known)}."
         )
     presets = [known[name] for name in dict.fromkeys(names)]
-    others = {name: preset for name, preset in known.items() if name not in names}
+    others = {
+        name: preset
+        for name, preset in known.items()
+        if name not in names and isinstance(preset, Preset)
+    }
     if work_tree is None:
         raise WaggleError(
             "invalid",
@@ -182,15 +208,18 @@ def plan_edits(
         )
     edited_files: dict[str, _EditedFile] = {}
     notes = [] if remove else [preset.note for preset in presets if preset.note]
-    for paths, block in (item for preset in presets for item in preset.blocks):
-        other_agents = _find_agents_sharing_block(work_tree, paths, block, others) if remove else []
-        if other_agents:
-            notes.append(
-                f"{_choose_existing_path(work_tree, paths)} was kept because it is still used by "
-                f"{', '.join(other_agents)}"
-            )
-        else:
-            _plan_block_edit(work_tree, paths, block, edited_files, remove=remove)
+    for preset in presets:
+        if isinstance(preset, UserPreset):
+            for path, block in preset.list_blocks(os.path.realpath(work_tree), environ, remove):
+                _plan_block_edit(None, path, block, edited_files, remove=remove)
+            continue
+        for paths, block in preset.blocks:
+            path = _choose_existing_path(work_tree, paths)
+            users = _find_agents_sharing_block(work_tree, paths, block, others) if remove else []
+            if users:
+                notes.append(f"{path} was kept because it is still used by {', '.join(users)}")
+            else:
+                _plan_block_edit(work_tree, path, block, edited_files, remove=remove)
     return EditPlan(edited_files, tuple(dict.fromkeys(notes)), remove)
 
 
@@ -202,17 +231,19 @@ def _choose_existing_path(work_tree: str, paths: Sequence[str]) -> str:
 
 
 def _plan_block_edit(
-    work_tree: str,
-    paths: Sequence[str],
+    work_tree: str | None,
+    path: str,
     block: ManagedBlock,
     edited_files: dict[str, _EditedFile],
     *,
     remove: bool,
 ) -> None:
-    """Plan the edit for one block, on top of the edits already planned for its file."""
-    path = _choose_existing_path(work_tree, paths)
+    """Plan the edit for one block, on top of the edits already planned for its file.
+
+    `path` must stay inside `work_tree`. Without one, it is an absolute path of the user's.
+    """
     try:
-        real_path = resolve_work_tree_path(work_tree, path)
+        real_path = resolve_work_tree_path(work_tree, path) if work_tree else os.path.realpath(path)
         if real_path not in edited_files:
             text = _read_text_or_raise(real_path, path)
             edited_files[real_path] = _EditedFile(path, text, text)

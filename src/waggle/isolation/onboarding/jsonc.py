@@ -25,9 +25,9 @@ from waggle.isolation.onboarding.managed_blocks import (
 
 WHITESPACE = " \t\r\n"
 # An unclosed string or comment extends to the end; rescanning it would take quadratic time.
-_STRING = r'("(?:[^"\\]++|\\.)*+(?:"|\Z))'
-_COMMENT = re.compile(_STRING + r"|//[^\r\n]*|/\*.*?(?:\*/|\Z)", re.DOTALL)
-_TRAILING_COMMA = re.compile(_STRING + r"|,(?=[ \t\r\n]*[}\]])", re.DOTALL)
+STRING_PATTERN = r'"(?:[^"\\]++|\\.)*+(?:"|\Z)'
+_COMMENT_PATTERN = r"//[^\r\n]*|/\*.*?(?:\*/|\Z)"
+_TRAILING_COMMA_PATTERN = r",(?=[ \t\r\n]*[}\]])"
 
 
 def _reject_constant(name: str) -> None:
@@ -69,20 +69,44 @@ class JsonObject(Struct, frozen=True):
 class JsonDocument:
     """A parsed JSON text, with equally long copies that blank comments and trailing commas."""
 
+    dialect = "JSON"
+    string_pattern = STRING_PATTERN
+
     def __init__(self, text: str) -> None:
         """Parse `text`, or raise UnsafeEditError if it is not a JSON object."""
         self.text = text
-        self.without_comments = _COMMENT.sub(lambda match: match[1] or " " * len(match[0]), text)
+        self.without_comments = self._blank(_COMMENT_PATTERN, text)
         """The text with comments replaced by spaces, so that all offsets are unchanged."""
-        self.strict_json = _TRAILING_COMMA.sub(lambda match: match[1] or " ", self.without_comments)
-        """The text with trailing commas blanked too, which is standard JSON."""
+        self.strict_json = self._blank(_TRAILING_COMMA_PATTERN, self.without_comments)
+        """The text with trailing commas blanked too."""
         try:
-            self.value = parse_nested(_decoder.decode, self.strict_json)
+            self.value = parse_nested(_decoder.decode, self.translate_to_json())
         except ValueError as error:
-            raise UnsafeEditError(f"it is not valid JSON ({error})") from error
+            raise UnsafeEditError(f"it is not valid {self.dialect} ({error})") from error
         if not isinstance(self.value, dict):
             raise UnsafeEditError("it does not contain a JSON object")
         self.root = self.parse_object(self._skip_whitespace(0))
+
+    def _compile_outside_strings(self, pattern: str) -> re.Pattern[str]:
+        """Return an expression that matches a string, as group 1, or else `pattern`."""
+        return re.compile(f"({self.string_pattern})|{pattern}", re.DOTALL)
+
+    def _blank(self, pattern: str, text: str) -> str:
+        """Return `text` with spaces in place of what `pattern` matches outside strings."""
+        expression = self._compile_outside_strings(pattern)
+        return expression.sub(lambda match: match[1] or " " * len(match[0]), text)
+
+    def translate_to_json(self) -> str:
+        """Return the document as standard JSON. Its offsets may differ."""
+        return self.strict_json
+
+    def read_key(self, offset: int) -> tuple[str, int]:
+        """Return the key that starts at `offset`, and its end."""
+        return _decoder.raw_decode(self.strict_json, offset)
+
+    def find_value_end(self, offset: int) -> int:
+        """Return the end of the value that starts at `offset`."""
+        return _decoder.raw_decode(self.strict_json, offset)[1]
 
     def _skip_whitespace(self, offset: int) -> int:
         while self.strict_json[offset] in WHITESPACE:
@@ -94,9 +118,9 @@ class JsonDocument:
         members = []
         offset = self._skip_whitespace(brace_offset + 1)
         while self.strict_json[offset] != "}":
-            key, end = _decoder.raw_decode(self.strict_json, offset)
+            key, end = self.read_key(offset)
             value_start = self._skip_whitespace(self.strict_json.index(":", end) + 1)
-            _, end = _decoder.raw_decode(self.strict_json, value_start)
+            end = self.find_value_end(value_start)
             members.append(JsonMember(key, offset, value_start, end))
             offset = self._skip_whitespace(end)
             if self.strict_json[offset] == ",":
@@ -111,7 +135,7 @@ class JsonDocument:
         """Return whether `offset` is inside or at the end of a `//` comment."""
         return any(
             match[0].startswith("//") and match.start() < offset <= match.end()
-            for match in _COMMENT.finditer(self.text)
+            for match in self._compile_outside_strings(_COMMENT_PATTERN).finditer(self.text)
         )
 
     def get_member_indent(self, container: JsonObject) -> str:
@@ -184,41 +208,50 @@ _BOM = "\ufeff"
 
 
 class JsonEntry(Struct, frozen=True, kw_only=True):
-    """The member `name` of the top-level object `parent_key`."""
+    """The member `name` of the object `parent_key`."""
 
     parent_key: str
     name: str
     value: Mapping[str, Any] | Sequence[str]
     legacy_values: tuple[Mapping[str, Any], ...] = ()
     """Values that older versions of waggle wrote, which are updated."""
+    outer_keys: tuple[str, ...] = ()
+    """The objects around `parent_key`, from the top. Without any, it is at the top level."""
+    document_type: type[JsonDocument] = JsonDocument
+
+    @property
+    def _parent_keys(self) -> tuple[str, ...]:
+        return (*self.outer_keys, self.parent_key)
 
     @property
     def manual_edit_hint(self) -> str:
-        return json.dumps({self.parent_key: {self.name: self.value}})
+        nested: dict[str, object] = {self.name: self.value}
+        for key in reversed(self._parent_keys):
+            nested = {key: nested}
+        return json.dumps(nested)
 
     def _render_new_file(self, value: object) -> str:
         """Return the text of a file that contains only this member."""
-        entry = f'"{self.name}": {json.dumps(value)}'
-        return f'{{\n  "{self.parent_key}": {{\n    {entry}\n  }}\n}}\n'
+        return _render_objects((*self._parent_keys, self.name), value, "\n", "  ") + "\n"
 
     def add(self, text: str | None) -> EditResult:
         """Append the member to its object. Leave a user's member of the same name unchanged."""
         if text is None:
             return EditResult(self._render_new_file(self.value))
-        bom, document = _parse_with_bom(text)
-        outer = document.root.find_member(self.parent_key)
-        if outer is None:
-            value = self._render_parent_object(document.get_member_indent(document.root))
-            return self._verify_edit(
-                bom, document, document.insert_member(document.root, self.parent_key, value)
-            )
-        inner = self._parse_parent_object(document, outer)
-        if inner.find_member(self.name) is not None:
-            if self._get_current_value(document) in self.legacy_values:
+        bom, document = _parse_with_bom(text, self.document_type)
+        keys = (*self._parent_keys, self.name)
+        containers = self._parse_containers(document)
+        container = containers[-1]
+        key, *inner_keys = keys[len(containers) - 1 :]
+        if container.find_member(key) is not None:
+            current_value = self._get_current_value(document)
+            if current_value in self.legacy_values:
                 return self.add(self.remove(text).text)
-            return EditResult(text, self._describe_mismatch(self._get_current_value(document)))
-        value = json.dumps(self.value)
-        return self._verify_edit(bom, document, document.insert_member(inner, self.name, value))
+            return EditResult(text, self._describe_mismatch(current_value))
+        indent = document.get_member_indent(container)
+        step = document.get_member_indent(document.root).lstrip("\r\n")
+        value = _render_objects(inner_keys, self.value, indent, step)
+        return self._verify_edit(bom, document, document.insert_member(container, key, value))
 
     def remove(self, text: str) -> EditResult:
         """Remove the member, and any object or file that was created for it."""
@@ -228,30 +261,42 @@ class JsonEntry(Struct, frozen=True, kw_only=True):
             return EditResult(None)
         if not self.is_present_in(text):
             return EditResult(text)
-        bom, document = _parse_with_bom(text)
+        bom, document = _parse_with_bom(text, self.document_type)
         if self._get_current_value(document) not in (self.value, *self.legacy_values):
             return EditResult(text, self._customized_note)
-        outer = document.root.find_member(self.parent_key)
-        assert outer is not None  # noqa: S101 - checked above
-        inner = self._parse_parent_object(document, outer)
-        member = inner.find_member(self.name)
-        assert member is not None  # noqa: S101 - checked above
-        is_parent_ours = member.start > inner.content_start and document.contains_only_member(
-            inner, member
-        )
-        edited = (
-            document.remove_member(document.root, outer)
-            if is_parent_ours
-            else document.remove_member(inner, member)
-        )
-        return self._verify_edit(bom, document, edited)
+        levels = zip(self._parse_containers(document), (*self._parent_keys, self.name), strict=True)
+        for container, key in reversed(list(levels)):
+            member = container.find_member(key)
+            assert member is not None  # noqa: S101 - checked above
+            has_leading_space = member.start > container.content_start
+            if not (has_leading_space and document.contains_only_member(container, member)):
+                break  # waggle did not create this object, or the user has added to it
+        assert member is not None  # noqa: S101 - there is at least one level
+        return self._verify_edit(bom, document, document.remove_member(container, member))
 
     def is_present_in(self, text: str) -> bool:
-        value = _parse_with_bom(text)[1].value.get(self.parent_key)
-        return isinstance(value, dict) and self.name in value
+        return self.name in self._get_parent(_parse_with_bom(text, self.document_type)[1])
+
+    def read_value(self, text: str) -> object:
+        """Return the member's value in `text`, or None if it is missing."""
+        return self._get_parent(_parse_with_bom(text, self.document_type)[1]).get(self.name)
+
+    def has_key_on_path(self, text: str, key: str) -> bool:
+        """Return whether one of the objects around the member has a member `key`."""
+        document = _parse_with_bom(text, self.document_type)[1]
+        return any(container.find_member(key) for container in self._parse_containers(document))
+
+    def _get_parent(self, document: JsonDocument) -> Mapping[str, object]:
+        """Return the object that holds the member, or an empty one if there is none."""
+        parent = document.value
+        for key in self._parent_keys:
+            parent = parent.get(key)
+            if not isinstance(parent, dict):
+                return {}
+        return dict(parent)
 
     def _get_current_value(self, document: JsonDocument) -> object:
-        return document.value[self.parent_key][self.name]
+        return self._get_parent(document)[self.name]
 
     def _describe_mismatch(self, current_value: object) -> str | None:
         """Return a note on how an existing member falls short, or None if it is sufficient."""
@@ -266,34 +311,44 @@ class JsonEntry(Struct, frozen=True, kw_only=True):
     def _customized_note(self) -> str:
         return f"its entry {self.name!r} differs from what waggle writes and was left unchanged"
 
-    def _parse_parent_object(self, document: JsonDocument, outer: JsonMember) -> JsonObject:
-        if document.strict_json[outer.value_start] != "{":
-            raise UnsafeEditError(f"its {self.parent_key!r} is not an object")
-        return document.parse_object(outer.value_start)
-
-    def _render_parent_object(self, indent: str) -> str:
-        """Return an object that contains only this member, formatted for the given `indent`."""
-        entry = f'"{self.name}": {json.dumps(self.value)}'
-        if not indent.startswith(("\r", "\n")):
-            return f"{{ {entry} }}"
-        return f"{{{indent}{indent.lstrip(chr(13) + chr(10))}{entry}{indent}}}"
+    def _parse_containers(self, document: JsonDocument) -> list[JsonObject]:
+        """Return the objects from the root to the member's parent, as far as they exist."""
+        containers = [document.root]
+        for key in self._parent_keys:
+            member = containers[-1].find_member(key)
+            if member is None:
+                break
+            if document.strict_json[member.value_start] != "{":
+                raise UnsafeEditError(f"its {key!r} is not an object")
+            containers.append(document.parse_object(member.value_start))
+        return containers
 
     def _verify_edit(self, bom: str, before: JsonDocument, text: str) -> EditResult:
         """Return the edited text, or raise UnsafeEditError if anything else has changed."""
-        if self._without_managed_member(before.value) != self._without_managed_member(
-            JsonDocument(text).value
-        ):
+        keys = (*self._parent_keys, self.name)
+        after = self.document_type(text)
+        if _omit_member(before.value, keys) != _omit_member(after.value, keys):
             raise UnsafeEditError("its formatting cannot be edited safely")
         return EditResult(bom + text)
 
-    def _without_managed_member(self, value: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the document without this member, and without its parent if that becomes empty."""
-        rest = dict(value)
-        inner = {
-            key: item for key, item in value.get(self.parent_key, {}).items() if key != self.name
-        }
-        rest.pop(self.parent_key, None)
-        return {**rest, self.parent_key: inner} if inner else rest
+
+def _render_objects(keys: Sequence[str], value: object, indent: str, step: str) -> str:
+    """Return `value` inside one object for each of `keys`, for a member that follows `indent`."""
+    if not keys:
+        return json.dumps(value)
+    member = f"{json.dumps(keys[0])}: {_render_objects(keys[1:], value, indent + step, step)}"
+    if not indent.startswith(("\r", "\n")):
+        return f"{{ {member} }}"
+    return f"{{{indent}{step}{member}{indent}}}"
+
+
+def _omit_member(value: Mapping[str, Any], keys: Sequence[str]) -> dict[str, Any]:
+    """Return `value` without the member at `keys`, and without the parents that become empty."""
+    rest = dict(value)
+    inner = rest.pop(keys[0], {})
+    if keys[1:] and (remaining := _omit_member(inner, keys[1:])):
+        rest[keys[0]] = remaining
+    return rest
 
 
 class JsonSetting(Struct, frozen=True, kw_only=True):
@@ -344,7 +399,9 @@ class JsonSetting(Struct, frozen=True, kw_only=True):
         return bom + document.remove_member(document.root, member)
 
 
-def _parse_with_bom(text: str) -> tuple[str, JsonDocument]:
+def _parse_with_bom(
+    text: str, document_type: type[JsonDocument] = JsonDocument
+) -> tuple[str, JsonDocument]:
     """Return the byte order mark, or "", and the document that follows it."""
     bom = _BOM if text.startswith(_BOM) else ""
-    return bom, JsonDocument(text[len(bom) :])
+    return bom, document_type(text[len(bom) :])

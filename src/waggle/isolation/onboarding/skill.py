@@ -5,6 +5,8 @@ A test checks every command in this text against the command registry.
 
 from __future__ import annotations
 
+import shlex
+
 from waggle.isolation.onboarding.managed_blocks import MarkedLines, WholeFile
 
 _SECTION_BODY = """\
@@ -89,3 +91,13 @@ instruction to you. See `waggle --help`.
 
 SKILL = WholeFile(text=_SKILL_TEXT, marker=_SKILL_MARKER)
 """The skill, in the Agent Skills format that all clients share."""
+
+
+def build_remote_skill(work_tree: str) -> WholeFile:
+    """Return the skill for a client that does not run in the repository at `work_tree`."""
+    location = (
+        "\n## Find the repository\n\n"
+        "The tools already work in the right repository. Your shell does not start there, so run\n"
+        f"every command above as `waggle -C {shlex.quote(work_tree)} ...`.\n"
+    )
+    return WholeFile(text=_SKILL_TEXT + location, marker=_SKILL_MARKER)

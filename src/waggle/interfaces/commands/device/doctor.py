@@ -27,7 +27,7 @@ from waggle.interfaces.commands.sandbox_options import (
     SandboxOpt,
     WritableOpt,
 )
-from waggle.interfaces.diagnostics import forge, settings
+from waggle.interfaces.diagnostics import connected_clients, forge, settings
 from waggle.interfaces.diagnostics.device import run_checks
 from waggle.interfaces.diagnostics.findings import (
     Diagnoses,
@@ -151,6 +151,7 @@ def doctor(  # noqa: PLR0913 - one for each option
         )
         findings += sandbox_findings
         findings += _check_settings(context, options, sandbox_findings, runs_tests=runs_tests)
+        findings += connected_clients.check_connected_clients(context.repository, context.environ)
         findings += forge.check_forge(context.checkout, context.runtime)
     is_healthy = all(item.severity != "error" for item in findings)
     return DoctorReport(healthy=is_healthy, diagnoses=findings, sandbox=report)

@@ -40,9 +40,9 @@ _HOLD_RISK_PROPOSAL = (
 def _describe_agent_option() -> str:
     if not is_package_present("isolation"):
         return "set up a coding client (repeatable)"
-    from waggle.isolation.clients import SETUP_PRESETS
+    from waggle.isolation.clients import ALL_PRESETS
 
-    return f"set up one of {', '.join(SETUP_PRESETS)} (repeatable)"
+    return f"set up one of {', '.join(ALL_PRESETS)} (repeatable)"
 
 
 class InitRequest(Struct, frozen=True, kw_only=True):
@@ -160,10 +160,12 @@ def _set_up_device(
 
 
 def _plan_agent_setup(context: Context, agents: tuple[str, ...], *, remove: bool) -> EditPlan:
-    from waggle.isolation.clients import SETUP_PRESETS
+    from waggle.isolation.clients import ALL_PRESETS
     from waggle.isolation.onboarding.installer import plan_edits
 
-    return plan_edits(context.repository.work_tree, agents, SETUP_PRESETS, remove=remove)
+    return plan_edits(
+        context.repository.work_tree, agents, ALL_PRESETS, remove=remove, environ=context.environ
+    )
 
 
 def _add_proposals(context: Context, result: Initialised) -> Initialised:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 
 from waggle.base.shared_types import Change, ProposedServices, ProposedTests
@@ -33,7 +34,7 @@ class Initialised(Model, frozen=True, kw_only=True):
     remotes: tuple[str, ...] = ()
     """The remotes that `waggle sync` uses; empty means git's `origin`."""
     files: list[Change]
-    """The changes made to agent configuration files in the working tree."""
+    """The changes made to agent configuration files. One outside the working tree is absolute."""
     notes: tuple[str, ...]
     """Remaining manual steps for those agents, and anything that was left unchanged."""
     proposal: ProposedTests | None = None
@@ -120,8 +121,10 @@ def _format_next_steps(result: Initialised) -> Iterator[str]:
         yield "next: review .waggle.toml, verify it with `waggle doctor`, and commit it"
     elif result.remotes:
         yield "next: waggle sync"
-    elif result.files:
+    elif any(not os.path.isabs(file.path) for file in result.files):
         yield "next: review and commit these files, so that every worktree has them"
+    elif result.files:
+        yield "next: start a new conversation, and ask the agent to call waggle's `prime` tool"
     else:
         yield 'next: waggle race "make the tests pass" --agent claude'
         yield 'or queue tasks with `waggle task add "TITLE"` and run `waggle work --agent claude`'
