@@ -47,7 +47,7 @@ _SETTINGS = """\
 """
 _SKILL_LOCATION = re.compile(r"<location>([^<]*/waggle/SKILL\.md)</location>")
 _SKILL_BODY_PHRASE = "Your shell does not start there"
-_CALLS = (
+_CALLS: tuple[tuple[str, dict[str, str]], ...] = (
     ("waggle__fact_add", {"entity": "hive", "attribute": "place", "value": FACT}),
     ("waggle__task_add", {"title": TITLE}),
     ("waggle__sync", {}),
