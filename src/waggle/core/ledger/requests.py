@@ -38,6 +38,7 @@ from waggle.core.log.format.statements import find_rejection_reason, sign_statem
 from waggle.core.log.journal.config import CONFIG_BYTES_MAX
 from waggle.core.log.journal.identity import resolve_agent_fields
 from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.trust import get_effective_operators
 from waggle.core.state.effect_tasks import TASK_PREFIX, is_task_key, list_current_reports
 from waggle.core.state.effects import (
     MESSAGE_CHARS_MAX,
@@ -248,8 +249,9 @@ def get_last_decision_ms(space: LocalSpace, request_id: str) -> int:
 
 
 def _find_latest_approval(space: LocalSpace, request_id: str) -> EffectApproval | None:
-    approvals = list_unverified_decisions(space.refresh_view(), request_id)
-    operators = space.config.operators
+    db = space.refresh_view()
+    approvals = list_unverified_decisions(db, request_id)
+    operators = get_effective_operators(db, frozenset(space.config.operators))
     # An approval that was forged in an operator's name has a rejection reason.
     valid_approvals = (
         approval

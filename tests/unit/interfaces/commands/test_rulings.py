@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import os
+from functools import partial
 from pathlib import Path
 
 import pytest
 from tests.conftest import World
 from tests.support.votes.entries import CLAUDE, CODEX, add_task, get_candidate, publish_candidate
 
-from waggle.core.log.space import LocalSpace
+from waggle.core.ledger import requests
+from waggle.core.log.journal import operator_key
+from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import pauses
+from waggle.core.state.effects import EffectRequest
 from waggle.core.votes import rulings
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
@@ -179,6 +183,35 @@ def test_other_devices_operator_is_accepted_only_once_trusted(
     assert get_winner(here.space, task) == first
     here.space.rebuild_view()
     assert get_winner(here.space, task) == first
+
+
+@pytest.mark.slow
+def test_effect_is_approved_by_a_delegated_operator_until_it_is_distrusted(
+    world: World, tmp_path: Path
+) -> None:
+    """The laptop approves what the server runs, and each machine has its own key."""
+    server, laptop = (
+        make_operator_context(world, name, WAGGLE_OPERATOR_KEY=str(tmp_path / name))
+        for name in ("one", "two")
+    )
+    body = EffectRequest(offer="mail", values=(), effect="brief", within_s=60)
+    request = laptop.space.append(Draft(body=body), CLAUDE).id
+    key = operator_key.load_private_key(laptop.environ)
+    approval = requests.sign_approval(laptop.space, key, request, is_refused=False)
+    laptop.space.append(Draft(body=approval), CLAUDE)
+    trust_request = partial(trust.members_trust.request_type, reason="mine")
+    trust.members_trust.run(laptop, trust_request(replica=server.space.replica))
+    laptop.space.commit_journal()
+    world.fetch_logs(server.space, laptop.space)
+    trust.members_trust.run(server, trust_request(replica=laptop.space.replica))
+    assert requests.is_approved(server.space, request) is None
+    trust.members_trust.run(server, trust_request(replica=laptop.space.replica, operator=True))
+    assert requests.is_approved(server.space, request) is True
+    distrust = trust.members_distrust.request_type(
+        replica=laptop.space.replica, reason="lost", after=99
+    )
+    trust.members_distrust.run(server, distrust)
+    assert requests.is_approved(server.space, request) is None
 
 
 def get_outcome_status(space: LocalSpace, task: str) -> str:
