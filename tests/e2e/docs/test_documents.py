@@ -28,6 +28,7 @@ from tests.support import model_server
 from tests.support.docs.console_examples import (
     DOCUMENTS,
     FORGE_TUTORIAL,
+    PLATFORM_TUTORIAL,
     ShellSession,
     run_examples,
     shell_session,
@@ -38,7 +39,9 @@ __all__ = ["shell_session"]
 MODEL_TUTORIAL = "local-model"
 
 
-@pytest.mark.parametrize("name", sorted(DOCUMENTS.keys() - {FORGE_TUTORIAL, MODEL_TUTORIAL}))
+@pytest.mark.parametrize(
+    "name", sorted(DOCUMENTS.keys() - {FORGE_TUTORIAL, MODEL_TUTORIAL, PLATFORM_TUTORIAL})
+)
 def test_document_output_matches(name: str, shell_session: ShellSession) -> None:
     commands = run_examples(shell_session, name, DOCUMENTS[name].read_text())
     assert commands > 3, "the document shows nothing"

@@ -22,6 +22,8 @@ DOCUMENTS = {
 }
 FORGE_TUTORIAL = "first-pull-request"
 """It needs a forge, so test_forge_tutorial.py runs it."""
+PLATFORM_TUTORIAL = "personal-platform"
+"""It needs three machines and a mail server, so test_platform_tutorial.py runs it."""
 BLOCK = re.compile(
     r"<!-- capture (\w+): (.*?) -->|^```console\n(.*?)^```$", re.DOTALL | re.MULTILINE
 )
