@@ -94,7 +94,8 @@ def test_a_goal_whose_tests_are_skipped_by_the_change_is_not_met(team):
 @pytest.mark.parametrize("option", [("--rounds", "0"), ("--rounds", "21"), ("--goal-test", " ")])
 def test_plan_refuses_a_goal_without_a_valid_bound_before_it_starts_the_planner(team, option):
     status, error = team.expect_error("plan", "Goal", "--agent", "no-such-agent", *option)
-    assert (status, option[0] in error["message"]) == (2, True)
+    assert status == 2
+    assert option[0].removeprefix("--") in error["message"]
 
 
 def test_a_worker_runs_a_due_period_and_names_the_invalid_schedule_once(team, monkeypatch):
@@ -113,3 +114,18 @@ def test_a_worker_runs_a_due_period_and_names_the_invalid_schedule_once(team, mo
     assert [period["state"] for period in brief["periods"]] == ["done", "missed"]
     assert brief["next"].endswith("07:00 JST")
     assert read_notices(team, "routine") == [broken["problem"]]
+
+
+def test_up_adds_a_period_that_became_due_while_it_was_down(team, monkeypatch):
+    team.commit({".waggle.toml": SCHEDULES})
+    runtime = system.create_runtime()
+    earlier = replace(runtime, now_ms=lambda: runtime.now_ms() - 24 * 3_600_000)
+    with monkeypatch.context() as patch:
+        patch.setattr(system, "create_runtime", lambda: earlier)
+        team.waggle("work", "--agent", "true")
+    running = team.start("up", "--offline")
+    added = next(event for event in running.iter_events() if event.get("event") == "routine")
+    running.process.terminate()
+    assert running.finish().status == 0
+    assert added["message"].startswith("brief: added 1 task")
+    assert [task["title"] for task in team.json("task", "list")["tasks"]] == ["Write the brief"]

@@ -138,3 +138,24 @@ def test_a_device_that_missed_a_change_of_the_schedule_does_not_run_the_old_one(
     titles = {task.body.title for task in laptop.list_tasks()}
     assert titles == ({title, "Send it"} if title else set())
     assert len(fleet.mails) == bool(title)
+
+
+def test_a_refusal_ends_its_period_before_an_offering_device_has_noticed(open_fleet):
+    fleet = open_fleet()
+    laptop, *servers = fleet.devices
+    for server in servers:
+        (server.directory / ".git/waggle/effects.toml").write_text('[mail]\nrun = ["true"]\n')
+    fleet.clock.now = to_ms(FIRST_DAYS[0], 3)
+    fleet.run_all(2)
+    (effect,) = fleet.team.json("effects")["tasks"]
+    assert fleet.team.json("effects", "approve", effect["request"], "--refuse")["needs_sync"]
+    status = fleet.team.json("status")
+    assert (status["routines"][0]["periods"][0]["state"], status["other_targets"]) == (
+        "refused",
+        {},
+    )
+
+    fleet.clock.advance_ms(24 * HOUR_MS)
+    laptop.run(laptop.keep_routines)
+    states = [period["state"] for period in laptop.read_routine()["periods"]]
+    assert (states, fleet.mails) == (["unfinished", "dropped"], [])

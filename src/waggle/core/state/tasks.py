@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.utils.ids import get_writer_replica, require_unique_match
+from waggle.base.utils.parsing import decode_json
 from waggle.core.log.format.entry import Body, Entry
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, encode_json_array
@@ -395,7 +396,7 @@ def _apply_edits(body: TaskAdd, edits: Fields) -> TaskAdd:
     if "terms" in edits:
         from waggle.core.state.question_terms import apply_edited_terms  # slow to load
 
-        terms = msgspec.json.decode(edits["terms"].latest_head.value, type=TaskTerms)
+        terms = decode_json(edits["terms"].latest_head.value, TaskTerms)
         body = apply_edited_terms(body, terms)
     changes: dict[str, object] = {
         field: getattr(body, field) for field in ("labels", "depends") if getattr(body, field)

@@ -32,7 +32,7 @@ class PeriodStatus(Model, frozen=True, kw_only=True):
     """When it began, in milliseconds since the epoch."""
     time: str
     """That time in the routine's zone."""
-    state: Literal["due", "unfinished", "done", "failed", "dropped", "skipped", "missed"]
+    state: Literal["due", "unfinished", "refused", "done", "failed", "dropped", "skipped", "missed"]
     """`skipped` if an earlier one was unfinished; `missed` if no device added it in time."""
     reason: str = ""
     tasks: tuple[str, ...] = ()
@@ -89,7 +89,9 @@ def _may_have_routines(space: LocalSpace) -> bool:
 
 def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineStatus:
     from waggle.workqueue.routines import history
+    from waggle.workqueue.scheduling.task_outcomes import list_refused_tasks
 
+    refused = list_refused_tasks(space)
     view, now_ms, timing = space.read_snapshot(), space.runtime.now_ms(), schedule.timing
     current = history.list_current_versions(list_versions(view), onto, schedule.name)
     since_ms = history.find_start_ms(current, schedule)
@@ -106,7 +108,9 @@ def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineSta
             PeriodStatus(
                 start_ms=period.start_ms,
                 time=timing.format_time(period.start_ms),
-                state=period.state,
+                state="refused"
+                if any(task.id in refused for task in period.tasks)
+                else period.state,
                 reason=period.failure,
                 tasks=tuple(task.id for task in period.tasks),
                 open_tasks=tuple(task.id for task in period.list_open_tasks()),
@@ -148,7 +152,7 @@ def list_notes(routine: RoutineStatus) -> list[str]:
     if last and last.reason:
         notes.append(last.reason)
     if last and last.open_tasks and last.state == "unfinished":
-        notes.append(f"it waits for `waggle task show {shorten_id(last.open_tasks[0])}`")
+        notes.append(f"task {shorten_id(last.open_tasks[0])} is open: `waggle task list`")
     if routine.periods and routine.periods[0].state == "due":
         notes.append(f"{routine.periods[0].time} is due; `waggle work` or `waggle up` adds it")
     if not_run := _describe_periods_not_run(routine.periods, last):

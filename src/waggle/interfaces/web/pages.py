@@ -36,7 +36,11 @@ from waggle.interfaces.commands.worker.summary import DAY_MS, QueueSummary, buil
 from waggle.interfaces.web.activity_chart import summarize_activity
 from waggle.interfaces.web.running_page import describe_running_tasks
 from waggle.interfaces.web.site import PageRequest, PageView
-from waggle.interfaces.web.standing_cards import list_goal_cards, list_routine_cards
+from waggle.interfaces.web.standing_cards import (
+    count_troubled_cards,
+    list_goal_cards,
+    list_routine_cards,
+)
 from waggle.workqueue.decisions.review_diffs import read_review_diff
 from waggle.workqueue.integration.work_settings import load_settings
 from waggle.workqueue.scheduling import status_cache
@@ -77,18 +81,20 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
         for task in list_active_linked_tasks(context.space)
         if task.pull_request and task.pull_request.state == "open"
     ]
+    goals, routines = list_goal_cards(context.space), list_routine_cards(context.space)
+    troubled = count_troubled_cards(goals, routines)
     return PageView(
         template="overview.html",
         title="Overview",
         nav="overview",
         values={
-            "headline": _format_headline(request.needs, summary, pull_requests),
+            "headline": _format_headline(request.needs, summary, pull_requests, troubled),
             "pull_requests": [task for task in pull_requests if task.task not in to_land],
             "needs": request.needs,
             "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),
             "chains": list_chains(context.space),
-            "goals": list_goal_cards(context.space),
-            "routines": list_routine_cards(context.space),
+            "goals": goals,
+            "routines": routines,
             "pending": [
                 need
                 for need in request.needs.waits
@@ -139,15 +145,17 @@ def _swap_last_visit_time(context: Context, now_ms: int) -> int:
 
 
 def _format_headline(
-    attention: Needs, summary: QueueSummary | None, pull_requests: Sequence[LinkedTask]
+    attention: Needs,
+    summary: QueueSummary | None,
+    pull_requests: Sequence[LinkedTask],
+    other_problems: int = 0,
 ) -> str:
     """Return the most important status: problems or decisions, what would land, or all clear.
 
     The headline never contains text written by agents.
     """
     sentences = []
-    if attention.wrong:
-        count = len(attention.wrong)
+    if count := len(attention.wrong) + other_problems:
         sentences.append(f"{count} problem{'s need' if count != 1 else ' needs'} attention.")
     elif summary and (summary.for_you or summary.questions):
         sentences.append(_summarize_pending_decisions(summary))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec import Struct
 
 from waggle.core.log.space import LocalSpace
@@ -38,3 +40,12 @@ def list_routine_cards(space: LocalSpace) -> list[RoutineCard]:
         RoutineCard(item, routine_status.find_last_run(item), routine_status.list_notes(item))
         for item in routine_status.list_routine_statuses(space)
     ]
+
+
+def count_troubled_cards(goals: Sequence[GoalCard], routines: Sequence[RoutineCard]) -> int:
+    """Return how many goals have stopped and schedules are invalid.
+
+    A routine's failed task is among the overview's problems already.
+    """
+    stopped = sum(card.status.state == "stopped" for card in goals)
+    return stopped + sum(bool(card.status.problem) for card in routines)

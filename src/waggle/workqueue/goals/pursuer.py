@@ -121,7 +121,7 @@ class GoalPursuer:
             self._drop_unfinished_tasks(goal, snapshot, decided_on)
         if person_decision or not self._labels.issubset(question.body.labels):
             return None
-        reader = OutcomeReader(view, snapshot)
+        reader = OutcomeReader(space, snapshot)
         results = read_results(space, goal, snapshot, reader)
         basis = _hash_basis(find_latest_text(space, goal), results or ())
         checks = list_checks(view, question.id)

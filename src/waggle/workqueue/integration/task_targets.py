@@ -11,6 +11,7 @@ from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes.candidates import list_landable
 from waggle.workqueue.records.branch import read_landing_records
 from waggle.workqueue.records.targets import Targets, read_targets
+from waggle.workqueue.records.task_sets import filter_set_members
 
 
 def load_targets(space: LocalSpace, tasks: Collection[str] | None = None) -> Targets:
@@ -42,6 +43,9 @@ def count_tasks_of_other_targets(space: LocalSpace, onto: str) -> dict[str, int]
     if not others:
         return {}
     landings = map_tasks_to_landings(space)
+    # The open tasks of a goal or a routine are reported with that, and many have nothing to land.
+    in_sets = filter_set_members(space.read_snapshot(), others)
+    others = [task for task in others if task in landings or task not in in_sets]
     unlanded = list_tasks_by_id(space.view.db, (task for task in others if not landings.get(task)))
     counts = Counter(
         by_task[task.id]

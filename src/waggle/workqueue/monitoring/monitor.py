@@ -9,6 +9,9 @@ from contextlib import ExitStack, contextmanager
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import sanitize_line
 from waggle.core.events import Event
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 from waggle.workqueue.monitoring.notifier import (
     MESSAGE_CHARS_MAX,
@@ -16,9 +19,13 @@ from waggle.workqueue.monitoring.notifier import (
     Notification,
     Notifier,
 )
+from waggle.workqueue.monitoring.standing_notices import list_unsent_notices
+from waggle.workqueue.records.notices import NoticeSent
+from waggle.workqueue.routines.schedules import Schedules
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background_sync import SyncOutcome
 
+_NOTIFIER = Agent(name=f"{WORKER_NAME_PREFIX}notices")
 INTERRUPTED_NOTIFY_WAIT_S = 2.0
 """How long a stopped worker waits for its notifications, since it will soon be killed."""
 
@@ -91,9 +98,13 @@ class WorkerMonitor:
                 details = {"task": task, "title": title, "candidate": item.candidate}
                 self._send("review", message, text=item.reason, **details)
 
-    def get_sender(self) -> Callable[[Notification], None] | None:
-        """Return the function that delivers a notification, or None without `--notify`."""
-        return self._notifier.send if self._notifier else None
+    def send_notices(self, space: LocalSpace, schedules: Schedules) -> None:
+        """Report on goals and routines, unless the log shows that another worker has."""
+        if self._notifier is None or space.is_enrolled:
+            return
+        for subject, notification in list_unsent_notices(space, schedules).items():
+            self._notifier.send(notification)
+            space.append(Draft(body=NoticeSent(subject=subject)), _NOTIFIER)
 
     def report_end(self, status: int, error: WaggleError | None = None) -> None:
         """Report that the worker exits with `status`, because of `error` if there is one."""

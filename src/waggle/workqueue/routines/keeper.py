@@ -178,7 +178,7 @@ class RoutineKeeper:
         for schedule in (self.load_schedules(target) or Schedules()).valid.values():
             recorded = self._read_periods(schedule)
             if unfinished := [period for period in recorded if period.state == "unfinished"]:
-                reader = OutcomeReader(self._space.read_snapshot(), snapshot)
+                reader = OutcomeReader(self._space, snapshot)
                 self._record_failures(schedule, unfinished, reader)
 
     # --- versions --------------------------------------------------------------------------------
@@ -269,7 +269,7 @@ class RoutineKeeper:
         if earlier:
             tasks = [task.id for item in earlier for task in item.list_open_tasks()]
             snapshot = take_snapshot(tasks)
-            reader = OutcomeReader(self._space.read_snapshot(), snapshot)
+            reader = OutcomeReader(self._space, snapshot)
             self._record_failures(schedule, earlier, reader)
             outcomes = {task: reader.read_outcome(task).state for task in tasks}
         is_unfinished = "unfinished" in outcomes.values()

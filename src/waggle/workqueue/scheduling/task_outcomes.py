@@ -8,7 +8,8 @@ from typing import Literal
 from msgspec import Struct
 
 from waggle.base.utils.text import shorten_id
-from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.ledger.requests import is_approved
+from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_tasks import list_current_reports
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -34,9 +35,11 @@ _OUTCOME_BY_STATE = {
 class OutcomeReader:
     """Reads the outcomes of tasks from one snapshot."""
 
-    def __init__(self, view: ViewSnapshot, snapshot: Snapshot) -> None:
+    def __init__(self, space: LocalSpace, snapshot: Snapshot) -> None:
         self._snapshot = snapshot
-        self._effects = {report.body.task: report.body for report in list_current_reports(view)}
+        reports = list_current_reports(space.read_snapshot())
+        self._effects = {report.body.task: report.body for report in reports}
+        self._refused = list_refused_tasks(space)
 
     def read_outcome(self, task: str) -> TaskOutcome:
         """Return the outcome of `task`. One that the snapshot does not know is unfinished."""
@@ -56,13 +59,24 @@ class OutcomeReader:
             return TaskOutcome("stopped", f"it failed: {scheduled.reason}", is_failure=True)
         if scheduled.state in _OUTCOME_BY_STATE:
             return _OUTCOME_BY_STATE[scheduled.state]
-        report = self._effects.get(task)
-        if report is not None and report.state == "refused":
+        if task in self._refused:
             return TaskOutcome("stopped", "its effect was refused")
+        report = self._effects.get(task)
         if report is not None and report.state in {"failed", "in doubt"}:
             reason = f"{report.offer}: {report.state}: {report.reason}"
             return TaskOutcome("unfinished", reason, is_failure=True)
         return _UNFINISHED
+
+
+def list_refused_tasks(space: LocalSpace) -> set[str]:
+    """Return the open tasks whose effect is refused, even if no offering device has noticed."""
+    reports = {item.body.task: item.body for item in list_current_reports(space.read_snapshot())}
+    return {
+        task
+        for task, report in reports.items()
+        if report.state in {"needs approval", "refused"}
+        and is_approved(space, report.request or "") is False
+    }
 
 
 def list_blockers(tasks: Mapping[str, ScheduledTask], task: str) -> list[str]:

@@ -10,12 +10,9 @@ from typing import Protocol
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
-from waggle.core.log.space import Draft
 from waggle.workqueue.goals.goal_test import run_goal_test
 from waggle.workqueue.goals.pursuer import DueCheck, GoalPursuer
 from waggle.workqueue.goals.results import find_commit_to_check, find_harness_commit
-from waggle.workqueue.monitoring.standing_notices import list_unsent_notices
-from waggle.workqueue.records.notices import NoticeSent
 from waggle.workqueue.routines.keeper import RoutineKeeper
 from waggle.workqueue.routines.schedules import Schedules, describe_problem
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -85,7 +82,8 @@ class TaskSources:
                 self._keeper.tidy_up(snapshot.target)
                 self._keeper.record_failures(snapshot.target, snapshot)
                 self._advance_goals(snapshot)
-                self._send_notices(snapshot)
+                schedules = self._keeper.load_schedules(snapshot.target) or Schedules()
+                self._worker.context.send_notices(self._space, schedules)
 
     def clamp_to_next_period(self, snapshot: Snapshot, pause_s: float) -> float:
         """Shorten a pause so that it ends when a routine's period is due."""
@@ -159,12 +157,3 @@ class TaskSources:
             return
         with self._announce_writes():
             self._pursuer.record_check(due, commit, failure)
-
-    def _send_notices(self, snapshot: Snapshot) -> None:
-        send = self._worker.context.send_notification
-        if send is None or self._space.is_enrolled:
-            return
-        schedules = self._keeper.load_schedules(snapshot.target) or Schedules()
-        for subject, notification in list_unsent_notices(self._space, schedules).items():
-            send(notification)
-            self._space.append(Draft(body=NoticeSent(subject=subject)), self._worker.attempts.by)

@@ -17,7 +17,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.workqueue.effects.service import EffectContext
 from waggle.workqueue.integration.branch_tests import QueueTests
-from waggle.workqueue.monitoring.notifier import Notification
+from waggle.workqueue.routines.schedules import Schedules
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background_sync import SyncOutcome
 from waggle.workqueue.workers.task_runner import AttemptContext
@@ -125,7 +125,8 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     effects: EffectContext | None = None
     observe: Callable[[Snapshot, int], None] = lambda _snapshot, _running: None
     """Receives each snapshot with the number of running attempts. An error stops the worker."""
-    send_notification: Callable[[Notification], None] | None = None
+    send_notices: Callable[[LocalSpace, Schedules], None] = lambda _space, _schedules: None
+    """Sends the notifications about goals and routines that no worker has sent yet."""
 
 
 class WorkerSummary(Struct, frozen=True, kw_only=True):

@@ -17,6 +17,7 @@ from waggle.core.ledger.effects import (
 )
 from waggle.core.ledger.resolution import resolve_effect
 from waggle.core.log.format.entry import format_writer
+from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_tasks import TASK_PREFIX, list_current_reports
 from waggle.core.state.effects import (
@@ -328,11 +329,15 @@ class Approved(Model, frozen=True, kw_only=True):
     allowed: bool
     answers: tuple[CoveredAnswer, ...] = ()
     """The texts that the effect may now be given."""
+    needs_sync: bool = False
+    """Whether other devices learn of the decision only after `waggle sync`."""
 
 
 def _format_approval(result: Approved) -> Iterator[str]:
     yield f"{shorten_id(result.request)} is {'approved' if result.allowed else 'refused'}"
     yield from format_covered_answers(result.answers)
+    if result.needs_sync:
+        yield "next: `waggle sync` tells your other devices"
 
 
 @operation(
@@ -369,7 +374,8 @@ def approve(
         space, key, found.id, is_refused=refuse, shows_answers=bool(answers)
     )
     context.append(approval)
-    return Approved(request=found.id, allowed=not refuse, answers=answers)
+    needs_sync = space.read_snapshot().has_peers and not is_daemon_running(space.store_dir)
+    return Approved(request=found.id, allowed=not refuse, answers=answers, needs_sync=needs_sync)
 
 
 def _require_covered_answers(

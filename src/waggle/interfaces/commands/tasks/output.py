@@ -6,11 +6,11 @@ import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
-import msgspec
 from msgspec.structs import replace
 
 from waggle.base.utils.ids import SEEN_ID_CHARS
 from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.text import (
     format_epoch_ms,
     format_timestamp,
@@ -249,7 +249,7 @@ def _format_terms_notes(db: sqlite3.Connection, task: Task) -> Iterator[str]:
 
 
 def _decode_terms(write: FieldWrite) -> TaskTerms:
-    return msgspec.json.decode(write.value, type=TaskTerms)
+    return decode_json(write.value, TaskTerms)
 
 
 def _format_terms(terms: TaskTerms) -> str:

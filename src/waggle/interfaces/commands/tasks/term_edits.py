@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.journal.identity import is_race_agent
@@ -104,7 +105,7 @@ def _is_settling_terms(context: Context, task: Task, terms: TaskTerms) -> bool:
         return True
     heads = read_task_fields(view.db, task.id, "terms")["terms"].heads
     trusted = [head for head in heads if view.may_decide(head.by)]
-    return any(msgspec.json.decode(head.value, type=TaskTerms) == terms for head in trusted)
+    return any(decode_json(head.value, TaskTerms) == terms for head in trusted)
 
 
 def _require_unstarted(context: Context, task: Task) -> None:

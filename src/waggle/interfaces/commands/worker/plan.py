@@ -164,7 +164,13 @@ def plan(  # noqa: PLR0913 - the command's options
     sandbox: SandboxOpt = None,
     port: sandbox_options.PortOpt = (),
     rounds: Annotated[
-        int | None, opt("check the goal, and add what it lacks, for at most N rounds", "N")
+        int | None,
+        opt(
+            "check the goal, and add what it lacks, for at most N rounds",
+            "N",
+            minimum=1,
+            maximum=ROUNDS_MAX,
+        ),
     ] = None,
     goal_test: Annotated[
         str | None, opt("a command that must pass for the goal to be met", "CMD")
@@ -228,10 +234,6 @@ def _build_goal_terms(
     """Return how the goal `text` is checked, if it is. Raise `usage` before any agent is paid."""
     if rounds is None and test is None:
         return None
-    if rounds is not None and not 1 <= rounds <= ROUNDS_MAX:
-        raise WaggleError(
-            "usage", f"--rounds must be from 1 to {ROUNDS_MAX}", "Correct it. Nothing was started."
-        )
     if test is not None and not (test.strip() and len(test) <= TITLE_CHARS_MAX):
         raise WaggleError(
             "usage",

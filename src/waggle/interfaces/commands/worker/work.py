@@ -360,7 +360,7 @@ async def _run_worker(
             context, onto=config.options.onto, labels=config.options.labels
         ),
         observe=monitor.observe,
-        send_notification=monitor.get_sender(),
+        send_notices=monitor.send_notices,
         **build_reservation_callbacks(context.space, context.open_space, worker_factory.by.name),
     )
     worker_factory.claim_primary_target(context.environ)
