@@ -15,17 +15,19 @@ from waggle.core.state.tasks import find_task
 from waggle.core.votes.rulings import Rejection
 from waggle.interfaces.commands.goal_status import list_goal_statuses
 from waggle.workqueue.goals import rounds
-from waggle.workqueue.goals.pursuer import GoalPursuer
+from waggle.workqueue.goals.pursuer import CHECKS_MAX, GoalPursuer
 from waggle.workqueue.goals.results import find_commit_to_check
 from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
 from waggle.workqueue.integration.goal_chains import list_goals
 from waggle.workqueue.monitoring.standing_notices import list_unsent_notices
+from waggle.workqueue.records.goals import GoalCheck, list_checks
 from waggle.workqueue.records.notices import NoticeSent
 from waggle.workqueue.routines.schedules import Schedules
 from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX
 from waggle.workqueue.taskfile.set_import import read_set_steps
 
 NO = "ANSWER: no\nFOLLOW-UP: [agent:deploy] [test:touch x] Write pears"
+PRIVATE_VALUE = "plum7Tree4orchard9Gate"
 
 
 class Pursuit(ProjectLife):
@@ -49,7 +51,7 @@ class Pursuit(ProjectLife):
 
     def work(self):
         """Do as a worker until nothing changes, and return the goal's status if it has one."""
-        written = None
+        written = ...
         while written is not self.space.last_written:
             written, snapshot = self.space.last_written, self.refresh()
             for due in self.pursuer.advance(snapshot, lambda _task: self.is_over_budget):
@@ -205,6 +207,33 @@ def test_dropping_a_goal_drops_its_unfinished_tasks_and_keeps_its_results(pursui
     pursuit.edit(pursuit.goal.question, state="dropped")
     assert pursuit.work() is None
     assert [pursuit.read_state(done), pursuit.read_state(unstarted)] == ["done", "dropped"]
+    pursuit.edit(unstarted, state="open")
+    pursuit.work()
+    assert pursuit.read_state(unstarted) == "ready"
+
+
+def test_a_device_that_disagrees_about_the_results_cannot_have_the_question_asked_forever(pursuit):
+    pursuit.finish_round()
+    question, commit = pursuit.goal.question, pursuit.refresh().tip
+    for _ in range(4):
+        pursuit.append(GoalCheck(question=question, basis="0" * 32, commit=commit))
+        pursuit.work()
+    assert len(list_checks(pursuit.space.read_snapshot(), question)) == 4 + CHECKS_MAX
+    assert "keeps finding other results" in pursuit.pursuer.unmet[question]
+
+
+def test_a_round_that_the_log_refuses_stops_only_its_goal(pursuit, monkeypatch):
+    pursuit.finish_round()
+    answer_question(
+        pursuit.space, pursuit.goal.question, "ANSWER: no\nFOLLOW-UP: Use " + PRIVATE_VALUE
+    )
+    monkeypatch.setenv(
+        "SHOP_API_TOKEN", PRIVATE_VALUE
+    )  # it is a secret only on this worker's device
+    pursuit.space = pursuit.world.open_space(pursuit.repository)
+    pursuit.pursuer = GoalPursuer(pursuit.space, lambda _message, _task: None)
+    assert pursuit.work().round == 1
+    assert "cannot be advanced on this device" in pursuit.pursuer.unmet[pursuit.goal.question]
 
 
 def test_an_edit_of_an_earlier_question_reaches_the_latest_one(pursuit):

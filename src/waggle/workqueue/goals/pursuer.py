@@ -6,33 +6,27 @@ worker can be killed at any point. The queue runs the tasks and the questions li
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from hashlib import blake2b
 
 import msgspec
-from msgspec import UNSET, Struct
+from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.records.steering import GOAL_WRITER
-from waggle.base.errors import BusyError, WaggleError
+from waggle.base.errors import BusyError, HeldError, InvalidError, LimitError, WaggleError
 from waggle.base.utils.sqlite import hold_lock
 from waggle.base.utils.text import WITHHELD_TEXT, format_count, sanitize_line
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import prompts
 from waggle.core.state.start_gate import find_start_block
-from waggle.core.state.task_entries import (
-    DEPENDS_MAX,
-    SUPERSEDED_MAX,
-    Field,
-    TaskEdit,
-    encode_field_value,
-)
-from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.samples import extract_conclusion
 from waggle.workqueue.goals import questions, rounds
+from waggle.workqueue.goals.question_edit import build_question_edit
 from waggle.workqueue.goals.questions import TaskResult
 from waggle.workqueue.goals.reports import describe_end, is_outdated
 from waggle.workqueue.goals.results import (
@@ -40,7 +34,12 @@ from waggle.workqueue.goals.results import (
     read_results,
 )
 from waggle.workqueue.goals.rule import GoalAnswer, GoalDecision, GoalFacts, decide_goal
-from waggle.workqueue.integration.goal_chains import Goal, list_goals, read_person_decision
+from waggle.workqueue.integration.goal_chains import (
+    Goal,
+    list_goals,
+    read_person_decision,
+    was_reopened,
+)
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.integration.surplus_sets import may_fill_slot
 from waggle.workqueue.records.goals import (
@@ -56,9 +55,10 @@ from waggle.workqueue.taskfile.list_plan import ImportStep
 from waggle.workqueue.taskfile.proposal import format_plan, parse_follow_ups
 from waggle.workqueue.taskfile.set_import import read_set_steps
 
+CHECKS_MAX = 2
+"""How often a device checks the same results. Each check can ask the question again."""
 REASON_CHARS_MAX = 1000
 MISSING_CHARS_MAX = 300
-_QUESTION_FIELDS: tuple[Field, ...] = ("title", "prompt", "note", "depends")
 _PURSUER = Agent(name=GOAL_WRITER)
 
 
@@ -82,6 +82,7 @@ class GoalPursuer:
         self._labels = frozenset(labels)
         self._decided: dict[str, tuple[GoalReport, bool]] = {}
         """This worker's last decision on each question, and whether the log's was outdated."""
+        self._given_up: set[str] = set()
         self.unmet: dict[str, str] = {}
         """Why each goal that this worker saw stop, other than at the budget, has stopped."""
 
@@ -96,11 +97,25 @@ class GoalPursuer:
             return []
         due = []
         for goal in list_goals(self._space.read_snapshot()):
-            if not self._needs_attention(goal, snapshot):
+            if goal.question in self._given_up or not self._needs_attention(goal, snapshot):
                 continue
-            if check := self._advance_goal(goal, snapshot, is_over_budget):
-                due.append(check)
+            with self._give_up_if_refused(goal):
+                if check := self._advance_goal(goal, snapshot, is_over_budget):
+                    due.append(check)
         return due
+
+    @contextmanager
+    def _give_up_if_refused(self, goal: Goal) -> Iterator[None]:
+        """Leave `goal` if the log refuses an entry for it. That must not stop other work."""
+        try:
+            yield
+        except (HeldError, InvalidError, LimitError) as error:
+            self._give_up(goal, f"{error.message}. {error.next_step}")
+
+    def _give_up(self, goal: Goal, reason: str) -> None:
+        self._given_up.add(goal.question)
+        self.unmet[goal.question] = f"cannot be advanced on this device: {reason}"
+        self._notify(f"it {self.unmet[goal.question]}", goal.question)
 
     def _needs_attention(self, goal: Goal, snapshot: Snapshot) -> bool:
         if goal.question not in snapshot.tasks and goal.question not in snapshot.settled:
@@ -170,6 +185,9 @@ class GoalPursuer:
         if decision.action == "add_round":
             self._add_round(goal, question, steps, decision.reason)
             return None
+        if sum(check.basis == basis for check in list_checks(view.own, question.id)) >= CHECKS_MAX:
+            self._give_up(goal, "another device keeps finding other results for its tasks")
+            return None
         return DueCheck(goal=goal, basis=basis, results=tuple(results or ()))
 
     def _read_answer(self, question: Task) -> tuple[str | None, GoalAnswer | None]:
@@ -187,6 +205,10 @@ class GoalPursuer:
 
     def record_check(self, due: DueCheck, commit: str, test_failure: str) -> None:
         """Record how the goal's test did on `commit`, and let the question be asked."""
+        with self._give_up_if_refused(due.goal):
+            self._append_check(due, commit, test_failure)
+
+    def _append_check(self, due: DueCheck, commit: str, test_failure: str) -> None:
         space, goal = self._space, due.goal
         db = space.refresh_view()
         question = list_tasks_by_id(db, [goal.question])[0]
@@ -209,7 +231,7 @@ class GoalPursuer:
             prompts.load_trusted_note(space, question), results, goal.test, failure
         )
         # The edit comes first, because the check releases the question.
-        edit = _build_question_edit(space, question, goal, results, text, note)
+        edit = build_question_edit(space, question, goal, results, text, note)
         space.append_all([*edit, Draft(body=check)], _PURSUER)
         outcome = ""
         if goal.test:
@@ -237,7 +259,8 @@ class GoalPursuer:
         for task in list_tasks_by_id(db, (*goal.tasks, goal.question)):
             scheduled = snapshot.tasks.get(task.id)
             has_result = scheduled is None or scheduled.candidate or scheduled.state == "done"
-            if task.visible and task.state == "open" and not has_result:
+            is_open = task.visible and task.state == "open"
+            if is_open and not has_result and not was_reopened(db, task.id):
                 edits.append(Draft(body=build_state_edit(db, task.id, "dropped")))
         if edits:
             self._space.append_all(edits, _PURSUER)
@@ -320,39 +343,3 @@ def _list_missing_parts(
     if len(missing) > MISSING_MAX:
         missing[MISSING_MAX - 1 :] = [f"{len(missing) - MISSING_MAX + 1} more"]
     return missing
-
-
-def _build_question_edit(
-    space: LocalSpace,
-    question: Task,
-    goal: Goal,
-    results: Sequence[TaskResult],
-    text: tuple[str, str],
-    note: str,
-) -> list[Draft]:
-    """Return the edit, if any, that gives `question` its `text` and `note`, and lets it start."""
-    done = {result.task for result in results if result.is_done}
-    others = set(question.body.depends).difference(goal.tasks)  # a person has added those
-    depends = tuple(sorted(others | done.intersection(goal.rounds[-1].tasks)))[:DEPENDS_MAX]
-    title, prompt = text
-    wanted = TaskEdit(
-        task=question.id,
-        title=title,
-        prompt=prompts.truncate_for_entry(prompt),
-        note=note,
-        depends=depends,
-    )
-    # A field that is written again would conflict with a person's concurrent edit of it.
-    registers = read_task_fields(space.refresh_view(), question.id, *_QUESTION_FIELDS)
-    changed = {
-        name: register
-        for name, register in registers.items()
-        if register.latest_head.value != encode_field_value(wanted, name)
-    }
-    if not changed:
-        return []
-    over = {head.id: None for register in changed.values() for head in register.heads}
-    unchanged = {name: UNSET for name in _QUESTION_FIELDS if name not in changed}
-    edit = replace(wanted, over=tuple(over)[:SUPERSEDED_MAX], **unchanged)
-    content = prompts.build_prompt_attachment(prompt) if "prompt" in changed else {}
-    return [Draft(body=edit, content=content)]

@@ -6,6 +6,7 @@ question of the round before. A person edits, pauses or drops the goal through a
 
 from __future__ import annotations
 
+import sqlite3
 from collections.abc import Mapping
 from typing import Literal
 
@@ -15,7 +16,7 @@ from msgspec.structs import replace
 from waggle.agents.records.steering import list_stops
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.integration.surplus_sets import find_surplus_sets
@@ -117,7 +118,8 @@ def hold_goal_tasks(view: ViewSnapshot, tasks: Mapping[str, QueuedTask]) -> dict
             continue
         decision, decided_on = read_person_decision(view, goal)
         for task in unfinished:
-            hold = _explain_hold(decision, decided_on) if task.id != decided_on else ""
+            is_kept = decision == "dropped" and was_reopened(view.db, task.id)
+            hold = "" if is_kept or task.id == decided_on else _explain_hold(decision, decided_on)
             if task.id == goal.question:
                 # A model without files could only repeat what the tasks' own agents claim.
                 has_changes = not all(member.wants_answer for member in members)
@@ -127,6 +129,12 @@ def hold_goal_tasks(view: ViewSnapshot, tasks: Mapping[str, QueuedTask]) -> dict
             if hold:
                 held[task.id] = replace(held[task.id], hold=hold)
     return held
+
+
+def was_reopened(db: sqlite3.Connection, task: str) -> bool:
+    """Return whether a person has set the state of the open `task`, and so wants it done."""
+    write = read_task_fields(db, task, "state")["state"].latest_head
+    return write.id != task and not is_bookkeeping("state", write)
 
 
 def _explain_hold(decision: PersonDecision, question: str) -> str:

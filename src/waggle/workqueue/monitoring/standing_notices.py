@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from hashlib import blake2b
+from itertools import takewhile
 
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import sanitize_line
@@ -65,29 +66,23 @@ def _iter_goal_notices(space: LocalSpace) -> Iterator[tuple[str, Notification]]:
 def _iter_routine_notices(
     view: ViewSnapshot, schedule: Schedule
 ) -> Iterator[tuple[str, Notification]]:
-    """Yield the first trouble since the routine's last success, under a subject for all of them."""
-    trouble = None
-    last_done_ms = 0
-    for period in history.iter_recorded_periods(view, schedule.name):
-        if period.state == "done":
-            last_done_ms = period.start_ms
-            break
-        if period.state in {"failed", "skipped"}:
-            trouble = period
-    if trouble is None or (trouble.state == "skipped" and not _is_held_up(view, schedule)):
+    """Yield what is wrong with the routine, under one subject until it next succeeds."""
+    name, timing = schedule.name, schedule.timing
+    recent = history.list_recent_periods(view, name)
+    since_success = list(takewhile(lambda period: period.state != "done", recent))
+    failed = [period for period in since_success if period.state == "failed"]
+    is_held_up = any(period.list_open_tasks() for period in recent)
+    if failed:
+        time = timing.format_time(failed[0].start_ms)
+        message = f"routine {name}: {time} has failed: {failed[0].failure}"
+    elif is_held_up and recent[0].state == "skipped":
+        time = timing.format_time(recent[0].start_ms)
+        message = f"routine {name}: skipped {time}, because an earlier period is unfinished"
+    else:
         return
-    time = schedule.timing.format_time(trouble.start_ms)
-    message = f"routine {schedule.name}: {time} has failed: {trouble.failure}"
-    if trouble.state == "skipped":
-        message = (
-            f"routine {schedule.name}: skipped {time}, because an earlier period is unfinished"
-        )
-    yield f"routine {schedule.name} {last_done_ms}", _build_routine_notice(schedule.name, message)
-
-
-def _is_held_up(view: ViewSnapshot, schedule: Schedule) -> bool:
-    """Return whether the period that caused a skip is still unfinished."""
-    return any(item.list_open_tasks() for item in history.list_recent_periods(view, schedule.name))
+    last_done = history.find_last_done_period(view, name)
+    subject = f"routine {name} {last_done.start_ms if last_done else 0}"
+    yield subject, _build_routine_notice(name, message)
 
 
 def _build_routine_notice(name: str, message: str) -> Notification:

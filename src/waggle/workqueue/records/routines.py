@@ -130,12 +130,16 @@ def list_versions(view: ViewSnapshot) -> list[RoutineVersion]:
     ]
 
 
-def iter_recorded_periods(view: ViewSnapshot, name: str) -> Iterator[tuple[int, list[str]]]:
+def iter_recorded_periods(
+    view: ViewSnapshot, name: str, *, only_added: bool = False
+) -> Iterator[tuple[int, list[str]]]:
     """Yield each recorded period of the routine `name` with its sets, newest first.
 
     A device that has skipped a period has "" in place of a set.
     """
     condition = f"{_BY_DECIDER} AND name = ?2"
+    if only_added:
+        condition += " AND task_set IS NOT NULL"
     parameters = (encode_json_array(view.deciders), name)
     before_ms = MILLIS_MAX + 1
     while rows := view.db.execute(

@@ -50,10 +50,12 @@ def find_start_ms(current: Sequence[RoutineVersion], schedule: Schedule) -> int 
     return min((version.since_ms for version in same), default=None)
 
 
-def iter_recorded_periods(view: ViewSnapshot, name: str) -> Iterator[Period]:
+def iter_recorded_periods(
+    view: ViewSnapshot, name: str, *, only_added: bool = False
+) -> Iterator[Period]:
     """Yield the periods of the routine `name` that were added or skipped, newest first."""
     surplus = find_surplus_sets(view)
-    for start_ms, ids in routines.iter_recorded_periods(view, name):
+    for start_ms, ids in routines.iter_recorded_periods(view, name, only_added=only_added):
         added = [set_id for set_id in ids if set_id]
         # A device that skipped the period may not have known what another one did.
         if added and (kept := find_kept_set(task_sets.list_sets_by_id(view, added), surplus)):
@@ -63,20 +65,16 @@ def iter_recorded_periods(view: ViewSnapshot, name: str) -> Iterator[Period]:
 
 
 def list_recent_periods(view: ViewSnapshot, name: str) -> list[Period]:
-    """Return the last few periods that have tasks, and those skipped since, newest first."""
-    periods = []
-    added = 0
-    for period in iter_recorded_periods(view, name):
-        periods.append(period)
-        added += bool(period.tasks)
-        if added == RECENT_PERIODS:
-            break
-    return periods
+    """Return the last few periods that have tasks, after the latest one if that was skipped."""
+    latest = islice(iter_recorded_periods(view, name), 1)
+    added = islice(iter_recorded_periods(view, name, only_added=True), RECENT_PERIODS)
+    return [*(period for period in latest if period.state == "skipped"), *added]
 
 
 def find_last_done_period(view: ViewSnapshot, name: str) -> Period | None:
     """Return the latest period of the routine `name` whose tasks are all done."""
-    return next((item for item in iter_recorded_periods(view, name) if item.state == "done"), None)
+    added = iter_recorded_periods(view, name, only_added=True)
+    return next((period for period in added if period.state == "done"), None)
 
 
 def _read_added_period(view: ViewSnapshot, start_ms: int, task_set: task_sets.TaskSet) -> Period:

@@ -190,6 +190,12 @@ def plan(  # noqa: PLR0913 - the command's options
     text = context.expand_file_argument(goal)
     terms = _build_goal_terms(context, text, rounds, goal_test)
     ensure_store(context)
+    if terms and context.space.scan_for_secrets(f"{text}\n{terms.test or ''}", place="prompt"):
+        raise WaggleError(
+            "invalid",
+            "the goal or its test looks like it contains a secret, and would be stored in the log",
+            "Remove the secret, or let the test read it from a variable. Nothing was started.",
+        )
     key = context.get_stored_idempotency_key()
     name = blake2b(key.encode() if key else context.runtime.entropy(16), digest_size=4)
     path = os.path.join(context.space.store_dir, PLANS_DIR, f"{name.hexdigest()}.md")
