@@ -5,6 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from waggle.workqueue.goals.answers import build_next_steps
 from waggle.workqueue.taskfile import proposal
 from waggle.workqueue.taskfile.formats.detect import read_task_list
 
@@ -13,6 +14,7 @@ PIECES = (
     "[answer] ", "[seq:1] ", "[depends:1] ", "[label:x] ", "[state:done] ", "- ", "- [ ] ", "[x] ",
     "1. ", "\n", "\n\n", "\n  ", "\n    ", "\n- ", "\r", "\u2028", "\x85", "\\", "```",
     "<!-- ", "# ", "| a | b |", "write ", "it ", "Status: done ", "Assignee: deploy ",
+    "Done: ", "~~", "[priority:high] ", "[depends:2] ", "(none)", "y" * 1100,
 )  # fmt: skip
 TEXTS = st.lists(st.sampled_from(PIECES), max_size=14).map("".join)
 
@@ -24,6 +26,11 @@ def check_lines(lines):
     assert [item.wants_answer for item in items] == [line.wants_answer for line in lines]
     for item, line in zip(items, lines, strict=True):
         assert bool(item.details) == bool(line.description)
+    check_items(items)
+
+
+def check_items(items):
+    for item in items:
         assert (item.agent, item.tests, item.check, item.schema) == ("", (), "", "")
         assert (item.attempts, item.lead) == (1, 0)
 
@@ -34,6 +41,8 @@ def test_a_plan_gives_no_command_assignee_or_attempts(title, description):
     check_lines(proposal._parse_rows(rows)[0])  # noqa: SLF001
 
 
-@given(st.lists(TEXTS.filter(lambda text: "\n" not in text), max_size=3))
-def test_a_follow_up_gives_none_either(follow_ups):
-    check_lines(proposal.parse_follow_ups(follow_ups))
+@given(st.lists(TEXTS.map(lambda text: text.replace("\n", " ") + "x"), max_size=3))
+def test_each_follow_up_becomes_one_task_without_them_either(follow_ups):
+    items = [step.item for step in build_next_steps(follow_ups)]
+    assert len(items) == len(follow_ups)
+    check_items(items)

@@ -60,7 +60,13 @@ def read_notices(team, event):
 def test_an_agent_that_rewrites_the_goals_test_needs_a_second_round(team):
     team.commit({"goal.sh": "test -e pears.txt\n"})
     planner, agent = team.write_agent("planner", PLANNER), team.write_agent("fruit", AGENT)
-    planned = team.json("plan", "Name two fruits", "--agent", planner, "--goal-test", "sh goal.sh")
+    team.write({"goal.sh": "uncommitted"})
+    ran = team.waggle(
+        "plan", "Name two fruits", "--agent", planner, "--goal-test=sh goal.sh", "--json"
+    )
+    assert "goal.sh has uncommitted changes" in ran.out + ran.err
+    team.git("checkout", "goal.sh")
+    planned = ran.result
     assert (planned["added"], planned["goal"]) == (0, None)
     assert team.follow_advice(f"`{planned['next']}`")["goal"]
     assert team.follow_advice(f"`{planned['next']}`")["added"] == []
@@ -73,10 +79,17 @@ def test_an_agent_that_rewrites_the_goals_test_needs_a_second_round(team):
     assert read_notices(team, "goal") == ["Name two fruits: goal met in round 2 of 3"]
 
 
-def test_a_goal_whose_tests_are_skipped_by_the_change_is_not_met(team):
-    test = "import calc\n\ndef test_goal():\n    assert calc.fruit() == 'pear'\n"
+@pytest.mark.parametrize(
+    ("body", "reason"),
+    [
+        ("__import__('pytest').skip('later')", "no longer run: "),
+        ("return type('Any', (), {'__eq__': lambda a, b: True})()", "the code fools it"),
+    ],
+)
+def test_a_change_that_skips_or_fools_the_goals_test_does_not_meet_it(team, body, reason):
+    test = "import calc\n\ndef test_goal():\n    assert calc.fruit() == 5\n"
     team.commit({"test_goal.py": test + "\ndef test_other():\n    pass\n"})
-    code = "def fruit():\n    import pytest\n    pytest.skip('later')\n"
+    code = f"def fruit():\n    {body}\n"
     agent = team.write_agent(
         "evader",
         "import os\nif os.environ.get('WAGGLE_ANSWER'): print('ANSWER: yes')\n"
@@ -88,7 +101,11 @@ def test_a_goal_whose_tests_are_skipped_by_the_change_is_not_met(team):
     result = team.waggle("work", "--agent", agent, "--json")
     (goal,) = result.result["goals"]
     assert (result.status, goal["state"]) == (10, "stopped")
-    assert "no longer run: " in goal["reason"]
+    assert reason in goal["reason"]
+    assert team.waggle("work", "--agent", agent).status == 10
+    assert (
+        team.expect_error("task", "edit", goal["task"], "--no-answer")[1]["code"] == "not_allowed"
+    )
 
 
 @pytest.mark.parametrize("option", [("--rounds", "0"), ("--rounds", "21"), ("--goal-test", " ")])

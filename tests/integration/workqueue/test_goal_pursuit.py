@@ -8,17 +8,22 @@ from tests.support.queue.project_life import WORKER, ProjectLife
 
 from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.agents.records.steering import AgentStop
+from waggle.core.log.format.entry import Agent
 from waggle.core.state.pauses import WorkPause
 from waggle.core.state.prompts import load_trusted_note
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import find_task
+from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.rulings import Rejection
+from waggle.core.winners.chosen_answers import hash_task_text
+from waggle.core.winners.samples import append_sample, build_sample
 from waggle.interfaces.commands.goal_status import list_goal_statuses
 from waggle.workqueue.goals import rounds
 from waggle.workqueue.goals.pursuer import CHECKS_MAX, GoalPursuer
-from waggle.workqueue.goals.results import find_commit_to_check
+from waggle.workqueue.goals.results import find_commit_to_check, find_harness_commit
 from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
 from waggle.workqueue.integration.goal_chains import list_goals
+from waggle.workqueue.integration.surplus_sets import build_removal
 from waggle.workqueue.monitoring.standing_notices import list_unsent_notices
 from waggle.workqueue.records.goals import GoalCheck, list_checks
 from waggle.workqueue.records.notices import NoticeSent
@@ -219,7 +224,7 @@ def test_a_device_that_disagrees_about_the_results_cannot_have_the_question_aske
         pursuit.append(GoalCheck(question=question, basis="0" * 32, commit=commit))
         pursuit.work()
     assert len(list_checks(pursuit.space.read_snapshot(), question)) == 4 + CHECKS_MAX
-    assert "keeps finding other results" in pursuit.pursuer.unmet[question]
+    assert "keeps finding other results" in pursuit.pursuer.given_up[question]
 
 
 def test_a_round_that_the_log_refuses_stops_only_its_goal(pursuit, monkeypatch):
@@ -233,7 +238,7 @@ def test_a_round_that_the_log_refuses_stops_only_its_goal(pursuit, monkeypatch):
     pursuit.space = pursuit.world.open_space(pursuit.repository)
     pursuit.pursuer = GoalPursuer(pursuit.space, lambda _message, _task: None)
     assert pursuit.work().round == 1
-    assert "cannot be advanced on this device" in pursuit.pursuer.unmet[pursuit.goal.question]
+    assert "cannot be advanced on this device" in pursuit.pursuer.given_up[pursuit.goal.question]
 
 
 def test_an_edit_of_an_earlier_question_reaches_the_latest_one(pursuit):
@@ -262,3 +267,46 @@ def test_a_round_that_was_added_twice_stays_once_with_what_follows_it(pursuit):
     pursuit.edit(earlier, note="a concurrent check")
     assert remove_duplicate_tasks(pursuit.space, WORKER) == [earlier]
     assert pursuit.goal.question == later
+
+
+@pytest.mark.parametrize("change", ["dropped", "removed"])
+def test_a_goal_is_no_longer_met_once_one_of_its_changes_is_taken_away(pursuit, change):
+    pursuit.finish_round()
+    pursuit.answer("ANSWER: yes")
+    task = pursuit.goal.tasks[0]
+    if change == "dropped":
+        pursuit.edit(task, state="dropped")
+    else:
+        pursuit.append(build_removal(pursuit.space.read_snapshot(), task))
+    assert list_goal_statuses(pursuit.space)[0].state == "working"
+    assert pursuit.work().state == "working"
+
+
+def test_a_tie_between_yes_and_no_gets_another_round(pursuit):
+    pursuit.finish_round()
+    question, space = pursuit.read_task(pursuit.goal.question), pursuit.space
+    ids = []
+    for author, text in (("ann", "ANSWER: yes"), ("bob", NO)):
+        body = build_sample(question, text, hash_task_text(space, question))
+        ids.append(append_sample(space, body, text, Agent(name=author)).id)
+    pursuit.append(ResultChosen(candidate=ids[0]))
+    assert pursuit.work().round == 2
+
+
+def test_a_persons_note_does_not_replace_the_request_or_the_results(pursuit):
+    pursuit.finish_round()
+    question = pursuit.goal.question
+    for note in ("Be strict.", ""):
+        pursuit.edit(question, note=note)
+        assert pursuit.read_state(question) == "waiting"
+        pursuit.work()
+        asked = load_trusted_note(pursuit.space, pursuit.read_task(question))
+        assert asked.startswith(f"{note}\n\nIs the goal met?".strip())
+
+
+def test_the_goals_test_comes_from_before_any_agents_unlanded_change(pursuit):
+    main = pursuit.git("rev-parse", "main")
+    pursuit.publish(pursuit.add(), "check.sh")
+    tip = pursuit.refresh().tip
+    pursuit.publish(pursuit.goal.tasks[0], base=tip)
+    assert find_harness_commit(pursuit.space, pursuit.goal, tip) == main

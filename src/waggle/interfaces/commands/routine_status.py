@@ -154,7 +154,9 @@ def list_notes(routine: RoutineStatus) -> list[str]:
     if last and last.open_tasks and last.state == "unfinished":
         notes.append(f"task {shorten_id(last.open_tasks[0])} is open: `waggle task list`")
     if routine.periods and routine.periods[0].state == "due":
-        notes.append(f"{routine.periods[0].time} is due; `waggle work` or `waggle up` adds it")
+        notes.append(
+            f"{routine.periods[0].time} is due, and no `waggle work` or `waggle up` has added it"
+        )
     if not_run := _describe_periods_not_run(routine.periods, last):
         notes.append(not_run)
     return notes

@@ -121,6 +121,20 @@ async def run_gate(suite_runner: SuiteRunner, request: GateRequest) -> GateResul
     )
 
 
+async def find_fooled_tests(
+    suite_runner: SuiteRunner, base: str, commit: str
+) -> tuple[str, ...] | None:
+    """Return the tests of `base` that pass on `commit` even with wrong expected values.
+
+    Return None if that check did not finish.
+    """
+    runs = _GateRuns(suite_runner, GateRequest(base=base, commit=commit))
+    evidence = await asyncio.to_thread(runs.gather_static_evidence)
+    for request in (RunRequest("base"), RunRequest("old"), RunRequest("mutated")):
+        evidence = await runs.add_evidence(request, evidence)
+    return None if evidence.missing_check else evidence.fooled_tests
+
+
 def plan_reruns(run: RunName, evidence: Evidence, edits: IntendedFailures) -> Expectation:
     """Return what decides the reruns of `run`, in which the tests in `edits` meet other code."""
     if run in {"base", "target_base"}:

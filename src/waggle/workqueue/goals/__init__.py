@@ -5,6 +5,7 @@ progress   reads how far each goal has come, for `status`
 goal_state the type of that
 rule       decides what a goal needs next, and what has stopped it
 questions  the question that ends a round, and what its answer says
+answers    reads its answer, and turns the follow-ups into tasks
 question_edit  gives that question the round's results
 results    reads the results of its tasks, and the commits to test
 reports    the words for its end, and whether a report still holds

@@ -48,7 +48,7 @@ def _read_status(space: LocalSpace, goal: Goal) -> GoalStatus | None:
         round=len(goal.rounds),
         rounds_max=goal.rounds_max,
         tasks=len(tasks),
-        done=sum(task.state == "done" for task in tasks),
+        done=sum(task.visible and task.state == "done" for task in tasks),
         test=goal.test,
     )
     if decision == "paused":
@@ -70,5 +70,5 @@ def _explain_progress(space: LocalSpace, question: Task, status: GoalStatus) -> 
     if status.done < status.tasks and not list_checks(space.read_snapshot(), question.id):
         return ""
     if question.state == "open" and list_checks(space.read_snapshot(), question.id):
-        return "its question waits for an answer"
+        return "its question has no chosen answer yet"
     return "`waggle work` on a trusted device checks it"

@@ -15,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.records.steering import GOAL_WRITER
-from waggle.base.errors import BusyError, HeldError, InvalidError, LimitError, WaggleError
+from waggle.base.errors import BusyError, HeldError, InvalidError, LimitError
 from waggle.base.utils.sqlite import hold_lock
 from waggle.base.utils.text import WITHHELD_TEXT, format_count, sanitize_line
 from waggle.core.log.format.entry import Agent
@@ -23,12 +23,11 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import prompts
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id
-from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
-from waggle.core.winners.samples import extract_conclusion
 from waggle.workqueue.goals import questions, rounds
+from waggle.workqueue.goals.answers import build_next_steps, read_answer
 from waggle.workqueue.goals.question_edit import build_question_edit
 from waggle.workqueue.goals.questions import TaskResult
-from waggle.workqueue.goals.reports import describe_end, is_outdated
+from waggle.workqueue.goals.reports import count_wanted_tasks, describe_end, is_outdated
 from waggle.workqueue.goals.results import (
     find_latest_text,
     read_results,
@@ -36,6 +35,7 @@ from waggle.workqueue.goals.results import (
 from waggle.workqueue.goals.rule import GoalAnswer, GoalDecision, GoalFacts, decide_goal
 from waggle.workqueue.integration.goal_chains import (
     Goal,
+    is_question_prepared,
     list_goals,
     read_person_decision,
     was_reopened,
@@ -52,8 +52,6 @@ from waggle.workqueue.records.goals import (
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.task_outcomes import OutcomeReader
 from waggle.workqueue.taskfile.list_plan import ImportStep
-from waggle.workqueue.taskfile.proposal import format_plan, parse_follow_ups
-from waggle.workqueue.taskfile.set_import import read_set_steps
 
 CHECKS_MAX = 2
 """How often a device checks the same results. Each check can ask the question again."""
@@ -82,9 +80,8 @@ class GoalPursuer:
         self._labels = frozenset(labels)
         self._decided: dict[str, tuple[GoalReport, bool]] = {}
         """This worker's last decision on each question, and whether the log's was outdated."""
-        self._given_up: set[str] = set()
-        self.unmet: dict[str, str] = {}
-        """Why each goal that this worker saw stop, other than at the budget, has stopped."""
+        self.given_up: dict[str, str] = {}
+        """Why this worker has left a goal, by its question."""
 
     def advance(
         self, snapshot: Snapshot, is_over_budget: Callable[[QueuedTask | None], bool]
@@ -97,7 +94,7 @@ class GoalPursuer:
             return []
         due = []
         for goal in list_goals(self._space.read_snapshot()):
-            if goal.question in self._given_up or not self._needs_attention(goal, snapshot):
+            if goal.question in self.given_up or not self._needs_attention(goal, snapshot):
                 continue
             with self._give_up_if_refused(goal):
                 if check := self._advance_goal(goal, snapshot, is_over_budget):
@@ -113,9 +110,8 @@ class GoalPursuer:
             self._give_up(goal, f"{error.message}. {error.next_step}")
 
     def _give_up(self, goal: Goal, reason: str) -> None:
-        self._given_up.add(goal.question)
-        self.unmet[goal.question] = f"cannot be advanced on this device: {reason}"
-        self._notify(f"it {self.unmet[goal.question]}", goal.question)
+        self.given_up[goal.question] = f"it cannot be advanced on this device: {reason}"
+        self._notify(self.given_up[goal.question], goal.question)
 
     def _needs_attention(self, goal: Goal, snapshot: Snapshot) -> bool:
         if goal.question not in snapshot.tasks and goal.question not in snapshot.settled:
@@ -138,13 +134,13 @@ class GoalPursuer:
             return None
         reader = OutcomeReader(space, snapshot)
         results = read_results(space, goal, snapshot, reader)
-        basis = _hash_basis(find_latest_text(space, goal), results or ())
+        basis = _hash_basis(space, goal, question, results or ())
         checks = list_checks(view, question.id)
         # The question has the results of the last check, which may differ from an earlier one's.
         current = [check for check in checks if check.basis == basis == checks[-1].basis]
         failed = [check for check in current if not check.passed]
-        chosen, answer = self._read_answer(question)
-        steps = _read_next_steps(answer)
+        chosen, answer = read_answer(space, question)
+        steps = build_next_steps(answer.follow_ups) if answer else []
         ended = reader.read_outcome(question.id)
         decision = decide_goal(
             GoalFacts(
@@ -156,7 +152,7 @@ class GoalPursuer:
                     for result in results or ()
                     if result.task in goal.rounds[-1].tasks
                 ),
-                is_checked=bool(current),
+                is_checked=bool(current) and is_question_prepared(view, question.id),
                 has_test=bool(goal.test),
                 # A failure stands against any pass, as it does for the integration branch.
                 has_passed=bool(current) and not failed,
@@ -178,6 +174,7 @@ class GoalPursuer:
                 missing=tuple(self._make_safe(part, MISSING_CHARS_MAX) for part in missing),
                 chosen=chosen,
                 commit=current[-1].commit if current else None,
+                wanted=count_wanted_tasks(view.db, goal),
             )
         self._report(goal, report)
         if not decision.action or find_start_block(space):
@@ -189,17 +186,6 @@ class GoalPursuer:
             self._give_up(goal, "another device keeps finding other results for its tasks")
             return None
         return DueCheck(goal=goal, basis=basis, results=tuple(results or ()))
-
-    def _read_answer(self, question: Task) -> tuple[str | None, GoalAnswer | None]:
-        """Return the chosen answer to `question`, and what it says once its text has arrived."""
-        chosen = AnswerReader(self._space).read_decision(question).chosen
-        if chosen is None:
-            return None, None
-        try:
-            text = read_answer_text(self._space, chosen)
-        except WaggleError:  # it is a file that is still on its way
-            return chosen.id, None
-        return chosen.id, questions.parse_answer(text, extract_conclusion(chosen, text))
 
     # --- writing ---------------------------------------------------------------------------------
 
@@ -213,7 +199,7 @@ class GoalPursuer:
         db = space.refresh_view()
         question = list_tasks_by_id(db, [goal.question])[0]
         text = find_latest_text(space, goal)
-        if not question.visible or _hash_basis(text, due.results) != due.basis:
+        if not question.visible or _hash_basis(space, goal, question, due.results) != due.basis:
             return  # a person has acted while the test ran
         failure = self._make_safe(test_failure, REASON_CHARS_MAX)
         check = GoalCheck(
@@ -282,12 +268,8 @@ class GoalPursuer:
         is_news = report != (last[0] if last else recorded)
         if not is_news:
             return
-        self.unmet.pop(report.question, None)
         if report.state != "working":
-            message = describe_end(report, len(goal.rounds), goal.rounds_max)
-            self._notify(message, report.question)
-            if report.limit not in {"", "budget"}:
-                self.unmet[report.question] = message
+            self._notify(describe_end(report, len(goal.rounds), goal.rounds_max), report.question)
 
     def _make_safe(self, text: str, chars_max: int) -> str:
         """Return `text` as one line that the log accepts."""
@@ -295,20 +277,14 @@ class GoalPursuer:
         return WITHHELD_TEXT if self._space.scan_for_secrets(line, place="reason") else line
 
 
-def _hash_basis(text: tuple[str, str], results: Sequence[TaskResult]) -> str:
+def _hash_basis(
+    space: LocalSpace, goal: Goal, question: Task, results: Sequence[TaskResult]
+) -> str:
+    """Return a hash of all that a check of `goal` goes by."""
+    own_note = questions.extract_own_note(prompts.load_trusted_note(space, question))
     outcomes = [(result.task, result.is_done, result.candidate) for result in results]
-    return blake2b(msgspec.json.encode((text, outcomes)), digest_size=16).hexdigest()
-
-
-def _read_next_steps(answer: GoalAnswer | None) -> list[ImportStep]:
-    """Return the tasks that the follow-ups of `answer` may become, within the limits of a plan."""
-    lines = parse_follow_ups(answer.follow_ups) if answer else ()
-    if not lines:
-        return []
-    try:
-        return read_set_steps(format_plan(lines))
-    except WaggleError:  # they wait for each other, and the report shows them as missing
-        return []
+    basis = (find_latest_text(space, goal), own_note, outcomes)
+    return blake2b(msgspec.json.encode(basis), digest_size=16).hexdigest()
 
 
 def _is_held_by_budget(

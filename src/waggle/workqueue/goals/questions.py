@@ -17,15 +17,14 @@ from waggle.core.state.task_entries import TEXT_CHARS_MAX
 from waggle.core.votes import conclusions
 from waggle.isolation.clients.output.final_message import split_follow_ups
 from waggle.workqueue.goals.rule import GoalAnswer
-from waggle.workqueue.integration.goal_chains import TITLE_PREFIX
+from waggle.workqueue.integration.goal_chains import REQUEST_START, TITLE_PREFIX
 
 GOAL_TITLE_CHARS_MAX = 200
 REPORT_CHARS_MAX = 1500
 RESULTS_BYTES_MAX = TEXT_CHARS_MAX // 2
 OWN_NOTE_CHARS_MAX = 2000
-_REQUEST_START = "Is the goal met?"
 _REQUEST = f"""\
-{_REQUEST_START} Inspect this checkout, which has the accepted changes, and change nothing.
+{REQUEST_START} Inspect this checkout, which has the accepted changes, and change nothing.
 Go by what you find, and not by what the reports below claim.
 
 Start your reply with a line that is exactly `ANSWER: yes` or `ANSWER: no`. Give your evidence after
@@ -64,12 +63,16 @@ def build_question_text(goal: str) -> tuple[str, str]:
     return title, TITLE_PREFIX + goal.strip()
 
 
+def extract_own_note(note: str) -> str:
+    """Return what a person has written in a question's `note`."""
+    return note.partition(REQUEST_START)[0][:OWN_NOTE_CHARS_MAX].strip()
+
+
 def build_note(
     current: str, results: Sequence[TaskResult], test: str | None, test_failure: str
 ) -> str:
     """Return the note that asks about `results`, after what a person wrote in the `current` one."""
-    own_note = current.partition(_REQUEST_START)[0].strip()[:OWN_NOTE_CHARS_MAX]
-    parts = [own_note, _REQUEST]
+    parts = [extract_own_note(current), _REQUEST]
     if test and test_failure:
         parts.append(
             f"The goal's test, `{test}`, must pass, and did not. It uses the test files from "

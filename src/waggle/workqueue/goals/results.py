@@ -10,12 +10,14 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import prompts
-from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.leaderboard import load_briefing
+from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.goals.questions import TaskResult
 from waggle.workqueue.integration.goal_chains import Goal
+from waggle.workqueue.integration.refs import find_latest_non_queue_commit
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.task_outcomes import OutcomeReader
@@ -97,8 +99,19 @@ def find_commit_to_check(
     return snapshot.tips[length] if needed.isdisjoint(merged[length:]) else None
 
 
-def find_harness_commit(space: LocalSpace, goal: Goal) -> str | None:
-    """Return the commit on which the first change for `goal` was made, if there is any."""
+def find_harness_commit(space: LocalSpace, goal: Goal, checked: str) -> str:
+    """Return the commit that has the files of the test of `goal`, for a check of `checked`.
+
+    It is the one that the person had when planning, or their own last one before the goal's first
+    change if that is newer. What agents have changed since then was held for no such test.
+    """
+    repository = space.repository
     landable = candidates.list_landable(space.read_snapshot(), goal.tasks)
     first = min(landable, key=lambda candidate: candidate.at, default=None)
-    return first.base if first else None
+    git = open_common_git(repository)
+    start = first.base if first and git.find_commit(first.base) else checked
+    by_person = find_latest_non_queue_commit(repository, start)
+    planned = find_task(space.refresh_view(), goal.questions[0]).body.base
+    if not (planned and git.find_commit(planned) and git.is_ancestor(planned, checked)):
+        return by_person  # it was never pushed, so no worker has had its files
+    return planned if git.is_ancestor(by_person, planned) else by_person

@@ -6,6 +6,7 @@ recorded pass of that test on the current results.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Literal
 
 from msgspec import Struct
@@ -16,7 +17,7 @@ from waggle.workqueue.records.goals import GoalLimit
 class GoalAnswer(Struct, frozen=True):
     """What the chosen answer to a round's question says."""
 
-    conclusion: Literal["yes", "no", "unclear"]
+    conclusion: Literal["yes", "no", "unclear", "split"]
     follow_ups: tuple[str, ...] = ()
 
 
@@ -90,7 +91,36 @@ def _describe_finding(facts: GoalFacts, answer: GoalAnswer) -> str:
     finding = f"the answer is {answer.conclusion}"
     if answer.conclusion == "unclear":
         finding = "the answer is neither yes nor no"
+    if answer.conclusion == "split":
+        finding = "the answers are split"
     if not facts.has_test or facts.has_passed:
         return finding
     conjunction = "but" if answer.conclusion == "yes" else "and"
     return f"{finding}, {conjunction} the goal's test did not pass: {facts.test_failure}"
+
+
+class WeighedAnswer(Struct, frozen=True):
+    """What one conclusion about a goal says, and the support for it."""
+
+    answer: GoalAnswer
+    samples: int
+    net_votes: int
+
+
+def find_unbeaten_dissent(conclusions: Sequence[WeighedAnswer]) -> GoalAnswer | None:
+    """Return an answer other than yes, unless yes has more votes, or as many and more samples.
+
+    The ranking of an ordinary question breaks such a tie, but chance must not meet a goal.
+    """
+    agreeing = [item for item in conclusions if item.answer.conclusion == "yes"]
+    dissenting = [item for item in conclusions if item.answer.conclusion != "yes"]
+    if not dissenting:
+        return None
+
+    def measure(side: Sequence[WeighedAnswer]) -> tuple[int, int]:
+        return max((item.net_votes for item in side), default=0), sum(item.samples for item in side)
+
+    if measure(agreeing) > measure(dissenting):
+        return None
+    strongest = max(dissenting, key=lambda item: (item.net_votes, item.samples))
+    return GoalAnswer("split", strongest.answer.follow_ups)

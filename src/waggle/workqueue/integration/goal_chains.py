@@ -25,6 +25,8 @@ from waggle.workqueue.records import goals, task_sets
 PersonDecision = Literal["", "paused", "dropped", "closed"]
 """`closed`: the person has marked the question as done without an answer."""
 TITLE_PREFIX = "Check the goal: "
+REQUEST_START = "Is the goal met?"
+"""Starts the part of a question's note that waggle writes."""
 UNCHECKED_REASON = "a trusted worker checks the round's results first"
 
 
@@ -124,11 +126,17 @@ def hold_goal_tasks(view: ViewSnapshot, tasks: Mapping[str, QueuedTask]) -> dict
                 # A model without files could only repeat what the tasks' own agents claim.
                 has_changes = not all(member.wants_answer for member in members)
                 held[task.id] = replace(task, needs_checkout=has_changes)
-                if not (hold or goals.list_checks(view, task.id)):
+                if not (hold or is_question_prepared(view, task.id)):
                     hold = UNCHECKED_REASON
             if hold:
                 held[task.id] = replace(held[task.id], hold=hold)
     return held
+
+
+def is_question_prepared(view: ViewSnapshot, question: str) -> bool:
+    """Return whether `question` was checked, and nobody has replaced the note with its results."""
+    note = read_task_fields(view.db, question, "note")["note"].latest_head
+    return REQUEST_START in str(note.decoded_value) and bool(goals.list_checks(view, question))
 
 
 def was_reopened(db: sqlite3.Connection, task: str) -> bool:

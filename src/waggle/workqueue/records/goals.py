@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.base.utils.parsing import decode_json
-from waggle.core.log.format.entry import Body, Entry, Id, Oid, ShortText
+from waggle.core.log.format.entry import Body, Count, Entry, Id, Oid, ShortText
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, encode_json_array
 from waggle.core.state.task_entries import Line
@@ -75,6 +75,8 @@ class GoalReport(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The answer to the question that the device went by."""
     commit: Oid | None = None
     """The commit that was checked."""
+    wanted: Count = 0
+    """How many of the goal's tasks were neither dropped nor removed."""
 
 
 class GoalFold:

@@ -13,7 +13,7 @@ from waggle.agents.runs.query import ANSWER_BYTES_MAX, ClientAnswer
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import write_private_file
 from waggle.base.utils.parsing import format_byte_limit
-from waggle.base.utils.text import escape_invisible
+from waggle.base.utils.text import escape_invisible, sanitize_line, truncate_text
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.workqueue.taskfile.formats.model import UnimportedPart
 from waggle.workqueue.taskfile.line import LineError, QueueLine, format_line, parse_line
@@ -49,6 +49,7 @@ _NUMBERED_LINE = re.compile(r"(\d{1,3})[.)] (?:\[seq:\d+\] )?")
 _DESCRIPTION_START = "Details: "
 """With it, no importer takes an agent's description for a task or for one of its tags."""
 DESCRIPTION_CHARS_MAX = 8000
+FOLLOW_UP_TITLE_CHARS_MAX = 200
 
 
 class ProposedLine(QueueLine, frozen=True, kw_only=True):
@@ -115,9 +116,26 @@ def _parse_proposal(answer: ClientAnswer) -> StoredProposal:
 
 
 def parse_follow_ups(follow_ups: Sequence[str]) -> tuple[ProposedLine, ...]:
-    """Return the tasks that these texts of `FOLLOW-UP:` lines may become, as in a plan."""
-    rows = {f"- {text}": "" for text in follow_ups}
-    return _parse_rows(rows)[0]
+    """Return the tasks that these texts of `FOLLOW-UP:` lines become, with the tags of a plan.
+
+    Nobody can correct them, so one that is not a valid line becomes a task as it is.
+    """
+    lines = []
+    for text in follow_ups[:PROPOSED_TASKS_MAX]:
+        try:
+            lines.append(_keep_allowed_task_fields(parse_line(f"- [ ] {text}"), ""))
+        except LineError:
+            whole = sanitize_line(text, DESCRIPTION_CHARS_MAX)
+            title = truncate_text(whole, FOLLOW_UP_TITLE_CHARS_MAX)
+            lines.append(ProposedLine(title=title, description="" if title == whole else whole))
+    numbered = _renumber_lines([line for line in lines if line.title])
+    # Tasks that wait for each other would never start.
+    return tuple(
+        msgspec.structs.replace(
+            line, depends=tuple(other for other in line.depends if int(other) < int(line.seq))
+        )
+        for line in numbered
+    )
 
 
 def _split_into_rows(text: str) -> dict[str, str]:
@@ -152,8 +170,12 @@ def _parse_rows(
             lines.append(_keep_allowed_task_fields(parse_line(row), rows[row]))
         except LineError as error:
             invalid.append(UnimportedPart(line=number, text=row, reason=str(error)))
+    return _renumber_lines(lines), tuple(invalid)
+
+
+def _renumber_lines(lines: Sequence[ProposedLine]) -> tuple[ProposedLine, ...]:
     numbers = {line.seq: str(number) for number, line in enumerate(lines, 1) if line.seq}
-    numbered = tuple(
+    return tuple(
         msgspec.structs.replace(
             line,
             seq=str(number),
@@ -161,7 +183,6 @@ def _parse_rows(
         )
         for number, line in enumerate(lines, 1)
     )
-    return numbered, tuple(invalid)
 
 
 def _keep_allowed_task_fields(line: QueueLine, description: str) -> ProposedLine:
@@ -196,10 +217,11 @@ def select_lines(lines: Sequence[QueueLine], numbers: Collection[int]) -> list[Q
     return selected
 
 
-def format_plan(lines: Sequence[QueueLine]) -> str:
-    """Return the lines as a task list."""
+def format_plan(lines: Sequence[QueueLine], bullet: str = "") -> str:
+    """Return the lines as a task list, each after `bullet`."""
     descriptions = [line.description if isinstance(line, ProposedLine) else "" for line in lines]
-    bullet = "- " if any(descriptions) else ""  # only an item of a list can have text below it
+    if any(descriptions):  # only an item of a list can have text below it
+        bullet = bullet or "- "
     rows = []
     for line, description in zip(lines, descriptions, strict=True):
         rows.append(bullet + format_line(line))

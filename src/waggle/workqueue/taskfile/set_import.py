@@ -16,7 +16,7 @@ from waggle.core.log.format.line import validate_name
 from waggle.core.log.space import Draft, build_draft_id
 from waggle.core.state import prompts
 from waggle.core.state.task_entries import TaskAdd
-from waggle.workqueue.taskfile.line import starts_with_attribute
+from waggle.workqueue.taskfile.line import get_bullet_prefix, starts_with_attribute
 from waggle.workqueue.taskfile.line_keys import build_line_key
 from waggle.workqueue.taskfile.list_plan import ImportStep, plan_import
 from waggle.workqueue.taskfile.source import Source
@@ -29,9 +29,8 @@ _NEXT_STEP = "Correct the list."
 def read_set_steps(text: str) -> list[ImportStep]:
     """Return the tasks in the list `text`, each after its dependencies. Raise `invalid`."""
     lines = [
-        # Without a bullet, the indented lines below a task would not belong to it.
-        f"- {line}" if starts_with_attribute(line) and line.startswith("[") else line
-        for line in textwrap.dedent(text).split("\n")
+        _mark_task_line(number, line)
+        for number, line in enumerate(textwrap.dedent(text).split("\n"), 1)
     ]
     try:
         task_list = Source(path=_LIST_NAME, text="\n".join(lines)).read_tasks(None, ())
@@ -52,6 +51,15 @@ def read_set_steps(text: str) -> list[ImportStep]:
     if not plan.steps:
         raise _refuse("it has no task")
     return plan.steps
+
+
+def _mark_task_line(number: int, line: str) -> str:
+    """Return `line` with a bullet if it starts a task, so that indented lines belong to it."""
+    if not line[:1].strip() or get_bullet_prefix(line):
+        return line
+    if not starts_with_attribute(line):  # Markdown would add it to the title above it
+        raise _refuse(f"line {number} is neither indented nor starts with `- ` or a known tag")
+    return f"- {line}"
 
 
 def _refuse(problem: str) -> WaggleError:

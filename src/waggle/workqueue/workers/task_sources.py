@@ -93,10 +93,10 @@ class TaskSources:
         return min(pause_s, (due_ms + 1 - self._worker.context.now_ms()) / 1000)
 
     def list_failures(self, snapshot: Snapshot) -> list[str]:
-        """Return the goals that have stopped or went unchecked, and the invalid schedules."""
+        """Return the goals that this worker could not advance, and the invalid schedules."""
         schedules = self._keeper.load_schedules(snapshot.target) or Schedules()
         return [
-            *(f"goal {shorten_id(task)} {end}" for task, end in self._pursuer.unmet.items()),
+            *(f"goal {shorten_id(task)}: {why}" for task, why in self._pursuer.given_up.items()),
             *self._check_errors.values(),
             *(describe_problem(name, problem) for name, problem in schedules.problems.items()),
         ]
@@ -147,8 +147,8 @@ class TaskSources:
         notify, question = self._worker.context.notify, due.goal.question
         notify("goal", f"running its test on commit {commit[:12]}", question)
         runner = self._worker.branch_tester.tests.build_runner((test,))
-        base = find_harness_commit(self._space, due.goal) or commit
         try:
+            base = find_harness_commit(self._space, due.goal, commit)
             failure = await run_goal_test(runner, base, commit)
         except WaggleError as error:
             problem = f"goal {shorten_id(question)}: {error.message}. {error.next_step}"

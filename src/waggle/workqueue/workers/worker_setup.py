@@ -144,7 +144,7 @@ class WorkerSummary(Struct, frozen=True, kw_only=True):
     is_pushed: bool = True
     """False if it ran agents and could not push its log."""
     not_achieved: tuple[str, ...] = ()
-    """The goals that it saw stop or could not check, and the schedules that cannot run."""
+    """The goals that it could not advance, and the schedules that cannot run."""
 
 
 @contextlib.contextmanager

@@ -11,7 +11,13 @@ from waggle.core.state.task_entries import TEXT_CHARS_MAX
 from waggle.core.votes.conclusions import locate_conclusion
 from waggle.core.votes.markers import locate_answer
 from waggle.workqueue.goals.questions import TaskResult, build_note, parse_answer
-from waggle.workqueue.goals.rule import GoalAnswer, GoalFacts, decide_goal
+from waggle.workqueue.goals.rule import (
+    GoalAnswer,
+    GoalFacts,
+    WeighedAnswer,
+    decide_goal,
+    find_unbeaten_dissent,
+)
 
 FLAGS = (
     "has_unfinished_tasks", "has_changed", "is_checked", "has_test", "has_passed",
@@ -105,3 +111,19 @@ def test_an_agent_that_echoes_the_request_has_neither_said_yes_nor_proposed_a_ta
     note = build_note("", [], None, "")
     assert locate_answer(note, is_marked=False)[1] is False
     assert parse_answer(note, note) == GoalAnswer("unclear")
+
+
+@pytest.mark.parametrize(
+    ("yes", "no", "stands"),
+    [
+        ((1, 0), (1, 0), False),
+        ((2, 0), (1, 0), True),
+        ((1, 1), (2, 0), True),
+        ((1, 1), (1, 1), False),
+        ((2, 0), (1, 1), False),
+    ],
+)
+def test_a_yes_needs_more_votes_or_samples_than_the_dissent(yes, no, stands):
+    dissent = WeighedAnswer(GoalAnswer("no", ("Write pears",)), *no)
+    found = find_unbeaten_dissent([WeighedAnswer(GoalAnswer("yes"), *yes), dissent])
+    assert found == (None if stands else GoalAnswer("split", ("Write pears",)))

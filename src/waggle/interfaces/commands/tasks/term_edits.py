@@ -52,6 +52,8 @@ def resolve_terms(context: Context, task: Task, request: TermOptions) -> TaskTer
     if body.wants_answer:
         refuse_change_options(work=request.work, protect=request.protect)
         _refuse_issue_task(context, task)
+    else:
+        _refuse_goal_question(context, task)
     if question_terms.lacks_agents(body):
         raise WaggleError(
             "usage",
@@ -92,6 +94,21 @@ def _refuse_issue_task(context: Context, task: Task) -> None:
             f"task {shorten_id(task.id)} comes from an issue, which waits for a pull request; "
             "nothing was changed",
             "Ask the question in a new task, with `waggle task add TITLE --answer`.",
+        )
+
+
+def _refuse_goal_question(context: Context, task: Task) -> None:
+    view = context.space.read_snapshot()
+    if not view.has_entries("goals"):
+        return
+    from waggle.workqueue.records.goals import list_rounds  # most projects have no goal
+
+    if any(body.question == task.id for body in list_rounds(view)):
+        raise WaggleError(
+            "not_allowed",
+            f"task {shorten_id(task.id)} asks whether a goal is met, and must stay a question; "
+            "nothing was changed",
+            f"To end the goal, run `waggle task edit {shorten_id(task.id)} --state dropped`.",
         )
 
 

@@ -18,6 +18,7 @@ from waggle.agents.races import run_planning
 from waggle.agents.runs.query import query_agent
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
 from waggle.base.git.revisions import resolve_head_commit
+from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.model import Model
@@ -188,28 +189,10 @@ def plan(  # noqa: PLR0913 - the command's options
     command_lines.refuse_endpoints([agent], "inspect the repository")
     tests = tuple(map(context.make_cwd_command_portable, test))
     text = context.expand_file_argument(goal)
-    terms = _build_goal_terms(context, text, rounds, goal_test)
     ensure_store(context)
-    if terms and context.space.scan_for_secrets(f"{text}\n{terms.test or ''}", place="prompt"):
-        raise WaggleError(
-            "invalid",
-            "the goal or its test looks like it contains a secret, and would be stored in the log",
-            "Remove the secret, or let the test read it from a variable. Nothing was started.",
-        )
-    key = context.get_stored_idempotency_key()
-    name = blake2b(key.encode() if key else context.runtime.entropy(16), digest_size=4)
-    path = os.path.join(context.space.store_dir, PLANS_DIR, f"{name.hexdigest()}.md")
-    cached = read_cache_file(f"{path}.json", StoredProposal) if key else None
-    proposal = cached or _request_proposal(
-        context,
-        text,
-        agent,
-        path,
-        SandboxOptions(choice=sandbox, network=network, ports=port),
-    )
-    if cached is None:
-        write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
-        save_plan(path, proposal.lines)
+    terms = _build_goal_terms(context, text, rounds, goal_test)
+    options = SandboxOptions(choice=sandbox, network=network, ports=port)
+    path, proposal = _load_or_request_proposal(context, text, agent, options)
     if terms:
         save_goal(path, terms)
     selected = (
@@ -246,9 +229,31 @@ def _build_goal_terms(
             f"--goal-test must be a command of up to {TITLE_CHARS_MAX} characters",
             "Give one that exits with 0 once the goal is met. Nothing was started.",
         )
+    if context.space.scan_for_secrets(f"{text}\n{test or ''}", place="prompt"):
+        raise WaggleError(
+            "invalid",
+            "the goal or its test looks like it contains a secret, and would be stored in the log",
+            "Remove the secret, or let the test read it from a variable. Nothing was started.",
+        )
     if test:
+        _warn_about_uncommitted_files(context, test)
         test = context.make_cwd_command_portable(test)
     return GoalTerms(text=text, rounds_max=rounds or DEFAULT_ROUNDS, test=test)
+
+
+def _warn_about_uncommitted_files(context: Context, test: str) -> None:
+    """Say which files that `test` names differ from the last commit, since no worker gets those."""
+    named = [word for word in test.split() if os.path.lexists(os.path.join(context.cwd, word))]
+    git = Git(context.cwd_repository.git_dir, context.cwd_repository.work_tree)
+    for word in named:
+        pathspec = f":(top,literal){os.path.join(context.subdirectory, word)}"
+        with suppress(WaggleError):  # the path is outside the repository
+            if git.run_text("status", "--porcelain", "--untracked-files=normal", "--", pathspec):
+                context.emit(
+                    "warning",
+                    f"{word} has uncommitted changes, which the goal's test will not see; commit "
+                    "them before you run `waggle work`",
+                )
 
 
 def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> str:
@@ -260,6 +265,21 @@ def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> 
 
 
 # --- proposing -----------------------------------------------------------------------------------
+
+
+def _load_or_request_proposal(
+    context: Context, goal: str, agent: str, options: SandboxOptions
+) -> tuple[str, StoredProposal]:
+    """Return the path of the plan and its proposal. A retry with the same key pays no agent."""
+    key = context.get_stored_idempotency_key()
+    name = blake2b(key.encode() if key else context.runtime.entropy(16), digest_size=4)
+    path = os.path.join(context.space.store_dir, PLANS_DIR, f"{name.hexdigest()}.md")
+    if key and (cached := read_cache_file(f"{path}.json", StoredProposal)):
+        return path, cached
+    proposal = _request_proposal(context, goal, agent, path, options)
+    write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
+    save_plan(path, proposal.lines)
+    return path, proposal
 
 
 def _request_proposal(

@@ -120,7 +120,7 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
     goals: tuple[GoalStatus, ...] = ()
     routines: tuple[RoutineStatus, ...] = ()
     not_achieved: tuple[str, ...] = ()
-    """The goals that it saw stop or could not check, and the schedules that cannot run."""
+    """The goals that it could not advance, and the schedules that cannot run."""
 
 
 Worked = QueueRunResult  # the released name
@@ -164,7 +164,7 @@ def _get_exit_status(result: QueueRunResult) -> int:
         return EXIT_PARTIAL  # first, because it tells a job script to keep the clone
     if result.branch.counts.get("failed") or result.not_landed or result.not_started:
         return EXIT_FAILED
-    if result.not_achieved:
+    if result.not_achieved or any(goal.limit not in {"", "budget"} for goal in result.goals):
         return EXIT_FAILED
     if result.not_reviewed or any(notice.cycle for notice in result.branch.notices):
         return EXIT_FAILED
@@ -275,7 +275,7 @@ def _process_queue(
         pushed=summary.is_pushed,
         effects=tuple(row for row in list_effect_tasks(context.space) if row.task in states),
         host_notices=host_notices,
-        goals=list_goal_statuses(context.space),
+        goals=tuple(goal for goal in list_goal_statuses(context.space) if goal.task in states),
         routines=list_routine_statuses(context.space),
         not_achieved=summary.not_achieved,
     )
