@@ -6,11 +6,9 @@ worker can be killed at any point. The queue runs the tasks and the questions li
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from hashlib import blake2b
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -24,33 +22,28 @@ from waggle.core.state import prompts
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id
 from waggle.workqueue.goals import questions, rounds
-from waggle.workqueue.goals.answers import build_next_steps, read_answer
+from waggle.workqueue.goals.facts import GoalReading, IsOverBudget, hash_basis, read_goal
 from waggle.workqueue.goals.question_edit import build_question_edit
 from waggle.workqueue.goals.questions import TaskResult
 from waggle.workqueue.goals.reports import count_wanted_tasks, describe_end, is_outdated
 from waggle.workqueue.goals.results import (
     find_latest_text,
-    read_results,
 )
-from waggle.workqueue.goals.rule import GoalAnswer, GoalDecision, GoalFacts, decide_goal
+from waggle.workqueue.goals.rule import GoalDecision, decide_goal
 from waggle.workqueue.integration.goal_chains import (
     Goal,
-    is_question_prepared,
     list_goals,
     read_person_decision,
     was_reopened,
 )
-from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.integration.surplus_sets import may_fill_slot
 from waggle.workqueue.records.goals import (
-    MISSING_MAX,
     GoalCheck,
     GoalReport,
     find_latest_report,
     list_checks,
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.scheduling.task_outcomes import OutcomeReader
 from waggle.workqueue.taskfile.list_plan import ImportStep
 
 CHECKS_MAX = 2
@@ -83,13 +76,8 @@ class GoalPursuer:
         self.given_up: dict[str, str] = {}
         """Why this worker has left a goal, by its question."""
 
-    def advance(
-        self, snapshot: Snapshot, is_over_budget: Callable[[QueuedTask | None], bool]
-    ) -> list[DueCheck]:
-        """Add rounds and reports, and return the checks that are due.
-
-        `is_over_budget` says whether a budget keeps agents off a task, or off a new one.
-        """
+    def advance(self, snapshot: Snapshot, is_over_budget: IsOverBudget) -> list[DueCheck]:
+        """Add rounds and reports, and return the checks that are due."""
         if self._space.is_enrolled:
             return []
         due = []
@@ -122,7 +110,7 @@ class GoalPursuer:
         return report is None or report.body.state == "working" or report.body.limit == "budget"
 
     def _advance_goal(
-        self, goal: Goal, snapshot: Snapshot, is_over_budget: Callable[[QueuedTask | None], bool]
+        self, goal: Goal, snapshot: Snapshot, is_over_budget: IsOverBudget
     ) -> DueCheck | None:
         space = self._space
         view = space.read_snapshot()
@@ -132,60 +120,34 @@ class GoalPursuer:
             self._drop_unfinished_tasks(goal, snapshot, decided_on)
         if person_decision or not self._labels.issubset(question.body.labels):
             return None
-        reader = OutcomeReader(space, snapshot)
-        results = read_results(space, goal, snapshot, reader)
-        basis = _hash_basis(space, goal, question, results or ())
-        checks = list_checks(view, question.id)
-        # The question has the results of the last check, which may differ from an earlier one's.
-        current = [check for check in checks if check.basis == basis == checks[-1].basis]
-        failed = [check for check in current if not check.passed]
-        chosen, answer = read_answer(space, question)
-        steps = build_next_steps(answer.follow_ups) if answer else []
-        ended = reader.read_outcome(question.id)
-        decision = decide_goal(
-            GoalFacts(
-                number=len(goal.rounds),
-                rounds_max=goal.rounds_max,
-                has_unfinished_tasks=results is None,
-                has_changed=any(
-                    result.is_done
-                    for result in results or ()
-                    if result.task in goal.rounds[-1].tasks
-                ),
-                is_checked=bool(current) and is_question_prepared(view, question.id),
-                has_test=bool(goal.test),
-                # A failure stands against any pass, as it does for the integration branch.
-                has_passed=bool(current) and not failed,
-                test_failure=failed[-1].failure if failed else "",
-                question_failure=ended.reason if ended.state == "stopped" else "",
-                answer=answer,
-                has_next_tasks=bool(steps),
-                is_budget_spent=_is_held_by_budget(goal, snapshot, is_over_budget),
-            )
-        )
-        report = GoalReport(question=question.id)
-        if decision.state != "working":
-            missing = _list_missing_parts(decision, answer, goal, snapshot, reader)
-            report = GoalReport(
-                question=question.id,
-                state=decision.state,
-                limit=decision.limit,
-                reason=self._make_safe(decision.reason, REASON_CHARS_MAX),
-                missing=tuple(self._make_safe(part, MISSING_CHARS_MAX) for part in missing),
-                chosen=chosen,
-                commit=current[-1].commit if current else None,
-                wanted=count_wanted_tasks(view.db, goal),
-            )
-        self._report(goal, report)
+        reading = read_goal(space, goal, question, snapshot, is_over_budget)
+        decision = decide_goal(reading.facts)
+        self._report(goal, self._build_report(goal, decision, reading))
         if not decision.action or find_start_block(space):
             return None
         if decision.action == "add_round":
-            self._add_round(goal, question, steps, decision.reason)
+            self._add_round(goal, question, reading.next_steps, decision.reason)
             return None
-        if sum(check.basis == basis for check in list_checks(view.own, question.id)) >= CHECKS_MAX:
+        own_checks = list_checks(view.own, question.id)
+        if sum(check.basis == reading.basis for check in own_checks) >= CHECKS_MAX:
             self._give_up(goal, "another device keeps finding other results for its tasks")
             return None
-        return DueCheck(goal=goal, basis=basis, results=tuple(results or ()))
+        return DueCheck(goal=goal, basis=reading.basis, results=reading.results)
+
+    def _build_report(self, goal: Goal, decision: GoalDecision, reading: GoalReading) -> GoalReport:
+        if decision.state == "working":
+            return GoalReport(question=goal.question)
+        missing = reading.missing if decision.state == "stopped" else []
+        return GoalReport(
+            question=goal.question,
+            state=decision.state,
+            limit=decision.limit,
+            reason=self._make_safe(decision.reason, REASON_CHARS_MAX),
+            missing=tuple(self._make_safe(part, MISSING_CHARS_MAX) for part in missing),
+            chosen=reading.chosen,
+            commit=reading.commit,
+            wanted=count_wanted_tasks(self._space.refresh_view(), goal),
+        )
 
     # --- writing ---------------------------------------------------------------------------------
 
@@ -199,7 +161,7 @@ class GoalPursuer:
         db = space.refresh_view()
         question = list_tasks_by_id(db, [goal.question])[0]
         text = find_latest_text(space, goal)
-        if not question.visible or _hash_basis(space, goal, question, due.results) != due.basis:
+        if not question.visible or hash_basis(space, goal, question, due.results) != due.basis:
             return  # a person has acted while the test ran
         failure = self._make_safe(test_failure, REASON_CHARS_MAX)
         check = GoalCheck(
@@ -266,56 +228,10 @@ class GoalPursuer:
         if report != recorded or must_renew:
             self._space.append(Draft(body=report), _PURSUER)
         is_news = report != (last[0] if last else recorded)
-        if not is_news:
-            return
-        if report.state != "working":
+        if is_news and report.state != "working":
             self._notify(describe_end(report, len(goal.rounds), goal.rounds_max), report.question)
 
     def _make_safe(self, text: str, chars_max: int) -> str:
         """Return `text` as one line that the log accepts."""
         line = sanitize_line(text, chars_max)
         return WITHHELD_TEXT if self._space.scan_for_secrets(line, place="reason") else line
-
-
-def _hash_basis(
-    space: LocalSpace, goal: Goal, question: Task, results: Sequence[TaskResult]
-) -> str:
-    """Return a hash of all that a check of `goal` goes by."""
-    own_note = questions.extract_own_note(prompts.load_trusted_note(space, question))
-    outcomes = [(result.task, result.is_done, result.candidate) for result in results]
-    basis = (find_latest_text(space, goal), own_note, outcomes)
-    return blake2b(msgspec.json.encode(basis), digest_size=16).hexdigest()
-
-
-def _is_held_by_budget(
-    goal: Goal, snapshot: Snapshot, is_over_budget: Callable[[QueuedTask | None], bool]
-) -> bool:
-    """Return whether nothing of `goal` is running, and a budget holds all that could start."""
-    members = (task for task in (*goal.tasks, goal.question) if task in snapshot.tasks)
-    states: Mapping[str, str] = {task: snapshot.tasks[task].state for task in members}
-    if "running" in states.values():
-        return False
-    if ready := [task for task, state in states.items() if state == "ready"]:
-        return all(is_over_budget(snapshot.queue.tasks[task]) for task in ready)
-    is_answered = states.get(goal.question, "done") == "done"
-    return is_answered and is_over_budget(None)
-
-
-def _list_missing_parts(
-    decision: GoalDecision,
-    answer: GoalAnswer | None,
-    goal: Goal,
-    snapshot: Snapshot,
-    reader: OutcomeReader,
-) -> list[str]:
-    """Return the follow-ups of `answer`, or else the titles of the round's undone tasks."""
-    if decision.state == "met":
-        return []
-    missing = list(answer.follow_ups) if answer else []
-    if not missing:
-        loaded = (snapshot.queue.tasks.get(task) for task in goal.rounds[-1].tasks)
-        wanted = (task for task in loaded if task and not task.dropped)
-        missing = [task.title for task in wanted if reader.read_outcome(task.id).state != "done"]
-    if len(missing) > MISSING_MAX:
-        missing[MISSING_MAX - 1 :] = [f"{len(missing) - MISSING_MAX + 1} more"]
-    return missing
