@@ -40,7 +40,7 @@ async def run_goal_test(runner: SuiteRunner, base: str, commit: str) -> str:
     failure = explain_failure(tested.suite)
     if not failure:
         return await _explain_empty_pass(runner, base, mixed, tested.suite)
-    if not tested.suite.failing_cases:
+    if not (tested.suite.failing_cases or tested.suite.flaky):
         failure += _quote_last_line(tested)
     # Without this, nobody could tell why it passes in their own checkout.
     if mixed != commit and not explain_failure((await runner.test_commit(commit, "goal")).suite):

@@ -21,6 +21,7 @@ from waggle.workqueue.taskfile.line import (
     FIXED_TAGS_REASON,
     LOOKS_DONE_REASON,
     NO_BULLET_REASON,
+    TERMS_EDIT_HINT,
     LineError,
     QueueLine,
     format_legacy_line,
@@ -199,8 +200,9 @@ class _Comparison:
         original = parse_line(format_line(row.line))
         if line.title and not _has_same_fixed_tags(line, original):
             reason = (
-                f"{FIXED_TAGS_REASON.format(task=shorten_id(row.task))}; to replace the task, give "
-                f"this line an unused [seq:N] and delete any other line with [seq:{row.line.seq}]"
+                f"{FIXED_TAGS_REASON}; to replace the task, give "
+                f"this line an unused [seq:N] and delete any other line with [seq:{row.line.seq}]. "
+                + TERMS_EDIT_HINT.format(task=shorten_id(row.task))
             )
             self.refused.append(UnimportedPart(number, source_text, reason))
             return

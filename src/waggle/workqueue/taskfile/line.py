@@ -59,8 +59,10 @@ _LIVE_MARKUP = re.compile(r"<(?=[A-Za-z/!?])|!(?=\[)")
 LOOKS_DONE_REASON = "it looks done: start it with [x], or with [ ] if it is not done"
 FIXED_TAGS_REASON = (
     "[answer], [lead:...], [check:...], [schema:...] and [attempts:...] cannot be changed on an "
-    "existing task by editing its line; until it has started, `waggle task edit {task}` sets "
-    "--answer, --no-answer, --lead and --attempts"
+    "existing task by editing its line"
+)
+TERMS_EDIT_HINT = (
+    "Until it has started, a command such as `waggle task edit {task} --answer` changes it in place"
 )
 NO_BULLET_REASON = "it has no bullet, so it is kept as a note; start it with `- ` to make it a task"
 

@@ -30,7 +30,7 @@ from waggle.workqueue.taskfile.formats.model import (
 )
 from waggle.workqueue.taskfile.formats.vocabulary import normalize_word
 from waggle.workqueue.taskfile.history import ImportedTask, TaskValues
-from waggle.workqueue.taskfile.line import FIXED_TAGS_REASON
+from waggle.workqueue.taskfile.line import FIXED_TAGS_REASON, TERMS_EDIT_HINT
 from waggle.workqueue.taskfile.matching import (
     digest_text,
     has_same_fixed_tags,
@@ -210,8 +210,9 @@ def _match_and_check_fixed_tags(
         return _match_and_check_fixed_tags(task_list, remaining)
     for item, task in changed:
         item.problem = item.problem or (
-            f"{FIXED_TAGS_REASON.format(task=shorten_id(task.id))}; to replace the task, run "
-            f"`waggle task remove {shorten_id(task.id)}` and import again"
+            f"{FIXED_TAGS_REASON}; to replace the task, run "
+            f"`waggle task remove {shorten_id(task.id)}` and import again. "
+            + TERMS_EDIT_HINT.format(task=shorten_id(task.id))
         )
     for index, item in enumerate(task_list.tasks):
         if item.check == HIDDEN_CHECK and index not in matches:
