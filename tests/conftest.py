@@ -13,6 +13,7 @@ import subprocess
 import tempfile
 from collections import Counter
 from collections.abc import Generator, Iterator, Mapping
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar, cast
 
@@ -23,6 +24,7 @@ from hypothesis import Phase, settings
 from tests.support.fast_tier import PROCESSES_PER_TEST_MAX, is_in_fast_tier, limit_processes
 from tests.support.git.memory import MemoryRepo
 from tests.support.soak import IS_SOAK
+from tests.support.space_threads import forbid_shared_spaces
 
 from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.locate import Repository, find_repository
@@ -372,12 +374,16 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
-    """Fail a test of `make test` that starts too many processes, not counting its fixtures."""
+    """Fail a test that shares a space between threads, or is too slow for `make test`.
+
+    The processes that its fixtures start do not count.
+    """
     # With random examples the number varies, so a limit would fail only now and then.
     has_random_examples = item.get_closest_marker("hypothesis") is not None
-    if IS_SOAK or has_random_examples or not is_in_fast_tier(item):
-        return (yield)
-    with limit_processes(PROCESSES_PER_TEST_MAX):
+    with ExitStack() as checks:
+        checks.enter_context(forbid_shared_spaces())
+        if is_in_fast_tier(item) and not (IS_SOAK or has_random_examples):
+            checks.enter_context(limit_processes(PROCESSES_PER_TEST_MAX))
         return (yield)
 
 

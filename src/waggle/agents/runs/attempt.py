@@ -90,7 +90,7 @@ class AttemptRunner(AgentRun):
         if self.task.body.wants_answer:
             self._collect_shared_edits(tree, ())
         else:
-            full_commit = await asyncio.to_thread(self._divide_work, tree, full_commit)
+            full_commit = await self._divide_work(tree, full_commit)
         for loss in self.shared_file_losses:
             self._warn(f"not all its edits to shared files are kept: {loss}")
         if (
@@ -348,17 +348,24 @@ class AttemptRunner(AgentRun):
         self.shared_file_losses = collected.losses
         return collected.handled_paths
 
-    def _divide_work(self, tree: Worktree, commit: str | None) -> str | None:
+    async def _divide_work(self, tree: Worktree, commit: str | None) -> str | None:
         """Return `commit` without shared files. Keep the run directory if it has work besides."""
+        sandbox, repository = self.run_context.test_env.sandbox, self.space.repository
+        committed = set[str]()
         if commit:
-            commit = self.shared_copies.remove_from_commit(self.base, commit)
+            remove_shared_files = self.shared_copies.remove_from_commit
+            commit = await asyncio.to_thread(remove_shared_files, self.base, commit)
+            changes = await asyncio.to_thread(
+                commits.list_file_changes, repository, self.base, commit
+            )
+            committed = {change.path for change in changes}
+        # This reads the space, which the other runs use too, so it must not move to a thread.
+        shared_paths = self._collect_shared_edits(tree, committed)
         artifact_lists = glob.glob(
             os.path.join(glob.escape(os.path.dirname(self.log_path)), "*.made")
         )
-        sandbox, repository = self.run_context.test_env.sandbox, self.space.repository
-        changes = commits.list_file_changes(repository, self.base, commit) if commit else ()
-        shared_paths = self._collect_shared_edits(tree, {change.path for change in changes})
-        self.uncaptured = uncaptured_files.record_uncaptured_work(
+        self.uncaptured = await asyncio.to_thread(
+            uncaptured_files.record_uncaptured_work,
             repository,
             sandbox,
             tree,
