@@ -10,6 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from waggle.interfaces import system
+from waggle.testrunner.suites.suite_run import SuiteRun
+from waggle.testrunner.suites.suite_runner import SuiteRunner
 
 pytestmark = pytest.mark.usefixtures("without_remote")
 
@@ -106,6 +108,31 @@ def test_a_change_that_skips_or_fools_the_goals_test_does_not_meet_it(team, body
     assert (
         team.expect_error("task", "edit", goal["task"], "--no-answer")[1]["code"] == "not_allowed"
     )
+
+
+def test_a_pass_that_cannot_be_compared_with_the_start_leaves_the_goal_open(team, monkeypatch):
+    team.commit({"goal.sh": "test -e pears.txt\n"})
+    planner = team.write_agent("planner", "print('- Write pears')")
+    agent = team.write_agent(
+        "fruit",
+        "import os\nif os.environ.get('WAGGLE_ANSWER'): print('ANSWER: yes')\n"
+        "else: open('pears.txt', 'w').write('pears')\n",
+    )
+    team.json("plan", "Pears", "--agent", planner, "--yes", "--goal-test", "sh goal.sh")
+    test_commit = SuiteRunner.test_commit
+
+    async def fail_setup_of_base(runner, commit, name, *args, **options):
+        tested = await test_commit(runner, commit, name, *args, **options)
+        if (runner.commands, name) == (("sh goal.sh",), "base"):
+            return replace(tested, suite=SuiteRun(setup_error="the registry was down"))
+        return tested
+
+    with monkeypatch.context() as patch:
+        patch.setattr(SuiteRunner, "test_commit", fail_setup_of_base)
+        ran = team.waggle("work", "--agent", agent)
+    assert ran.status == 10, ran
+    assert "could not be compared" in ran.out + ran.err
+    assert team.waggle("work", "--agent", agent, "--json").result["goals"][0]["state"] == "met"
 
 
 @pytest.mark.parametrize("option", [("--rounds", "0"), ("--rounds", "21"), ("--goal-test", " ")])

@@ -31,12 +31,7 @@ async def run_goal_test(runner: SuiteRunner, base: str, commit: str) -> str:
     mixed = await asyncio.to_thread(mixer.build_mixed_commit, harness=base, work=commit)
     runner.forget_result(mixed)  # a person who edits the goal asks for another run
     tested = await runner.test_commit(mixed, "goal")
-    if tested.suite.setup_error:
-        raise WaggleError(
-            "environment",
-            f"the goal's test was not run, because {tested.suite.setup_error}",
-            tested.suite.setup_advice or "Correct the setup, and run `waggle work` again.",
-        )
+    _raise_if_not_set_up(tested.suite, "the goal's test was not run")
     failure = explain_failure(tested.suite)
     if not failure:
         return await _explain_empty_pass(runner, base, mixed, tested.suite)
@@ -48,6 +43,15 @@ async def run_goal_test(runner: SuiteRunner, base: str, commit: str) -> str:
         names = format_truncated_list(ignored, 3)
         failure += f"; it passes only with the changes to {names}, which do not count"
     return failure
+
+
+def _raise_if_not_set_up(run: SuiteRun, outcome: str) -> None:
+    if run.setup_error:
+        raise WaggleError(
+            "environment",
+            f"{outcome}, because {run.setup_error}",
+            run.setup_advice or "Correct the setup, and run `waggle work` again.",
+        )
 
 
 def explain_failure(run: SuiteRun) -> str:
@@ -82,8 +86,8 @@ async def _explain_empty_pass(runner: SuiteRunner, base: str, mixed: str, run: S
     if mixed == base:
         return ""
     baseline = (await runner.test_commit(base, "base")).suite
-    if baseline.setup_error:
-        return ""  # the goal may be to repair that
+    # Without that run, nothing shows whether the changes have skipped or fooled a test.
+    _raise_if_not_set_up(baseline, f"the goal's test could not be compared with commit {base[:12]}")
     if evasion := explain_evasion(baseline, run):
         return evasion
     fooled = await find_fooled_tests(runner, base, mixed)
