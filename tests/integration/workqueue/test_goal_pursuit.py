@@ -8,6 +8,7 @@ from tests.support.queue.project_life import WORKER, ProjectLife
 
 from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.agents.records.steering import AgentStop
+from waggle.core.ledger.requests import OfferedEffect
 from waggle.core.log.format.entry import Agent
 from waggle.core.state.pauses import WorkPause
 from waggle.core.state.prompts import load_trusted_note
@@ -18,6 +19,8 @@ from waggle.core.votes.rulings import Rejection
 from waggle.core.winners.chosen_answers import hash_task_text
 from waggle.core.winners.samples import append_sample, build_sample
 from waggle.interfaces.commands.goal_status import list_goal_statuses
+from waggle.workqueue.effects.facts import FactReader, list_needed_tasks
+from waggle.workqueue.effects.rule import explain_unmet_dependency
 from waggle.workqueue.goals import rounds
 from waggle.workqueue.goals.pursuer import CHECKS_MAX, GoalPursuer
 from waggle.workqueue.goals.results import find_commit_to_check, find_harness_commit
@@ -84,6 +87,16 @@ class Pursuit(ProjectLife):
 
     def read_state(self, task):
         return self.refresh().list_states()[task]
+
+    def explain_effect_wait(self, task):
+        """Return which dependency the effect of `task` waits for, or "" if none."""
+        effect = self.read_task(task)
+        needed = list_needed_tasks(self.space, [effect])
+        snapshot = self.take_snapshot(is_read_only=True, is_complete=False, including=needed)
+        reader = FactReader(self.space, self.merges, snapshot, {task})
+        facts = reader.read_facts(effect, OfferedEffect(run=("true",)), {}, "")
+        decision = explain_unmet_dependency(task, facts.dependencies, "main")
+        return decision.reason if decision else ""
 
 
 @pytest.fixture
@@ -310,3 +323,51 @@ def test_the_goals_test_comes_from_before_any_agents_unlanded_change(pursuit):
     tip = pursuit.refresh().tip
     pursuit.publish(pursuit.goal.tasks[0], base=tip)
     assert find_harness_commit(pursuit.space, pursuit.goal, tip) == main
+
+
+def test_what_depends_on_a_goal_waits_until_it_is_met_and_its_last_round_has_landed(pursuit):
+    first_question = pursuit.goal.question
+    announcement = pursuit.add(depends=(first_question,))
+    deployment = pursuit.add(assignee="deploy", depends=(first_question,))
+    pursuit.finish_round()
+    pursuit.answer(NO)
+    pursuit.land()
+    (late_change,) = pursuit.finish_round()
+    assert pursuit.read_state(announcement) == "waiting"
+    assert "until the goal" in pursuit.explain_effect_wait(deployment)
+
+    assert pursuit.answer("ANSWER: yes").state == "met"
+    assert pursuit.read_state(announcement) == "ready"
+    late_task = pursuit.task_by_candidate[late_change]
+    assert f"task {late_task[:8]} to land" in pursuit.explain_effect_wait(deployment)
+    pursuit.land()
+    assert pursuit.explain_effect_wait(deployment) == ""
+
+    pursuit.edit(pursuit.goal.question, note="Describe the plums too")
+    assert pursuit.read_state(announcement) == "waiting"
+    assert pursuit.explain_effect_wait(deployment)
+
+
+def test_a_yes_with_a_failed_test_releases_nothing_until_a_person_closes_the_goal(world):
+    pursuit = Pursuit(world, test="sh goal.sh")
+    pursuit.test_failure = "it exited with 1"
+    question = pursuit.goal.question
+    announcement = pursuit.add(depends=(question,))
+    deployment = pursuit.add(assignee="deploy", depends=(question,))
+    pursuit.finish_round()
+    assert pursuit.answer("ANSWER: yes").state == "stopped"
+    pursuit.land()
+    assert pursuit.read_state(announcement) == "waiting"
+    assert "until the goal" in pursuit.explain_effect_wait(deployment)
+
+    pursuit.edit(question, state="done")
+    assert pursuit.read_state(announcement) == "ready"
+    assert pursuit.explain_effect_wait(deployment) == ""
+
+
+def test_a_task_that_a_goal_needs_does_not_wait_for_that_goal(pursuit):
+    pursuit.finish_round()
+    addition = pursuit.add(depends=(pursuit.goal.question,))
+    pursuit.answer(NO)
+    pursuit.edit(pursuit.goal.question, depends=(*pursuit.goal.rounds[-1].tasks, addition))
+    assert pursuit.read_state(addition) == "ready"

@@ -44,6 +44,7 @@ from waggle.workqueue.effects.rule import (
     EffectAnswer,
     EffectFacts,
 )
+from waggle.workqueue.integration.goal_outcomes import list_needed_work, list_unmet_questions
 from waggle.workqueue.records.branch import read_landing_records
 from waggle.workqueue.records.forge import list_pulls
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -108,7 +109,7 @@ def build_task_request(name: str, facts: EffectFacts) -> EffectRequest:
 def list_needed_tasks(space: LocalSpace, effects: Sequence[Task]) -> set[str]:
     """Return the tasks that a `FactReader` reads for `effects`, which its snapshot must have."""
     db = space.refresh_view()
-    dependencies = effect_tasks.list_all_dependencies(db, effects)
+    dependencies = list_needed_work(space, effects)
     # A dependency may have used the answer to a question that it no longer depends on.
     questions = list_tasks_of(db, list_answers_used_by(db, dependencies))
     # Every rejected change that has landed is part of a request's terms.
@@ -142,9 +143,11 @@ class FactReader:
         """Return the facts about `task`, given the ledger's `records` of its effect by key."""
         snapshot = self._snapshot
         key = effect_tasks.build_effect_key(task)
-        needed = effect_tasks.list_all_dependencies(self._db, [task])
+        needed = list_needed_work(self._space, [task])
         results = {snapshot.branch.candidate_by_task.get(other, "") for other in needed}
         dependencies = tuple(self._read_dependency(other, results) for other in needed)
+        unmet = sorted(list_unmet_questions(self._space, task.id, needed))
+        dependencies += tuple(Dependency(question, "goal_unmet") for question in unmet)
         answers = read_effect_answers(self._space, task)
         dependencies = tuple(self._check_answer(item, task, answers) for item in dependencies)
         terms = self._compute_terms(key, dependencies, records)

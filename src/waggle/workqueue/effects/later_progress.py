@@ -7,23 +7,25 @@ from __future__ import annotations
 
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.effect_tasks import list_all_dependencies
 from waggle.core.state.effects import RecordedReport
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.candidates import list_landable
 from waggle.workqueue.effects.rule import Dependency, explain_unmet_dependency
+from waggle.workqueue.integration.goal_outcomes import list_needed_work, list_unmet_questions
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.records.branch import read_landing_records
 
 
 def explain_wait_after(space: LocalSpace, task: Task, report: RecordedReport) -> str:
     """Return what `task` waits for, or "" if no dependency was done or landed after `report`."""
-    needed = list_all_dependencies(space.refresh_view(), [task])
+    needed = list_needed_work(space, [task])
     progress = [_read_progress(space, other) for other in needed]
     if all(at < report.at for _, at in progress):
         return ""
     dependencies = [dependency for dependency, _ in progress]
+    unmet = sorted(list_unmet_questions(space, task.id, needed))
+    dependencies += [Dependency(question, "goal_unmet") for question in unmet]
     unlanded = (item.task for item in dependencies if item.state == "unlanded")
     onto = find_task_target(space, next(unlanded, task.id)) or "its target"
     if decision := explain_unmet_dependency(task.id, dependencies, onto):

@@ -15,6 +15,7 @@ from waggle.core.state.start_gate import StartBlock
 DependencyState = Literal[
     "met", "unfinished", "gone", "unlanded", "removed", "reverted", "foreign_state",
     "foreign_depends", "outdated", "answer_changed", "answer_missing", "answer_empty",
+    "goal_unmet",
 ]  # fmt: skip
 _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
     "gone": ("on hold", "task {other}, which it needs, was dropped or removed. {rewire}"),
@@ -56,6 +57,7 @@ _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
         ),
     ),
     "answer_changed": ("waiting", "the answer to task {other} has just changed"),
+    "goal_unmet": ("waiting", "it waits until the goal {other} is met"),
     "unfinished": ("waiting", "it waits for task {other}"),
     "unlanded": ("waiting", "it waits for the change of task {other} to land on {onto}"),
 }

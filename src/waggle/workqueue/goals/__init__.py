@@ -9,7 +9,7 @@ questions      the text of the question that ends a round, and what an answer sa
 question_edit  gives that question the round's results
 answers        reads its answer, and turns the follow-ups into tasks
 rounds         appends a round
-reports        the words for a goal's end, and whether a report still holds
+reports        the words for a goal's end
 progress       reads how far each goal has come, for `status`
 goal_state     the type of that
 """

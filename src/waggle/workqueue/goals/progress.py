@@ -8,13 +8,13 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.workqueue.goals.goal_state import GoalStatus
-from waggle.workqueue.goals.reports import is_outdated
 from waggle.workqueue.integration.goal_chains import (
     TITLE_PREFIX,
     Goal,
     list_goals,
     read_person_decision,
 )
+from waggle.workqueue.integration.goal_outcomes import is_outdated
 from waggle.workqueue.records.goals import (
     find_latest_report,
     list_checks,

@@ -25,7 +25,7 @@ from waggle.workqueue.goals import questions, rounds
 from waggle.workqueue.goals.facts import GoalReading, IsOverBudget, hash_basis, read_goal
 from waggle.workqueue.goals.question_edit import build_question_edit
 from waggle.workqueue.goals.questions import TaskResult
-from waggle.workqueue.goals.reports import count_wanted_tasks, describe_end, is_outdated
+from waggle.workqueue.goals.reports import describe_end
 from waggle.workqueue.goals.results import (
     find_latest_text,
 )
@@ -36,6 +36,7 @@ from waggle.workqueue.integration.goal_chains import (
     read_person_decision,
     was_reopened,
 )
+from waggle.workqueue.integration.goal_outcomes import count_wanted_tasks, is_outdated
 from waggle.workqueue.integration.surplus_sets import may_fill_slot
 from waggle.workqueue.records.goals import (
     GoalCheck,

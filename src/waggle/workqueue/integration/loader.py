@@ -42,6 +42,7 @@ from waggle.workqueue.integration.forge_state import (
     compute_revisions,
 )
 from waggle.workqueue.integration.goal_chains import hold_goal_tasks
+from waggle.workqueue.integration.goal_outcomes import hold_goal_dependents
 from waggle.workqueue.integration.model import (
     GATE_VERSION,
     NEWER_EXCUSES,
@@ -147,9 +148,10 @@ def _load_queue_state(
         find_duplicate_tasks(space),
     )
     tasks = hold_goal_tasks(view, apply_chosen_answers(tasks, answers))
+    tasks = hold_goal_dependents(space, apply_issue_links(tasks, records))
     failed_reviews = query_costs.list_failed_reviews(view, only)
     queue = QueueState(
-        tasks=hold_effect_tasks(space, apply_issue_links(tasks, records)),
+        tasks=hold_effect_tasks(space, tasks),
         answers=answers,
         candidates=queued_candidates,
         attempts=attempts,

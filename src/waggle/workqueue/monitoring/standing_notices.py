@@ -11,8 +11,9 @@ from waggle.base.utils.text import sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.tasks import find_task
-from waggle.workqueue.goals.reports import describe_end, is_outdated
+from waggle.workqueue.goals.reports import describe_end
 from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, list_goals, read_person_decision
+from waggle.workqueue.integration.goal_outcomes import is_outdated
 from waggle.workqueue.monitoring.notifier import MESSAGE_CHARS_MAX, Notification
 from waggle.workqueue.records.goals import find_latest_report
 from waggle.workqueue.records.notices import was_notice_sent
