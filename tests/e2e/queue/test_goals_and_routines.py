@@ -8,6 +8,7 @@ import sys
 
 import pytest
 from msgspec.structs import replace
+from tests.support.queue.effect_tasks import add_effect, list_deployed_files, offer
 
 from waggle.interfaces import system
 from waggle.testrunner.suites.suite_run import SuiteRun
@@ -70,12 +71,15 @@ def test_an_agent_that_rewrites_the_goals_test_needs_a_second_round(team):
     team.git("checkout", "goal.sh")
     planned = ran.result
     assert (planned["added"], planned["goal"]) == (0, None)
-    assert team.follow_advice(f"`{planned['next']}`")["goal"]
+    goal = team.follow_advice(f"`{planned['next']}`")["goal"]
     assert team.follow_advice(f"`{planned['next']}`")["added"] == []
+    offer(team)
+    add_effect(team, goal)
 
     ran = team.waggle("work", "--agent", agent, "--land", *build_notify_option(team))
     assert ran.status == 0, ran
     assert team.list_changes() == {"apples", "pears"}
+    assert list_deployed_files(team) == [["apples.txt", "pears.txt"]]
     assert "it exited with 1; it passes only with the changes to goal.sh" in ran.out + ran.err
     assert "goal     met in round 2 of 3: Name two fruits (3 tasks)" in team.waggle("status").out
     assert read_notices(team, "goal") == ["Name two fruits: goal met in round 2 of 3"]
