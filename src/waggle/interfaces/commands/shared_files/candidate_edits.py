@@ -27,6 +27,7 @@ from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
+    from waggle.core.events import Event
     from waggle.core.log.space import LocalSpace
     from waggle.workqueue.decisions.accepted_edits import EditStep
 
@@ -67,12 +68,17 @@ async def keep_accepted_edits_in_thread(
     """Do as `keep_accepted_edits` for an event loop, which owns `space`."""
     import asyncio
 
+    loop = asyncio.get_running_loop()
+
+    def pass_event_to_loop(event: Event) -> None:
+        loop.call_soon_threadsafe(context.on_event, event)  # the listener may read `space`
+
     def keep_edits() -> None:
         own = Context(  # a space belongs to one thread
             cwd=context.cwd,
             environ=context.environ,
             runtime=context.runtime,
-            on_event=context.on_event,
+            on_event=pass_event_to_loop,
         )
         try:
             keep_accepted_edits(own, started_ms)
