@@ -17,6 +17,7 @@ from weakref import WeakKeyDictionary
 import pytest
 
 from waggle.core.log.space import LocalSpace
+from waggle.interfaces.space_handle import SpaceHandle
 
 FRAMES_SHOWN_MAX = 12
 
@@ -43,7 +44,16 @@ def forbid_shared_spaces() -> Iterator[None]:
 
         return observe_and_call
 
+    get_space = SpaceHandle.get_space
+
+    def hand_over_space(handle):
+        # The Python API lends a handle to one thread at a time, and each loan starts here.
+        space = get_space(handle)
+        owners.pop(space, None)
+        return space
+
     with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(SpaceHandle, "get_space", hand_over_space)
         for name in ("refresh_view", "write"):
             patch.setattr(LocalSpace, name, wrap_method(getattr(LocalSpace, name)))
         yield
