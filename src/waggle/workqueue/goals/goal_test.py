@@ -31,7 +31,12 @@ async def run_goal_test(runner: SuiteRunner, base: str, commit: str) -> str:
     mixed = await asyncio.to_thread(mixer.build_mixed_commit, harness=base, work=commit)
     runner.forget_result(mixed)  # a person who edits the goal asks for another run
     tested = await runner.test_commit(mixed, "goal")
-    _raise_if_not_set_up(tested.suite, "the goal's test was not run")
+    if tested.suite.setup_error:
+        raise WaggleError(
+            "environment",
+            f"the goal's test was not run, because {tested.suite.setup_error}",
+            tested.suite.setup_advice or "Correct the setup, and run `waggle work` again.",
+        )
     failure = explain_failure(tested.suite)
     if not failure:
         return await _explain_empty_pass(runner, base, mixed, tested.suite)
@@ -43,15 +48,6 @@ async def run_goal_test(runner: SuiteRunner, base: str, commit: str) -> str:
         names = format_truncated_list(ignored, 3)
         failure += f"; it passes only with the changes to {names}, which do not count"
     return failure
-
-
-def _raise_if_not_set_up(run: SuiteRun, outcome: str) -> None:
-    if run.setup_error:
-        raise WaggleError(
-            "environment",
-            f"{outcome}, because {run.setup_error}",
-            run.setup_advice or "Correct the setup, and run `waggle work` again.",
-        )
 
 
 def explain_failure(run: SuiteRun) -> str:
@@ -87,7 +83,14 @@ async def _explain_empty_pass(runner: SuiteRunner, base: str, mixed: str, run: S
         return ""
     baseline = (await runner.test_commit(base, "base")).suite
     # Without that run, nothing shows whether the changes have skipped or fooled a test.
-    _raise_if_not_set_up(baseline, f"the goal's test could not be compared with commit {base[:12]}")
+    if baseline.setup_error:
+        raise WaggleError(
+            "environment",
+            f"the goal's test could not be compared with commit {base[:12]}, because "
+            f"{baseline.setup_error}",
+            "Run `waggle work` again. If that commit can no longer be set up, ask a person to "
+            "check the result and close the goal.",
+        )
     if evasion := explain_evasion(baseline, run):
         return evasion
     fooled = await find_fooled_tests(runner, base, mixed)
