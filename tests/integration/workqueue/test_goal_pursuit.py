@@ -371,3 +371,15 @@ def test_a_task_that_a_goal_needs_does_not_wait_for_that_goal(pursuit):
     pursuit.answer(NO)
     pursuit.edit(pursuit.goal.question, depends=(*pursuit.goal.rounds[-1].tasks, addition))
     assert pursuit.read_state(addition) == "ready"
+
+
+def test_an_agent_that_closes_an_unmet_goal_releases_nothing(pursuit):
+    question = pursuit.goal.question
+    announcement = pursuit.add(depends=(question,))
+    deployment = pursuit.add(assignee="deploy", depends=(question,))
+    pursuit.finish_round()
+    assert pursuit.answer("ANSWER: no").state == "stopped"
+    pursuit.land()
+    pursuit.edit(question, state="done", sandboxed=True)
+    assert pursuit.explain_effect_wait(deployment)
+    assert pursuit.read_state(announcement) == "waiting"

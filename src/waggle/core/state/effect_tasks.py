@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import re
 import sqlite3
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from waggle.base.utils.clock import NAME_CHARS_MAX
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.effects import RecordedReport, list_reports
+from waggle.core.state.fields import FieldWrite
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.task_lists import list_open_assigned_tasks
 from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id, read_task_fields
@@ -54,6 +55,14 @@ def is_ordered(db: sqlite3.Connection, task: Task) -> bool:
     if write.id == task.id:
         return task.body.orders_effect
     return write.mark == "order"
+
+
+def is_foreign_write(write: FieldWrite, task: Task, allows: Callable[[str], bool]) -> bool:
+    """Return whether `write` is an agent's edit of `task`, or `allows` refuses its author."""
+    if not allows(write.by) or write.mark == "sandbox":
+        return True
+    # Older versions do not mark an agent's edits, but let it edit only the tasks that it added.
+    return task.body.parent is not None and write.by == task.by and write.id != task.id
 
 
 def list_all_dependencies(db: sqlite3.Connection, tasks: Iterable[Task]) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -16,6 +16,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import effect_tasks, fields
 from waggle.core.state.answers import list_answers_used_by, list_used_answers
+from waggle.core.state.effect_tasks import is_foreign_write
 from waggle.core.state.effects import (
     WITHIN_S_MAX,
     EffectRequest,
@@ -64,14 +65,14 @@ def explain_invalid_order(space: LocalSpace, task: Task) -> str:
     registers = read_task_fields(db, task.id)
     edit = f"waggle task edit {shorten_id(task.id)} --supersedes all"
     order = f"`{edit} --assignee {shlex.quote(task.body.assignee)}` orders it"
-    if _is_foreign(registers["assignee"].latest_head, task, view.may_decide):
+    if is_foreign_write(registers["assignee"].latest_head, task, view.may_decide):
         return f"it was assigned by {FOREIGN_WRITER}. {order}"
     if not effect_tasks.is_ordered(db, task):
         return f"it was assigned by an agent or with an older version of waggle. {order}"
     if registers["assignee"].has_conflict:
         return f"it has conflicting assignees. {order}"
     restoring = fields.find_edits_surviving_removal(db, task.id, registers)
-    if restoring and all(_is_foreign(write, task, view.may_decide) for write in restoring):
+    if restoring and all(is_foreign_write(write, task, view.may_decide) for write in restoring):
         return f"it was removed, and then restored by {FOREIGN_WRITER}. {order}"
     return _explain_unsettled_field(task, registers, view)
 
@@ -80,19 +81,11 @@ def _explain_unsettled_field(task: Task, registers: fields.Fields, view: ViewSna
     edit = f"waggle task edit {shorten_id(task.id)} --supersedes all"
     for name, options in _CONFIRMING_OPTIONS.items():
         advice = f"`{edit}` with {options} settles that"
-        if _is_foreign(registers[name].latest_head, task, view.may_decide):
+        if is_foreign_write(registers[name].latest_head, task, view.may_decide):
             return f"its field `{name}` was set by {FOREIGN_WRITER}. {advice}"
         if registers[name].has_conflict:
             return f"its field `{name}` has conflicting values. {advice}"
     return ""
-
-
-def _is_foreign(write: fields.FieldWrite, task: Task, allows: Callable[[str], bool]) -> bool:
-    """Return whether `write` is an agent's edit of `task`, or `allows` refuses its author."""
-    if not allows(write.by) or write.mark == "sandbox":
-        return True
-    # Older versions do not mark an agent's edits, but let it edit only the tasks that it added.
-    return task.body.parent is not None and write.by == task.by and write.id != task.id
 
 
 def build_task_request(name: str, facts: EffectFacts) -> EffectRequest:
@@ -197,7 +190,7 @@ class FactReader:
         depends = registers["depends"].latest_head
         # An invited worker may add a task for an issue, but not take its dependencies away.
         allows = self._view.trusts if depends.id == task_id else self._view.may_decide
-        if _is_foreign(depends, task, allows):
+        if is_foreign_write(depends, task, allows):
             return Dependency(task_id, "foreign_depends")
         if answer := queue.tasks[task_id].answer:
             return Dependency(task_id, "met", answer=answer)
@@ -237,7 +230,7 @@ class FactReader:
             return self._locate_changes(task_id, self._list_viable_changes(task_id), results)
         if task.body.wants_answer and fields.is_bookkeeping("state", state):
             return Dependency(task_id, "unfinished")  # its answer is no longer chosen
-        if _is_foreign(state, task, self._view.may_decide):
+        if is_foreign_write(state, task, self._view.may_decide):
             return Dependency(task_id, "foreign_state")
         if named := fields.get_task_state_candidate(registers):
             return self._locate_changes(task_id, [named], results)

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.effect_tasks import list_all_dependencies
+from waggle.core.state.effect_tasks import is_foreign_write, list_all_dependencies
 from waggle.core.state.task_entries import Field
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.rulings import list_tasks_rejected_since
@@ -111,9 +111,12 @@ def _list_awaited_goals(
 def _is_met(space: LocalSpace, goal: Goal) -> bool:
     """Return whether `goal` is met, or a person has closed it as done."""
     view = space.read_snapshot()
-    decision, _ = read_person_decision(view, goal)
+    decision, question = read_person_decision(view, goal)
+    if decision == "closed":
+        closing = read_task_fields(view.db, question, "state")["state"].latest_head
+        return not is_foreign_write(closing, find_task(view.db, question), view.may_decide)
     if decision:
-        return decision == "closed"
+        return False
     report = find_latest_report(view, goal.question)
     if report is None or report.body.state != "met":
         return False
