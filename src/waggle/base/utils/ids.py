@@ -18,7 +18,9 @@ REPLICA_CHARS = 32
 PREFIX_CHARS_MIN = 4
 SEEN_ID_CHARS = 12
 """The length of each id in a `seen` value, which names the writes that a reader has seen."""
-DEFAULT_LISTING_HINT = "Run `waggle tasks`, then `waggle show TASK`, to list the ids."
+DEFAULT_LISTING_HINT = (
+    "Run `waggle task list` (--all adds finished tasks), then `waggle show TASK`, to list the ids."
+)
 _HEX_DIGITS = frozenset("0123456789abcdef")
 _SPACE_NAME_CHARS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789-_")
 
@@ -86,7 +88,8 @@ def normalize_id_prefix(text: str) -> str:
         raise WaggleError(
             "invalid",
             f"{text!r} is not a valid id",
-            f"Use at least {PREFIX_CHARS_MIN} hex digits of the id, as shown by `waggle tasks`.",
+            f"Use at least {PREFIX_CHARS_MIN} hex digits of the id, as shown by "
+            "`waggle task list`.",
         )
     return prefix
 

@@ -574,7 +574,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskList:
-        """List tasks, newest first."""
+        """List tasks newest first, with less detail than `task list`."""
     def show(
         self,
         id: CandidateLike | TaskLike | None = ...,
@@ -610,7 +610,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Voted:
-        """Vote on a candidate. Only your most recent vote counts. Votes on your own candidate are ignored."""
+        """Vote on a candidate, as evidence for its ranking. Only your most recent vote counts. Votes on your own candidate are ignored."""
     def check(
         self,
         candidate: CandidateLike,
@@ -661,7 +661,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Asked:
-        """Break a tie by answering one question. For candidates that pass the same tests, waggle finds the input on which they disagree most and asks which output is correct. Your answer decides the ranking and is kept as a test."""
+        """Break a tie between changes by picking the right output. For candidates that pass the same tests, waggle finds the input on which they disagree most and asks which output is correct. Your answer decides the ranking and is kept as a test."""
     def ruling(
         self,
         task: TaskLike,
@@ -671,7 +671,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Ruled:
-        """Pick a task's winner, overriding the ranking. Only the operator can do this. The ruling is signed with your key."""
+        """Pick a task's winner as `approve` does, or pick none. Only the operator can do this. The ruling is signed with your key."""
     def diff(
         self,
         candidate: CandidateLike | TaskLike | None = ...,
@@ -713,7 +713,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> EffectRequested:
-        """Request an effect that needs secrets you lack. A device that has the secrets runs it once. `--key` identifies the request, so repeating it does not run the effect twice. This also works offline."""
+        """Request a run-once effect that needs secrets you lack. A device that has the secrets runs it once. `--key` identifies the request, so repeating it does not run the effect twice. This also works offline."""
     def log(
         self,
         *,
@@ -940,7 +940,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Landed:
-        """Update your branch to the tested waggle/next. The branch moves to exactly what was tested, or not at all. If it is on a remote, this pushes to it and leaves your local branch as it is. The commits go through your commit hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one candidate or all of them are pushed to a new branch, and the text for a pull request is printed."""
+        """Move your branch to the tested waggle/next, or push it. The branch moves to exactly what was tested, or not at all. If it is on a remote, this pushes to it and leaves your local branch as it is. The commits go through your commit hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one candidate or all of them are pushed to a new branch, and the text for a pull request is printed."""
     def combine(
         self,
         first: CandidateLike,
@@ -959,7 +959,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Approvals:
-        """Approve candidates that are waiting for review. Only the operator can approve. Either all of the candidates are approved or none, and tasks that were held for them are released. No agents or tests are run. Approving also undoes a rejection, and offers a landed candidate again if its branch has lost it."""
+        """Pick a task's winner, or approve a change in review. Only the operator can approve, and an approval overrides the ranking. Either all of the candidates are approved or none, and tasks that were held for them are released. No agents or tests are run. Approving also undoes a rejection, and offers a landed candidate again if its branch has lost it."""
     def reject(
         self,
         results: CandidateLike | Sequence[CandidateLike],
@@ -1044,7 +1044,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Answered:
-        """Answer an agent's question and resume its task. A worker resumes a task from the queue. An agent that asked during a race is resumed immediately."""
+        """Reply to an agent that needs input, and resume its task. A worker resumes a task from the queue. An agent that asked during a race is resumed immediately."""
     def services(
         self,
         *,

@@ -15,8 +15,8 @@ Run several AI coding agents on one git repository, on any number of devices, an
 change or answer."""
 MAIN_COMMANDS = {
     "Run agents": ("race", "work", "task"),
-    "Review": ("status", "choose", "diff", "vote", "web"),
-    "Accept": ("apply", "land"),
+    "Review": ("status", "choose", "diff", "web"),
+    "Accept": ("approve", "apply", "land"),
     "Coordinate devices": ("sync", "once"),
     "Set up": ("demo", "init", "doctor"),
 }
@@ -46,16 +46,16 @@ TOPICS = {
         "candidate, which waggle tests and ranks. Your working tree changes only when you apply "
         "one.",
         ("race", "stop", "status", "web", "choose", "show", "diff", "transcript", "question",
-         "check", "try", "vote", "remark", "combine", "ruling", "apply"),
+         "check", "try", "remark", "combine", "approve", "ruling", "reject", "apply"),
     ),
     "queue": Topic(
         "Task queue",
         "Workers run agents on the queued tasks and merge passing changes into waggle/next, "
-        "which is your target branch plus one commit for each accepted candidate. Your branch "
-        "moves only when you land it.",
+        "which is your target branch plus one commit for each accepted candidate. A change that "
+        "needs review waits for `waggle approve`. Your branch moves only when you land it.",
         ("plan", "task", "task add", "task list", "task ready", "task show", "task edit",
          "task done", "task remove", "tasks", "import", "work", "pause", "resume", "answer",
-         "approve", "reject", "next", "land", "cost"),
+         "next", "land", "cost"),
     ),
     "forges": Topic(
         "Issues and pull requests",
@@ -74,11 +74,11 @@ TOPICS = {
     ),
     "agents": Topic(
         "Commands for agents",
-        "Agents use these commands to claim tasks, publish candidates and share facts. An agent "
-        "starts with `waggle prime`. `waggle init --agent` sets up a repository for agents that "
-        "work together.",
+        "Agents use these commands to claim tasks, publish candidates, vote and share facts. An "
+        "agent starts with `waggle prime`. `waggle init --agent` sets up a repository for agents "
+        "that work together.",
         ("prime", "join", "beat", "leave", "task take", "task release", "checkpoint", "publish",
-         "fact", "fact add", "fact get", "fact search", "fact history", "fact conflicts",
+         "vote", "fact", "fact add", "fact get", "fact search", "fact history", "fact conflicts",
          "fact retract", "fact import", "fact export", "render", "mcp"),
     ),
     "effects": Topic(
@@ -97,6 +97,8 @@ TOPICS = {
     ),
 }  # fmt: skip
 """Every command is in exactly one topic."""
+ALTERNATIVE_COMMANDS = frozenset({"ruling", "tasks"})
+"""The commands that only `waggle help all` lists, because another one does the same job."""
 TOPIC_NAMES = (*TOPICS, "all", "exit-codes")
 FOOTER = f"More: waggle help {' | '.join(TOPIC_NAMES)}"
 
@@ -121,10 +123,14 @@ def write_topic(formatter: click.HelpFormatter, name: str) -> None:
     if name == "exit-codes":
         _write_exit_statuses(formatter)
         return
-    topics = list(TOPICS.values()) if name == "all" else [TOPICS[name]]
-    if name != "all":
-        formatter.write_text(TOPICS[name].introduction)
-    write_command_sections(formatter, {topic.title: topic.commands for topic in topics})
+    if name == "all":
+        sections = {topic.title: topic.commands for topic in TOPICS.values()}
+    else:
+        topic = TOPICS[name]
+        formatter.write_text(topic.introduction)
+        listed = tuple(command for command in topic.commands if command not in ALTERNATIVE_COMMANDS)
+        sections = {topic.title: listed}
+    write_command_sections(formatter, sections)
     formatter.write_paragraph()
     formatter.write_text("Run `waggle COMMAND --help` for a command's options and an example.")
 

@@ -174,7 +174,7 @@ def _build_no_question_error(reason: str) -> WaggleError:
     return WaggleError(
         "not_found",
         f"found no question that distinguishes these candidates: {reason}",
-        "Compare them with `waggle diff ONE OTHER`, or let `waggle ruling` decide.",
+        "Compare them with `waggle diff ONE OTHER`, and pick one with `waggle approve ID`.",
     )
 
 

@@ -39,7 +39,7 @@ def find_leading_candidate(space: LocalSpace, task: Task) -> BallotCandidate:
             "not_found",
             f"task {shorten_id(task.id)} {quote_untrusted(task.body.title, 60)} has no candidates "
             "yet",
-            "Run `waggle tasks` and specify another task.",
+            "Run `waggle task list` (--all adds finished tasks) and specify another task.",
         )
     if task.body.wants_answer:
         raise WaggleError(

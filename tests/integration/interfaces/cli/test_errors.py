@@ -58,7 +58,7 @@ def test_text_errors_go_to_stderr_and_json_errors_to_stdout(
     assert text.out == ""
     first, second = text.err.splitlines()
     assert first.startswith("waggle: no task has an id that starts with abcd1234")
-    assert second.startswith("Run `waggle tasks`")
+    assert second.startswith("Run `waggle task list`")
     program = subprocess_workspace.waggle("choose", "abcd1234", "--json")
     assert program.status == 3
     assert program.err == ""

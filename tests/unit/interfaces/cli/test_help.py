@@ -40,8 +40,8 @@ def complete(*arguments: str) -> list[str]:
 def test_root_help_shows_the_main_commands_and_the_topics(capsys: Capture) -> None:
     shown = get_output(capsys, "--help")
     assert list_rows(shown) == [
-        "race", "work", "task", "status", "choose", "diff", "vote", "web", "apply", "land", "sync",
-        "once", "demo", "init", "doctor",
+        "race", "work", "task", "status", "choose", "diff", "web", "approve", "apply", "land",
+        "sync", "once", "demo", "init", "doctor",
     ]  # fmt: skip
     assert " ".join(shown.split()).endswith(
         "More: waggle help review | queue | forges | sync | agents | effects | maintenance | all | "
@@ -56,8 +56,9 @@ def test_every_command_is_in_exactly_one_topic() -> None:
 
 
 @pytest.mark.parametrize("name", TOPICS)
-def test_topic_lists_its_commands(name: str, capsys: Capture) -> None:
-    assert list_rows(get_output(capsys, "help", name)) == list(TOPICS[name].commands)
+def test_topic_lists_one_command_for_each_job(name: str, capsys: Capture) -> None:
+    expected = [command for command in TOPICS[name].commands if command not in {"ruling", "tasks"}]
+    assert list_rows(get_output(capsys, "help", name)) == expected
 
 
 def test_help_all_lists_every_command(capsys: Capture) -> None:

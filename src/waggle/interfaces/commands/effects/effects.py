@@ -291,7 +291,7 @@ def ask(
         int, opt("seconds until the request expires", "S", minimum=1, maximum=WITHIN_S_MAX)
     ] = 3600,
 ) -> EffectRequested:
-    """Request an effect that needs secrets you lack.
+    """Request a run-once effect that needs secrets you lack.
 
     A device that has the secrets runs it once. `--key` identifies the request, so repeating it does
     not run the effect twice. This also works offline.

@@ -244,7 +244,7 @@ def land(
     no_verify: Annotated[bool, opt("skip your commit hooks")] = False,
     onto: OntoOpt = None,
 ) -> Landed:
-    """Update your branch to the tested waggle/next.
+    """Move your branch to the tested waggle/next, or push it.
 
     The branch moves to exactly what was tested, or not at all. If it is on a remote, this pushes to
     it and leaves your local branch as it is. The commits go through your commit hooks, and are

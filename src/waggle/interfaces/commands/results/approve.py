@@ -192,11 +192,12 @@ def approve(
     *,
     reason: ReasonOpt = "",
 ) -> Approvals:
-    """Approve candidates that are waiting for review.
+    """Pick a task's winner, or approve a change in review.
 
-    Only the operator can approve. Either all of the candidates are approved or none, and tasks that
-    were held for them are released. No agents or tests are run. Approving also undoes a rejection,
-    and offers a landed candidate again if its branch has lost it.
+    Only the operator can approve, and an approval overrides the ranking. Either all of the
+    candidates are approved or none, and tasks that were held for them are released. No agents or
+    tests are run. Approving also undoes a rejection, and offers a landed candidate again if its
+    branch has lost it.
     """
     if not result:
         raise WaggleError(

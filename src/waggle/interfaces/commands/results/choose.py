@@ -216,7 +216,7 @@ def ruling(
     *,
     reason: ReasonOpt = "",
 ) -> Ruled:
-    """Pick a task's winner, overriding the ranking.
+    """Pick a task's winner as `approve` does, or pick none.
 
     Only the operator can do this. The ruling is signed with your key.
     """

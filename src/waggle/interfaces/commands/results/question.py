@@ -92,7 +92,7 @@ def question(
     ] = None,
     judge: JudgeOption = None,
 ) -> Asked:
-    """Break a tie by answering one question.
+    """Break a tie between changes by picking the right output.
 
     For candidates that pass the same tests, waggle finds the input on which they disagree most and
     asks which output is correct. Your answer decides the ranking and is kept as a test.

@@ -74,7 +74,7 @@ def vote(
         bool, opt("declare that you have not seen the author, model or other votes")
     ] = False,
 ) -> Voted:
-    """Vote on a candidate.
+    """Vote on a candidate, as evidence for its ranking.
 
     Only your most recent vote counts. Votes on your own candidate are ignored.
     """

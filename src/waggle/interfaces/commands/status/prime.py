@@ -170,7 +170,7 @@ def build_unvoted_candidates_section(unvoted: list[OpenCandidate]) -> Section:
             for candidate in unvoted[:LINES_MAX]
         ),
         total=len(unvoted),
-        more="waggle tasks",
+        more="waggle task list",
     )
 
 

@@ -104,7 +104,7 @@ def _format_task_summaries(result: TaskList) -> Iterator[str]:
 
 @operation("tasks", example="waggle tasks --limit 5", show=_format_task_summaries, reads=True)
 def tasks(context: Context, *, limit: LimitOpt = 20) -> TaskList:
-    """List tasks, newest first."""
+    """List tasks newest first, with less detail than `task list`."""
     db = context.space.refresh_view()
     listed_tasks = list_visible_tasks(db, limit or -1)
     return TaskList(

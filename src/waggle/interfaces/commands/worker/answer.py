@@ -105,7 +105,7 @@ def _get_exit_status(result: Answered) -> int:
 def answer(
     context: Context, task: RequiredTaskArg, text: Annotated[str, arg("TEXT", "your answer")]
 ) -> Answered:
-    """Answer an agent's question and resume its task.
+    """Reply to an agent that needs input, and resume its task.
 
     A worker resumes a task from the queue. An agent that asked during a race is resumed
     immediately.
