@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-
-from tools.generators.markdown import format_table
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator
 
 from waggle.interfaces.cli.help_topics import TOPICS, Topic
 from waggle.interfaces.commands.operation import COMMAND_NAMES, AnyOperation, load_command
@@ -21,15 +20,18 @@ _RUN_FLAGS = (
     "--timeout", "--silence-timeout", "--work", "--protect", "--results",
 )  # fmt: skip
 """The options of `race` that other commands share, and that the page describes only once."""
+_QUESTION_FLAGS = ("--answer", "--lead", "--check", "--schema")
+"""The same for the options that make a task a question."""
+_SHARING_COMMANDS_MIN = 3
+"""Any other option is described once if so many commands have it with the same description."""
 
 _PAGE = """\
 # Command line
 
 Written by `make generate` from the command declarations; do not edit.
 
-`waggle help TOPIC` shows one section of this page, and `waggle help COMMAND` shows one command. See
-also the [exit statuses](errors.md), the [limits](limits.md) and the rules that
-[`--rule`](ranking-rules.md#custom-rules) takes.
+`waggle help COMMAND` shows one command with an example. See also the [exit statuses](errors.md),
+the [limits](limits.md), and the rules that [`--rule`](ranking-rules.md#custom-rules) takes.
 
 {overview}
 
@@ -40,36 +42,40 @@ accepts these options:
 
 {common_options}
 
-With `--json`, a command prints one object with an `ok` field. A race first prints one line per
-event. `--verbose` may also come before the command, and `WAGGLE_VERBOSE=1` has the same effect. Its
-log omits the environment and redacts credentials.
+With `--json`, the object has an `ok` field, and a race first prints one line per event. The log of
+`--verbose` omits the environment and redacts credentials.
+
+The remaining options apply to the commands that name them after "Shared".
 
 ### Options for writes
 
-A write is eventually consistent: it is immediately durable on this device, and reaches the others
-later. A command with strong consistency consults the ledger, so it acts once across all devices.
+A write is immediately durable on this device, and reaches the others later. A command with strong
+consistency consults the ledger instead, so it acts once across all devices.
 
 {write_options}
 
 ### Options for reads
 
-A read is causally consistent: it can wait for everything that a session has seen.
-
 {read_options}
 
 ### Options for agents and tests
 
-Each command lists which of these it takes.
-
 {run_options}
+
+### Options for questions
+
+{question_options}
+
+### Other options
+
+{other_options}
 
 {topics}
 
 ## In a race
 
-An agent in a race acts as its own run, in its own worktree. It can see other candidates once it has
-published its own. `--verbose` has no effect for it. It can use `waggle help` and the following
-commands, and no others:
+An agent in a race can see other candidates once it has published its own. It can use only
+`waggle help` and these commands:
 
 {race_commands}
 """
@@ -114,29 +120,55 @@ def _format_parameters(parameters: Iterable[Parameter]) -> str:
     return "\n".join(map(_format_parameter, parameters))
 
 
-def _list_run_options() -> list[Parameter]:
+def _list_race_options(flags: Iterable[str]) -> list[Parameter]:
     by_flag = {option.flag: option for option in list_request_parameters(load_command("race"))}
-    return [by_flag[flag] for flag in _RUN_FLAGS]
+    return [by_flag[flag] for flag in flags]
 
 
-def _format_command_parameters(operation: AnyOperation) -> Iterator[str]:
-    """Yield a list item for each parameter of `operation`, and links for the shared options."""
-    # Whole items are compared, because a flag such as --port means something else to some commands.
-    shared_items = {_format_parameter(option) for option in _list_run_options()}
-    shared_flags = []
+def _list_other_shared_items() -> list[str]:
+    """Return the list items of the further options that many commands share, one for each flag."""
+    uses = Counter(
+        (parameter.flag, _format_parameter(parameter))
+        for name in COMMAND_NAMES
+        for parameter in list_request_parameters(load_command(name))
+        if parameter.flag and parameter.flag not in _RUN_FLAGS + _QUESTION_FLAGS
+    )
+    items_by_flag: dict[str, str] = {}
+    for (flag, item), count in uses.most_common():
+        if count >= _SHARING_COMMANDS_MIN:
+            items_by_flag.setdefault(flag, item)
+    return sorted(items_by_flag.values())
+
+
+def _format_command_parameters(
+    operation: AnyOperation, shared_items: Collection[str]
+) -> Iterator[str]:
+    """Yield a list of the parameters of `operation`, and a line that names its `shared_items`."""
+    own_items = []
+    shared_names = []
     for parameter in list_request_parameters(operation):
         item = _format_parameter(parameter)
+        # Whole items are compared, because a flag such as --port has several meanings.
         if item in shared_items:
-            shared_flags.append(f"`{parameter.flag}`")
+            shared_names.append(f"[`{parameter.flag}`](#{_get_section_anchor(parameter.flag)})")
         else:
-            yield item
-    if shared_flags:
-        flags = ", ".join(shared_flags)
-        yield f"- {flags}: see the [options for agents and tests](#options-for-agents-and-tests)"
+            own_items.append(item)
     if operation.writes:
-        yield "- [Options for writes](#options-for-writes)"
+        shared_names.append("[writes](#options-for-writes)")
     elif operation.reads:
-        yield "- [Options for reads](#options-for-reads)"
+        shared_names.append("[reads](#options-for-reads)")
+    if own_items:
+        yield "\n".join(own_items)
+    if shared_names:
+        yield f"Shared: {', '.join(shared_names)}."
+
+
+def _get_section_anchor(shared_flag: str | None) -> str:
+    if shared_flag in _RUN_FLAGS:
+        return "options-for-agents-and-tests"
+    if shared_flag in _QUESTION_FLAGS:
+        return "options-for-questions"
+    return "other-options"
 
 
 def _get_implied_consistency(operation: AnyOperation) -> str:
@@ -148,37 +180,39 @@ def _get_implied_consistency(operation: AnyOperation) -> str:
     return "local"
 
 
-def _format_command(operation: AnyOperation) -> Iterator[str]:
-    """Yield the paragraphs of a command's section."""
+def _format_command(operation: AnyOperation, shared_items: Collection[str]) -> Iterator[str]:
+    """Yield the paragraphs of a command's section, which only names its `shared_items`."""
     yield f"### waggle {operation.name}"
     yield from operation.help_paragraphs
-    if operation.example != f"waggle {operation.name}":
-        yield f"    {operation.example}"
-    if items := list(_format_command_parameters(operation)):
-        yield "\n".join(items)
+    yield from _format_command_parameters(operation, shared_items)
     if operation.consistency != _get_implied_consistency(operation):
         yield f"Consistency: {operation.consistency}."
 
 
-def _format_topics() -> Iterator[str]:
+def _format_topics(shared_items: Collection[str]) -> Iterator[str]:
     for topic in TOPICS.values():
         yield f"## {topic.title}"
-        yield topic.introduction
         for name in _list_commands(topic):
-            yield from _format_command(load_command(name))
+            yield from _format_command(load_command(name), shared_items)
 
 
 def generate_cli_reference() -> str:
     """Return docs/reference/cli.md."""
     overview = [
-        (f"`{name}`", _link_commands(_list_commands(topic))) for name, topic in TOPICS.items()
+        f"- {topic.title}: {_link_commands(_list_commands(topic))}" for topic in TOPICS.values()
     ]
+    run_options = _list_race_options(_RUN_FLAGS)
+    question_options = _list_race_options(_QUESTION_FLAGS)
+    other_items = _list_other_shared_items()
+    shared_items = {*map(_format_parameter, run_options + question_options), *other_items}
     return _PAGE.format(
-        overview=format_table(("Topic", "Commands"), overview),
+        overview="\n".join(overview),
         common_options=_format_parameters(COMMON_OPTIONS),
         write_options=_format_parameters(WRITE_OPTIONS),
         read_options=_format_parameters(READ_OPTIONS),
-        run_options=_format_parameters(_list_run_options()),
-        topics="\n\n".join(_format_topics()),
+        run_options=_format_parameters(run_options),
+        question_options=_format_parameters(question_options),
+        other_options="\n".join(other_items),
+        topics="\n\n".join(_format_topics(shared_items)),
         race_commands=_link_commands(name for name in COMMAND_NAMES if load_command(name).in_race),
     )

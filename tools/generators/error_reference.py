@@ -14,7 +14,6 @@ _PAGE = """\
 Written by `make generate` from `src/waggle/base/errors.py`; do not edit.
 
 Programs should use an error's code, because the wording of its message may change.
-`waggle help exit-codes` prints a short form of this page.
 
 ## Error format
 
@@ -38,7 +37,7 @@ of `waggle.WaggleError` for each code.
 
 ## Other exit statuses
 
-These exit statuses do not indicate an error. The command ran and printed its result.
+With these, the command ran and printed its result.
 
 {outcomes}
 

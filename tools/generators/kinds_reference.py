@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 import msgspec
 from msgspec import inspect as schema
 from msgspec import structs
 from tools.generators.entry_kinds import list_entry_kinds
-from tools.generators.markdown import format_table
 
 from waggle.core.log.format.entry import Body
 
@@ -19,9 +18,12 @@ _INTRODUCTION = """\
 Written by `make generate` from the classes that decode the entries; do not edit.
 
 These are the kinds of entry in a [log](log-format.md), with the fields that each has besides the
-[envelope](log-format.md#lines). A field is written as `name: type = default`, under the name that
-is stored. One without a default is required, and `unset` means that its absence has a meaning of
-its own.
+[envelope](log-format.md#lines).
+
+- `name: type` is required.
+- `name?: type` is optional. Its default is `null` if the type allows that, and otherwise `""`, `0`,
+  `false` or `[]`.
+- `name: type = value` has another default. With `unset`, its absence has a meaning of its own.
 
 | Type | JSON value |
 | --- | --- |
@@ -31,7 +33,7 @@ its own.
 | `int(0..100)`, `count` | An integer in that range, or from 0 to 2^53. |
 | `[T](..64)`, `(T, U)` | An array with so many items of one type, or with exactly these items. |
 | `Name` | One of the [nested objects](#nested-objects). |
-| `T?` | The type, or `null`. |"""  # noqa: E501 - a row of a table cannot be wrapped
+| `T\\|U` | Either type. |"""  # noqa: E501 - a row of a table cannot be wrapped
 
 _NAMES_BY_PATTERN = {
     r"^[0-9a-f]{64}\Z": "id",
@@ -39,45 +41,87 @@ _NAMES_BY_PATTERN = {
     r"^[0-9a-f]{32}\Z": "hex32",
 }
 _COUNT_RANGE = (0, 2**53)
+_ALIASED_FIELDS = {
+    "branch": ("target.move", "onto"),
+    "path": ("file.save", "path"),
+    "term": ("fact.assert", "entity"),
+    "time": ("member.trust", "made"),
+}
+"""A name for each long type that recurs, with a kind and a field that have that type."""
+_EMPTY_VALUES = ('""', "0", "false", "[]")
 
 
 def generate_kinds_reference() -> str:
     """Return docs/reference/entry-kinds.md."""
-    formatter = _FieldFormatter()
-    kind_rows = [_build_kind_row(kind, formatter) for kind in list_entry_kinds()]
-    object_rows = [(f"`{name}`", *cells) for name, cells in sorted(formatter.objects.items())]
-    parts = [
-        _INTRODUCTION,
-        "## Kinds",
-        format_table(("Kind", "Package", "Meaning", "Fields"), kind_rows),
+    kinds = list_entry_kinds()
+    aliases = _resolve_aliases(kinds)
+    formatter = _FieldFormatter(aliases)
+    parts = [_INTRODUCTION, "These types are abbreviations:"]
+    parts.append("\n".join(f"- `{name}`: `{text}`" for text, name in aliases.items()))
+    for package in sorted(set(map(_get_package, kinds))):
+        items = [_format_kind(kind, formatter) for kind in kinds if _get_package(kind) == package]
+        parts += [f"## Kinds of `waggle.{package}`", "\n".join(items)]
+    parts += [
+        "## Nested objects",
+        "\n".join(sorted(formatter.objects.values())),
         "## Invited workers",
         "Readers skip these entries in the log of an invited worker:",
-        "\n".join(_list_restrictions()),
-        "## Nested objects",
-        format_table(("Object", "Meaning", "Fields"), object_rows),
+        "\n".join(_list_restrictions(kinds)),
     ]
     return "\n\n".join(parts) + "\n"
 
 
-def _list_restrictions() -> list[str]:
-    """Return a list item for each kind that an invited worker may not write, or only in part."""
-    items = []
-    for kind in list_entry_kinds():
-        if kind.UNINVITED_ACTION:
-            items.append(f"- `{kind.KIND}`")
-        elif kind.INVITED_FIELDS:
+def _get_package(kind: type[Body]) -> str:
+    return kind.__module__.split(".")[1]
+
+
+def _inspect_kind(kind: type[Body]) -> schema.StructType:
+    struct = schema.type_info(kind)
+    assert isinstance(struct, schema.StructType)  # noqa: S101 - every kind is a Struct
+    return struct
+
+
+def _resolve_aliases(kinds: Sequence[type[Body]]) -> dict[str, str]:
+    """Return the names in `_ALIASED_FIELDS`, by the full notation of their types."""
+    by_name = {kind.KIND: kind for kind in kinds}
+    formatter = _FieldFormatter({})
+    aliases = {}
+    for alias, (kind_name, field_name) in _ALIASED_FIELDS.items():
+        types = {field.name: field.type for field in _inspect_kind(by_name[kind_name]).fields}
+        aliases[formatter.format_type(types[field_name])] = alias
+    return aliases
+
+
+def _list_restrictions(kinds: Sequence[type[Body]]) -> list[str]:
+    """Return list items for the `kinds` that an invited worker may not write, or only in part."""
+    forbidden = [f"`{kind.KIND}`" for kind in kinds if kind.UNINVITED_ACTION]
+    items = [f"- Any {', '.join(forbidden)}"]
+    for kind in kinds:
+        if kind.INVITED_FIELDS and not kind.UNINVITED_ACTION:
             allowed = [field for field in structs.fields(kind) if field.name in kind.INVITED_FIELDS]
             names = ", ".join(f"`{field.encode_name}`" for field in allowed)
-            items.append(f"- `{kind.KIND}` that sets anything but {names}")
+            items.append(f"- A `{kind.KIND}` that sets anything but {names}")
     return items
 
 
-def _build_kind_row(kind: type[Body], formatter: _FieldFormatter) -> tuple[str, ...]:
-    package = kind.__module__.split(".")[1]
-    struct = schema.type_info(kind)
-    assert isinstance(struct, schema.StructType)  # noqa: S101 - every kind is a Struct
-    fields = formatter.format_fields(struct, kind.REFS)
-    return f"`{kind.KIND}`", package, _summarize_docstring(kind), fields
+def _format_kind(kind: type[Body], formatter: _FieldFormatter) -> str:
+    """Return the list item for `kind`, which does not repeat the fields of a kind it extends."""
+    fields = formatter.format_fields(_inspect_kind(kind), kind.REFS)
+    for base in kind.__bases__:
+        if not issubclass(base, Body) or "KIND" not in vars(base) or base is Body:
+            continue
+        inherited = formatter.format_fields(_inspect_kind(base), base.REFS)
+        if set(inherited) <= set(fields):
+            own_fields = [field for field in fields if field not in inherited]
+            fields = [f"The fields of `{base.KIND}`", *own_fields]
+    return _format_item(kind.KIND, kind, fields)
+
+
+def _format_item(name: str, documented: type, fields: Sequence[str]) -> str:
+    item = f"- **`{name}`**: {_summarize_docstring(documented)}"
+    if not fields:
+        return item
+    return f"{item}\\\n  {', '.join(fields)}"  # A final backslash is Markdown's line break.
 
 
 def _summarize_docstring(documented: type) -> str:
@@ -89,25 +133,32 @@ def _summarize_docstring(documented: type) -> str:
 class _FieldFormatter:
     """Formats fields in the page's notation, and collects the nested objects that they name."""
 
-    def __init__(self) -> None:
-        self.objects: dict[str, tuple[str, str]] = {}
-        """The meaning and the fields of each nested object, by name."""
+    def __init__(self, aliases: dict[str, str]) -> None:
+        self._aliases = aliases
+        self.objects: dict[str, str] = {}
+        """The list item of each nested object, by name."""
 
-    def format_fields(self, struct: schema.StructType, references: Collection[str] = ()) -> str:
+    def format_fields(
+        self, struct: schema.StructType, references: Collection[str] = ()
+    ) -> list[str]:
         """Return the fields of `struct`. `references` names those that refer to other entries."""
         if struct.array_like or struct.tag is not None:
             raise NotImplementedError(f"the page has no notation for {struct.cls}")
         cells = []
         for field in struct.fields:
-            text = self._format_type(field.type)
+            text = self.format_type(field.type)
             if field.name in references:
                 text = text.replace("id", "ref")
-            if not field.required:
-                text += f" = {_format_default(field)}"
-            cells.append(f"`{field.encode_name}: {text}`")
-        return ", ".join(cells)
+            if field.required:
+                cells.append(f"`{field.encode_name}: {text}`")
+            elif _has_implied_default(field):
+                cells.append(f"`{field.encode_name}?: {text}`")
+            else:
+                cells.append(f"`{field.encode_name}: {text} = {_format_default(field)}`")
+        return cells
 
-    def _format_type(self, info: schema.Type) -> str:
+    def format_type(self, info: schema.Type) -> str:
+        """Return the notation of the type `info`, or its alias."""
         match info:
             case schema.BoolType():
                 text = "bool"
@@ -116,30 +167,36 @@ class _FieldFormatter:
             case schema.StrType():
                 text = _format_string_type(info)
             case schema.LiteralType():
-                text = " or ".join(map(_encode_json, info.values))
+                text = "|".join(map(_encode_json, info.values))
             case schema.VarTupleType() | schema.ListType():
                 length = _format_range(info.min_length, info.max_length)
-                text = f"[{self._format_type(info.item_type)}]{length}"
+                text = f"[{self.format_type(info.item_type)}]{length}"
             case schema.TupleType():
-                text = f"({', '.join(map(self._format_type, info.item_types))})"
+                text = f"({', '.join(map(self.format_type, info.item_types))})"
             case schema.UnionType():
                 text = self._format_union(info)
             case schema.StructType():
                 text = info.cls.__name__
-                self.objects[text] = (_summarize_docstring(info.cls), self.format_fields(info))
+                self.objects[text] = _format_item(text, info.cls, self.format_fields(info))
             case _:
                 # A guess would put a wrong type into the specification.
                 raise NotImplementedError(f"the page has no notation for {info}")
-        return text
+        return self._aliases.get(text, text)
 
     def _format_union(self, union: schema.UnionType) -> str:
         members = [item for item in union.types if not isinstance(item, schema.NoneType)]
-        text = " or ".join(map(self._format_type, members))
-        if not union.includes_none:
-            return text
-        if " or " in text:
-            return f"{text} or null"
-        return f"{text}?"
+        texts = [self.format_type(member) for member in members]
+        if union.includes_none:
+            texts.append("null")
+        return "|".join(texts)
+
+
+def _has_implied_default(field: schema.Field) -> bool:
+    """Return whether the default of `field` is the one that `name?: type` stands for."""
+    default = _format_default(field)
+    if isinstance(field.type, schema.UnionType) and field.type.includes_none:
+        return default == "null"
+    return default in _EMPTY_VALUES
 
 
 def _format_integer_type(info: schema.IntType) -> str:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import pkgutil
 
-from tools.generators.markdown import format_table
-
 from waggle.base.utils.parsing import format_byte_limit
 
 _INTRODUCTION = """\
@@ -58,10 +56,8 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     ),
     "Test reports": (
         (
-            "These apply to JUnit XML, TAP and the files of waggle's own reporters. A test run\n"
-            "whose reports exceed a limit fails, whatever its exit status. If that happens on\n"
-            "the base commit, waggle tries the command without its own reporters and warns; if\n"
-            "the reports still exceed a limit, no agent starts.\n\n"
+            "A test run whose reports exceed a limit fails, whatever its exit status. If the\n"
+            "base commit's reports do, even without waggle's own reporters, no agent starts.\n\n"
             "Without a report, waggle parses only the end of the output. If there was more, a\n"
             "failing command is not excused by tests that already failed on the base."
         ),
@@ -77,13 +73,10 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     ),
     "Agents": (
         (
-            "`plan` says how many tasks it left out. A longer log keeps its start and end, with\n"
-            "a marker between them. So do a final message, including a reviewer's, a report and\n"
-            "a follow-up. A report says how many follow-ups were left out, and is cut further if\n"
-            "the candidate would not fit into a log entry.\n\n"
-            "An answer is never cut when it is stored. If the answers for one prompt exceed\n"
-            "their limit, the longest appear as an excerpt, with the path of a file that holds\n"
-            "the whole answer."
+            "`plan` and a report say how many tasks or follow-ups they left out. A log, final\n"
+            "message, report or follow-up that is too long keeps its start and end.\n\n"
+            "A stored answer is never cut. If the answers for one prompt are too long, the\n"
+            "longest appear as an excerpt, with the path of a file that holds the whole answer."
         ),
         {
             "A plan": "agents.runs.query:ANSWER_BYTES_MAX",
@@ -222,15 +215,15 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         },
     ),
 }
-"""For each heading, its text and the constant behind each row, relative to the package."""
+"""For each heading, its text and the constant behind each limit, relative to the package."""
 
 
 def generate_limits_reference() -> str:
     """Return docs/reference/limits.md."""
     parts = [_INTRODUCTION]
     for heading, (text, constants) in _SECTIONS.items():
-        rows = [(subject, _format_limit(constant)) for subject, constant in constants.items()]
-        parts += [f"## {heading}", text, format_table(("Input", "Limit"), rows)]
+        items = [f"- {subject}: {_format_limit(name)}" for subject, name in constants.items()]
+        parts += [f"## {heading}", text, "\n".join(items)]
     return "\n\n".join(filter(None, parts)) + "\n"
 
 

@@ -24,7 +24,7 @@ CLI's commands, so both give the same results and the same errors.
 ```
 
 Start it in the repository or in the agent's own worktree, because candidates are published from
-that directory. It needs a store (`waggle init`), but starts without one and uses it once it exists.
+that directory. Its tools work once `waggle init` has run there.
 
 **Identity:** the agent's name comes from `--as`, which no call can override, then from `as` in the
 call, then from `WAGGLE_AGENT`, and finally from the client's own name. All sessions of a client
@@ -36,18 +36,13 @@ and returns the first result, so it is safe to retry after a lost response.
 **Blind review:** `candidates`, `diff` and a task's resource hide authors, models and votes.
 `choose` shows them, so vote before you call it, and set `blind` on the vote to record that you did.
 
-**Questions:** with `answer`, `task_add` also takes the terms that decide a question.
+**Questions:** `task_add` takes the [options for questions](cli.md#options-for-questions),
+but `schema` must be the JSON Schema itself, as a string. Each agent then calls `task_take`,
+`publish` with `text`, and `task_done`, which ends only its attempt and says what the question still
+needs. `choose` shows the chosen answer.
 
-| Argument | Meaning |
-| --- | --- |
-| `lead` | How many samples a conclusion must be ahead. `attempts` is then a maximum, up to 100. |
-| `check` | A command that gets a conclusion on standard input, and exits with 0 if it is right. |
-| `schema` | The JSON Schema that a conclusion must fit, as a string. A file name is refused. |
-
-Each agent calls `task_take`, `publish` with `text`, and `task_done`, which ends only its attempt
-and says what the question still needs. If that is the check, it names the `check` call that runs
-it. As with `tests`, that tool runs only the commands of this device's tasks. `choose` shows the
-chosen answer. `prime` and `waggle://ready` list a question while it has a place for the caller.
+**Commands:** `check` runs only the tests and checks of this device's tasks, unless you set
+[`mcp_commands`](configuration.md#device-settings).
 
 ## Tools
 
@@ -86,9 +81,8 @@ Other failures are JSON-RPC errors. Those for a tool or resource have the same f
 | A resource does not exist. | -32002 after `initialize`, otherwise -32602 |
 
 The server keeps serving after each of them. In a race, a line longer than 1 MiB closes that agent's
-connection.
-
-The server exits when its client closes standard input, or on SIGTERM. Any running test stops too.
+connection. When the client closes standard input, or on SIGTERM, the server stops its tests and
+exits.
 """
 
 
