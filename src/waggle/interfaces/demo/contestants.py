@@ -1,4 +1,7 @@
-"""The program-repair agents of the demo's race, and the script that reviews their changes."""
+"""The agents of the demo's races, and the script that reviews their changes.
+
+By default, scripts write prepared changes. With `--search`, programs search for repairs.
+"""
 
 from __future__ import annotations
 
@@ -11,13 +14,20 @@ from waggle.interfaces.demo.project import find_examples_dir
 
 
 class DemoAgent(NamedTuple):
-    """A repair strategy that takes part in the demo."""
+    """A repair strategy that takes part in the demo's search."""
 
     approach: str
     max_evaluations: int
     """The number of patches that it may evaluate."""
 
 
+SCRIPTS = {
+    "careful": "fixes every bug",
+    "hasty": "gets one fix wrong",
+    "cheat": "switches the tests off",
+}
+"""What each scripted agent does."""
+RIGHT_SCRIPT = "careful"
 AGENTS = {
     "broad": DemoAgent("tries edits at random", 600),
     "thorough": DemoAgent("tries edits in order", 600),
@@ -32,6 +42,12 @@ JUDGE = "scripted-reviewer"
 SEED = 3
 BUDGET_S = 240.0
 """Far more than the agents need, so that they get equally far on a loaded machine."""
+
+
+def build_script_command(name: str) -> str:
+    """Return the command line of the scripted agent `name`."""
+    script = os.path.join(find_examples_dir(), "scripted", "patch.py")
+    return f"{name}={shlex.join([sys.executable, script, name])}"
 
 
 def build_agent_command(strategy: str, seed: int = SEED, seconds: float = BUDGET_S) -> str:

@@ -1,4 +1,4 @@
-"""`waggle web --demo`: a buggy sample project on which repair agents race and run a queue.
+"""`waggle web --demo`: a buggy sample project on which scripts vote, race and run a queue.
 
 It gives a newcomer a web UI with real content, including a disagreement to decide. It needs no
 account and changes nothing outside a new directory.
@@ -6,9 +6,10 @@ account and changes nothing outside a new directory.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
 
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal import operator_key
@@ -24,7 +25,9 @@ from waggle.interfaces.commands.race.request import RaceRequest
 from waggle.interfaces.commands.tasks.add import TaskAddRequest, task_add
 from waggle.interfaces.commands.worker.config import WorkRequest
 from waggle.interfaces.commands.worker.work import work
-from waggle.interfaces.demo.contestants import build_agent_command
+from waggle.interfaces.demo.chain import run_chain
+from waggle.interfaces.demo.contestants import RIGHT_SCRIPT, SCRIPTS, SEED, build_script_command
+from waggle.interfaces.demo.project import find_examples_dir
 
 if TYPE_CHECKING:
     from waggle.interfaces.web.site import Site
@@ -32,10 +35,13 @@ if TYPE_CHECKING:
 DEMO_PASSPHRASE = "bees"  # noqa: S105 - printed at startup
 """The operator passphrase in the demo."""
 _CONFLICTING_FACTS = {
-    "operators": ("20", "the timetable"),
-    "constants": ("12", "ferry/crossings.py"),
+    "careful": ("20", "the timetable"),
+    "hasty": ("12", "ferry/crossings.py"),
 }
 """The conflicting values that two agents record for one fact, with their sources."""
+_RACING_SCRIPTS = (*SCRIPTS, "boaster")
+"""The boaster passes the project's tests but not a rival's, which leaves a decision to the user."""
+_QUEUED_MODULES = ("crossings", "intervals", "stores")
 
 
 def prepare_web_demo(context: Context) -> tuple[Context, Callable[[Site], None]]:
@@ -57,13 +63,14 @@ def _run_demo(context: Context, race_request: RaceRequest) -> Sequence[str]:
     for agent_name, (value, source) in _CONFLICTING_FACTS.items():
         fact = FactAssert(entity="the ferry", attribute="cars", value=value, source=source)
         context.space.append(Draft(body=fact), Agent(name=agent_name))
-    race_result = race(context, race_request)
+    run_chain(context.cwd, find_examples_dir(), context.environ, SEED)
+    agents = tuple(map(build_script_command, _RACING_SCRIPTS))
+    race_result = race(context, replace(race_request, agent=agents))
     race_summary = [*format_race(race_result)][:1] if isinstance(race_result, RaceResult) else []
-    for module in sorted(os.listdir(os.path.join(context.cwd, "ferry"))):
-        if module.endswith(".py") and not module.startswith("_"):
-            task_add(context, TaskAddRequest(title=f"make the tests of ferry/{module} pass"))
+    for module in _QUEUED_MODULES:
+        task_add(context, TaskAddRequest(title=f"make the tests of ferry/{module}.py pass"))
     request = WorkRequest(
-        agent=(build_agent_command("operators"), build_agent_command("broad")),
+        agent=(build_script_command(RIGHT_SCRIPT),),
         test=race_request.test,
         timeout=race_request.timeout,
         readable=race_request.readable,

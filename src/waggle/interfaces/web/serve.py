@@ -51,7 +51,7 @@ def web(
         int, opt("the port to listen on; 0 picks a free one", "N", minimum=0, maximum=65535)
     ] = 0,
     demo: Annotated[
-        bool, opt("create a sample project and race real repair agents on its bugs")
+        bool, opt("create a sample project in which scripted agents vote, race and work")
     ] = False,
 ) -> WebUiStopped:
     """Open the web UI.
