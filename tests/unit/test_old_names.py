@@ -19,7 +19,6 @@ RELEASED_MODULES = (ROOT / "tests" / "released_modules.txt").read_text().split()
 CHECKED_DIRECTORIES = ("src", "tests", "bench", "tools", "examples", "docs")
 CHECKED_SUFFIXES = {".py", ".pyi", ".md", ".sh", ".toml", ".yaml", ".yml"}
 FILES_ABOUT_OLD_NAMES = {
-    "docs/reference/compatibility.md",
     "src/waggle/__init__.py",
     "src/waggle/old_names.py",
     "src/waggle/old_processes.py",
