@@ -16,7 +16,7 @@ __all__ = ["shell_session"]
 
 BLOCKS = [match[0] for match in BLOCK.finditer(DOCS.with_name("README.md").read_text())]
 BLOCK_BY_TUTORIAL = dict(
-    zip(("first-race", "first-queue-run", "three-devices"), BLOCKS, strict=True)
+    zip(("count-and-check", "first-race", "first-queue-run"), BLOCKS, strict=True)
 )
 
 
