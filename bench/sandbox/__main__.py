@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import ctypes
 import os
 import random
 import re
+import resource
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -32,6 +36,9 @@ ANSWERS = ("good", "worse")
 """What each agent writes. Only the first passes, so there is no tie."""
 FILES_PER_PACKAGE = 60
 DIRS_PER_PACKAGE = 7
+PR_SET_CHILD_SUBREAPER = 36
+TEARDOWN_S = 0.2
+"""How long the last processes of a sandbox get to exit, so that their CPU time is counted."""
 
 
 @dataclass(frozen=True)
@@ -98,36 +105,52 @@ def open_sandboxes(repo_dir: Path) -> list[Sandbox]:
     return [*sandboxes, CopyingSandbox(repository, runs_dir, SandboxPolicy(), os.environ)]
 
 
-async def time_run(sandbox: Sandbox, commit: str) -> tuple[float, float]:
-    """Return the seconds that it takes to provision a run and to run `true` in it."""
+def read_cpu_s() -> float:
+    """Return the CPU time of this process and of its descendants that have exited."""
+    time.sleep(TEARDOWN_S)
+    with suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
+    children = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return time.process_time() + children.ru_utime + children.ru_stime
+
+
+async def time_run(sandbox: Sandbox, commit: str) -> float:
+    """Return the CPU time that it takes to check out `commit` and to run `true` in it."""
     env = runner.TestEnvironment(repository=sandbox.repository, sandbox=sandbox, environ=os.environ)
     directory = os.path.join(sandbox.runs_dir, "start-up")
-    started = time.perf_counter()
+    started = read_cpu_s()
     tree = await runner.check_out_commit(env, directory, commit)
-    provisioned = time.perf_counter()
     process_end = await runner.run_in_sandbox(env, tree, "true", f"{directory}.log", None)
-    finished = time.perf_counter()
+    finished = read_cpu_s()
     run_dirs.remove_run_dir(directory)
     if process_end.exit:
         raise RuntimeError(f"`true` exited with status {process_end.exit} in {sandbox.name}")
-    return provisioned - started, finished - provisioned
+    return finished - started
 
 
 def measure_start_up(repo_dir: Path, sandboxes: list[Sandbox], sizes: Sizes) -> list[str]:
     """Return the section on the cost of one run in a project without ignored files."""
+    if sys.platform == "linux":
+        # bubblewrap can exit before its children, whose CPU time would then not be counted.
+        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     commit = fixtures.run_git(repo_dir, "rev-parse", "HEAD")
+    samples: dict[str, list[float]] = {sandbox.name: [] for sandbox in sandboxes}
+    for _ in range(sizes.repeats):
+        for sandbox in sandboxes:
+            samples[sandbox.name].append(asyncio.run(time_run(sandbox, commit)))
     lines = [
         "## Start-up cost per run",
         "",
-        f"Medians of {sizes.repeats} runs in a project of two files.",
+        f"Medians of {sizes.repeats} alternating runs in a project of two files.",
         "",
-        "| Backend | Check out and provision | Run `true` |",
+        "| Backend | CPU time to check out and run `true` | Compared with `none` |",
         "|---|---|---|",
     ]
-    for sandbox in sandboxes:
-        samples = [asyncio.run(time_run(sandbox, commit)) for _ in range(sizes.repeats)]
-        medians = (statistics.median(column) for column in zip(*samples, strict=True))
-        lines.append(f"| {sandbox.name} | {' | '.join(f'{s * 1000:.0f} ms' for s in medians)} |")
+    baseline_s = statistics.median(samples["none"])
+    for name, values in samples.items():
+        median_s = statistics.median(values)
+        lines.append(f"| {name} | {median_s * 1000:.0f} ms | {median_s / baseline_s:.1f} times |")
     return lines
 
 
@@ -178,6 +201,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench sandbox", description=__doc__)
     parser.add_argument("--directory", type=Path, help="where to work, such as an XFS mount")
     parser.add_argument("--quick", action="store_true", help="use a small size and only print")
+    parser.add_argument("--start-up", action="store_true", help="skip the race")
     options = parser.parse_args()
     sizes, load = QUICK if options.quick else FULL, os.getloadavg()[0]
     with tempfile.TemporaryDirectory(prefix="waggle-bench-", dir=options.directory) as name:
@@ -185,16 +209,15 @@ def main() -> None:
         fixtures.isolate_environment(directory)
         repo_dir = create_project(directory / "project")
         sandboxes = open_sandboxes(repo_dir)
-        sections = [
-            format_machine_info(directory, load),
-            measure_start_up(repo_dir, sandboxes, sizes),
-        ]
-        if any(sandbox.supports_overlays for sandbox in sandboxes):
+        machine_info = format_machine_info(directory, load)
+        sections = [measure_start_up(repo_dir, sandboxes, sizes)]
+        if not options.start_up and any(sandbox.supports_overlays for sandbox in sandboxes):
             sections.append(measure_race(repo_dir, sizes))
-    text = "\n\n".join("\n".join(lines) for lines in sections)
-    print(text)
-    if not options.quick:
-        pages.write_results(pages.get_page("sandbox"), text)
+    for lines in sections:
+        text = "\n".join([*lines, "", *machine_info])
+        print(text, end="\n\n")
+        if not options.quick:
+            pages.write_results_section(pages.get_page("sandbox"), text)
 
 
 if __name__ == "__main__":
