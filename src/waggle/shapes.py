@@ -37,6 +37,7 @@ from waggle.core.log.storage.tips import Finding
 from waggle.core.log.view.trust import Admit, AdoptOperator, Distrust, Hear, Trust
 from waggle.core.state.answers import AnswersUsed
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.core.state.device_names import DeviceName
 from waggle.core.state.duplicate_titles import Similar
 from waggle.core.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
 from waggle.core.state.fact_lines import BadLine, FactLine
@@ -320,6 +321,7 @@ __all__ = [
     "Decreed",
     "DependencyAnswer",
     "DeviceFinish",
+    "DeviceName",
     "DeviceRetire",
     "Diagnosis",
     "Difference",

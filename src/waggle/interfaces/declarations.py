@@ -18,6 +18,7 @@ FOLDS = (
     ),
     ("answer_uses", 1, "c2965ce7", "answers.used", "core.state.answers:ANSWER_USE_FOLD"),
     ("claims", 5, "49141a4a", "task.claim task.release task.renew", "core.state.claims:CLAIM_FOLD"),
+    ("device_names", 1, "0c8de366", "device.name", "core.state.device_names:DEVICE_NAME_FOLD"),
     (
         "effects",
         4,

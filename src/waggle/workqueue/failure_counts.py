@@ -12,7 +12,7 @@ from waggle.base.utils.parsing import decode_json
 from waggle.core.ledger import effects, factory
 from waggle.core.log.format.entry import Entry
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.core.state.claims import FENCE_NAMES, TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.effects import EffectEnd
 from waggle.core.state.facts import FACTS
 from waggle.core.state.fields import count_concurrent_edits
@@ -71,6 +71,8 @@ def count_double_and_total_claims(events: Iterable[Entry]) -> tuple[int, int]:
     task_by_claim: dict[str, str] = {}
     double_claims = claims = 0
     for event in events:
+        if event.by.name in FENCE_NAMES:  # it only keeps older versions away
+            continue
         body, now_ms = event.body, timestamp_to_millis(event.at)
         if isinstance(body, TaskClaim):
             active = claims_by_task[body.task]

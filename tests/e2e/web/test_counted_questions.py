@@ -9,6 +9,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.web.fixtures import WebProject, expect_action_result
 
+from waggle.core.state.claims import FENCE_NAME
 from waggle.core.votes.question_records import COUNTER_NAME
 
 CHECK = "grep -qv 41 # <b id=injected>"
@@ -93,7 +94,9 @@ def test_a_chain_is_one_row_and_only_a_step_on_hold_is_listed(web_project: WebPr
     subprocess.run(
         [sys.executable, "-c", CHAIN], cwd=web_project.repo_root, env=web_project.env, check=True
     )
+    device = web_project.json("init", "--name", "laptop")["replica"][:8]
     web_project.start_web_ui()
+    assert f"{device} [laptop]" in web_project.get("agents").text
     for path in ("", "tasks"):
         text = web_project.get(path).text
         assert text.count("3 steps decided") == 1
@@ -103,6 +106,7 @@ def test_a_chain_is_one_row_and_only_a_step_on_hold_is_listed(web_project: WebPr
         response = web_project.get(path)
         assert response.status == 200
         assert COUNTER_NAME not in response.text
+        assert FENCE_NAME not in response.text
 
 
 def test_a_check_that_cannot_start_is_explained(web_project: WebProject) -> None:

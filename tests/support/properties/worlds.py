@@ -36,6 +36,7 @@ from waggle.core.log.view.trust import (
 )
 from waggle.core.state.answers import AnswersUsed
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.core.state.device_names import DeviceName
 from waggle.core.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
 from waggle.core.state.facts import FactAssert, FactRetract
 from waggle.core.state.file_modes import FileMode
@@ -503,6 +504,7 @@ GENERATORS: dict[type[Body], Callable[[EntryGenerator], Body]] = {
     Rejection: _rejection,
     WorkPause: _pause,
     DeviceFinish: lambda _world: DeviceFinish(),
+    DeviceName: lambda world: DeviceName(name=world.random.choice(("", "laptop", "a b"))),
     DeviceRetire: _retirement,
     Value: _value,
     Answer: _answer,

@@ -15,6 +15,7 @@ from waggle.agents.records.agent_questions import (
 from waggle.agents.records.runs import list_runs
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 
@@ -60,7 +61,8 @@ def select_answerable_questions(
     if unanswered:
         raise WaggleError(
             "environment",
-            f"the agent asked in a race on device {unanswered[0].replica[:8]}, and only that device"
+            f"the agent asked in a race on device {format_device(unanswered[0].replica)}, "
+            "and only that device"
             " can resume it; nothing was recorded",
             f"Run `waggle answer {shorten_id(task.id)} TEXT` there.",
         )

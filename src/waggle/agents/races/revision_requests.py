@@ -11,6 +11,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
@@ -58,7 +59,7 @@ def find_author_command(space: LocalSpace, task: str, candidate_id: str) -> str:
     if run is None:
         author = candidates.get_origin(space.refresh_view(), candidate_id).author
         is_local = author.startswith(f"{space.replica}/")
-        author_name = format_writer(author, space.replica)
+        author_name = label_writer(author, space.replica)
         reason = "was not started by waggle" if is_local else "runs on another device"
         raise WaggleError(
             "environment",

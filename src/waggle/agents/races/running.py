@@ -13,7 +13,7 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_duration
 from waggle.core.events import WorkPhase
-from waggle.core.log.format.entry import DEVICE_CHARS
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import claims
 from waggle.core.state.tasks import find_task
@@ -123,7 +123,7 @@ def format_running_details(item: RunningAgent) -> str:
     phase, elapsed = PHASE_LABELS[item.phase], format_duration(item.elapsed_ms / 1000)
     age = format_duration(item.unobserved_ms / 1000)
     details = (
-        item.agent if item.is_local else f"{item.agent} on device {item.replica[:DEVICE_CHARS]}",
+        item.agent if item.is_local else f"{item.agent} on device {format_device(item.replica)}",
         phase if item.is_local else f"last seen {phase} {age} ago",
         elapsed if item.is_local else f"started {elapsed} ago",
         format_usage(item.tokens, item.cost_microusd),

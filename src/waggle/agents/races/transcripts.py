@@ -19,7 +19,7 @@ from waggle.agents.records.runs import Run, list_planned_tasks, list_runs, list_
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import format_size, shorten_id
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.isolation.clients.output.transcript_parser import TranscriptReader
@@ -147,7 +147,7 @@ def build_missing_run_error(
         if agent in {None, name} and not writer.startswith(f"{space.replica}/"):
             return WaggleError(
                 "not_found",
-                f"{format_writer(writer)} ran on another device, which has its transcript",
+                f"{label_writer(writer)} ran on another device, which has its transcript",
                 f"Run `waggle transcript {shorten_id(task)} {shlex.quote(name)}` on that device.",
             )
     subject = "no agent" if agent is None else f"no agent {agent!r}"

@@ -43,6 +43,7 @@ from waggle.core.ledger.command_input import (
 )
 from waggle.core.ledger.effects import Effect
 from waggle.core.ledger.once import EffectDirectory, OnceRequest
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import MESSAGE_CHARS_MAX, OUT_CHARS_MAX, EffectOutcome
 
@@ -313,7 +314,8 @@ def _replay_recorded_result(
         if not os.path.exists(f"{output_prefix}.out"):
             raise WaggleError(
                 "not_found",
-                f"the effect is done, but its output is only on device {effect.runner[:8]} "
+                f"the effect is done, but its output is only on device "
+                f"{format_device(effect.runner)} "
                 "because it is long or looks like a secret",
                 "Run the same command on that device to see the output. The effect will not run "
                 "again.",

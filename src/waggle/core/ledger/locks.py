@@ -21,7 +21,7 @@ from waggle.base.utils.parsing import decode_json
 from waggle.core.ledger.base import Ledger, WriteConflictError, to_not_run_error, validate_name
 from waggle.core.ledger.effects import CLOCK_SKEW_MS
 from waggle.core.ledger.once import acquire_file_lock, revoke_file_lock
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.space import LocalSpace
 
 PREFIX = "lock/"
@@ -136,7 +136,7 @@ class Lock:
             if remaining_s <= 0 and is_fresh:
                 holder = "another process on this device"
                 if current and current.turn:
-                    holder = format_writer(current.holder)
+                    holder = label_writer(current.holder)
                 raise WaggleError(
                     "not_run",
                     f"{holder} holds the lock {self.name}; nothing was run",

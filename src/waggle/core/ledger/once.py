@@ -35,7 +35,8 @@ from waggle.base.utils.files import (
 from waggle.core.ledger import effects
 from waggle.core.ledger.base import Ledger, WriteConflictError, validate_name
 from waggle.core.ledger.effects import PREFIX, Effect
-from waggle.core.log.format.entry import Agent, format_writer
+from waggle.core.log.format.device_labels import format_device, label_writer
+from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.effects import (
     MESSAGE_CHARS_MAX,
@@ -190,7 +191,7 @@ class EffectDirectory:
                 raise WaggleError(
                     "invalid",
                     f"the key {request.key!r} was used for a different command by "
-                    f"{format_writer(effect.by)}; nothing was run",
+                    f"{label_writer(effect.by)}; nothing was run",
                     "Use a new key for the new command. Each key identifies one action.",
                 )
             if effect is not None and effect.state == "done":
@@ -252,8 +253,8 @@ class EffectDirectory:
             consequence = f"the attempt expires at {expires_at:%Y-%m-%d %H:%MZ}"
         raise WaggleError(
             "not_run",
-            f"{self._key} is running on device {effect.runner[:8]} for "
-            f"{format_writer(effect.by)}; if that device is gone, {consequence}",
+            f"{self._key} is running on device {format_device(effect.runner)} for "
+            f"{label_writer(effect.by)}; if that device is gone, {consequence}",
             "Use `--wait S` to wait. The device reports the outcome as soon as it is back. If it "
             "never returns, check whether the effect happened and run "
             f"{effects.format_resolve_commands(self._key, ' --gone')}.",
@@ -435,7 +436,7 @@ def make_undecided_error(key: str, effect: Effect) -> WaggleError:
         reason = f" ({lines[-1]})"
     return WaggleError(
         "undecided",
-        f"{key} was started by {format_writer(effect.by)} and may have happened{reason}; it was "
+        f"{key} was started by {label_writer(effect.by)} and may have happened{reason}; it was "
         "not run again",
         f"Check whether it happened, then run {effects.format_resolve_commands(key)}.",
     )

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
-from waggle.base.utils.text import shorten_id
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.format.statements import sign_statement
 from waggle.core.log.space import LocalSpace
 from waggle.core.membership.trust_decisions import resolve_replica_id
@@ -56,7 +56,7 @@ def _require_retirable(replica: str, log: Replica | None) -> None:
         hint = "Resolve the fork first; see `waggle verify`."
     else:
         return
-    raise WaggleError("invalid", f"nothing was retired: {shorten_id(replica)} {problem}", hint)
+    raise WaggleError("invalid", f"nothing was retired: {format_device(replica)} {problem}", hint)
 
 
 def sign_retirements(

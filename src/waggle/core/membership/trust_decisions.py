@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import is_replica_id, normalize_id_prefix, require_unique_match
-from waggle.base.utils.text import shorten_id
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.format.statements import sign_statement
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import trust
@@ -102,7 +102,7 @@ def list_consequences(
     for decision in decisions:
         subject = ""
         if len(decisions) > 1:
-            subject = f"{shorten_id(decision.replica)}: "
+            subject = f"{format_device(decision.replica)}: "
         consequences = _iter_consequences(decision, logs[decision.replica], distrusted)
         notes += [subject + note for note in consequences]
     return notes

@@ -28,6 +28,7 @@ fact_lines.py        the format of their import and export
 members.py           which agents have joined or left
 presence.py          which agents are alive and which are silent
 replicas.py          the replicas whose logs are known
+device_names.py      what each device calls itself
 retirement.py        which devices have finished
 pauses.py            whether queue work is paused
 start_gate.py        whether agents and effects may start

@@ -33,6 +33,7 @@ FENCE_NAME = "needs-newer-waggle"
 """A claim under this name binds only older versions (fences.py). Here it counts as taken over."""
 TERMS_FENCE_NAME = "needs-waggle-after-0.13"
 """The same for the versions that ignore `FENCE_NAME`, but do not know that terms can be edited."""
+FENCE_NAMES = frozenset({FENCE_NAME, TERMS_FENCE_NAME})
 ClaimLeaseSeconds = Annotated[int, Meta(ge=1, le=LEASE_S_MAX)]
 """The duration of a claim, in seconds from its entry's timestamp."""
 
@@ -123,7 +124,7 @@ def _fold_claims(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClai
         flags = _is_from_import(entry), body.is_place
         rows.append((entry.id, body.task, entry.writer, entry.at, ends_ms, *flags))
         taken_over += [(body.task, claim_id) for claim_id in body.over if claim_id != entry.id]
-        if entry.by.name in {FENCE_NAME, TERMS_FENCE_NAME}:
+        if entry.by.name in FENCE_NAMES:
             taken_over.append((body.task, entry.id))
     db.executemany("INSERT OR IGNORE INTO task_taken_over VALUES(?,?)", taken_over)
     db.executemany(

@@ -12,6 +12,9 @@ from waggle.core.log.storage import fork_proofs
 from waggle.core.log.view import trust
 from waggle.core.log.view.pools import InvitedDevice
 from waggle.core.log.view.trust import EffectiveDecision, LogScan, TrustLimits
+from waggle.core.state import device_names
+from waggle.core.state.claims import FENCE_NAMES
+from waggle.core.votes.question_records import COUNTER_NAME
 
 HoldReason = Literal["unlisted", "distrusted", "future", "forked"]
 """Why entries are not accepted: nobody trusts the log, the operator distrusts it from that point
@@ -22,6 +25,8 @@ _EMPTY_SCAN = LogScan(
     head=Head(0, "", 0), ends="", limits=TrustLimits(0, ()), wake_timestamp=0, forked=False
 )
 """The scan of a replica that is known only by name."""
+_NOT_AGENTS = frozenset({*FENCE_NAMES, COUNTER_NAME})
+"""The names under which waggle itself writes entries for the sake of older versions."""
 
 
 class Replica(Struct, frozen=True, kw_only=True):
@@ -49,17 +54,24 @@ class Replica(Struct, frozen=True, kw_only=True):
     """The timestamp of the first entry that is dated in the future, or 0 if there is none."""
     agents: tuple[str, ...]
     """The agent names in the log, sorted, including those of entries that are not accepted."""
+    name: str | None = None
+    """Its name, if it is this device or a trusted one."""
+    claimed_name: str | None = None
+    """What it calls itself, if it is not trusted."""
 
 
 def list_replicas(space: LocalSpace) -> list[Replica]:
     """Return, by id, the replicas that have a log here or that a decision or setting names."""
-    db = space.refresh_view()
+    view = space.read_snapshot()
+    db = view.db
     decisions = trust.load_decisions(db)
     scans = trust.load_scans(db)
     agents = trust.load_agent_names(db)
     admitted = space.view.get_accepted_heads()
     own = space.journal.replica
     proven_forks = fork_proofs.get_fork_seqs_by_replica(space.journal, space.name)
+    names = device_names.load_shown_names(view)
+    claimed_names = device_names.load_claimed_names(db)
     replicas = []
     mentioned = {*decisions.effective, *decisions.admitted, *space.view.policy.trusted}
     for replica in sorted({own, *scans, *mentioned}):
@@ -81,7 +93,9 @@ def list_replicas(space: LocalSpace) -> list[Replica]:
                 invited=invited,
                 forked=_classify_fork(scan, is_proven=replica in proven_forks),
                 future=scan.wake_timestamp,
-                agents=tuple(agents.get(replica, ())),
+                agents=tuple(name for name in agents.get(replica, ()) if name not in _NOT_AGENTS),
+                name=names.get(replica),
+                claimed_name=None if replica in names else claimed_names.get(replica),
             )
         )
     return replicas

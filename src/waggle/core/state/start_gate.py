@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from waggle.base.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
 from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.pools import is_enrolled
 from waggle.core.log.view.trust import count_unaccepted_entries
@@ -61,20 +62,21 @@ def has_authority(space: LocalSpace, replica: str) -> bool:
 def _explain_held_log(replica: Replica) -> str:
     """Return why entries of `replica` are not applied, or "" if the operator distrusts them."""
     device = shorten_id(replica.replica)
+    label = format_device(replica.replica)
     if replica.held_back == "distrusted":
         return ""
     if replica.future:
         due = format_epoch_ms(timestamp_to_millis(replica.at) - DRIFT_MS_MAX)
         admit = f"waggle members admit {device} {shorten_id(replica.last)} --reason clock"
         return (
-            f"entries of device {device} are ahead of this device's clock and are not applied "
+            f"entries of device {label} are ahead of this device's clock and are not applied "
             f"before {due}, so nothing starts or lands. Correct the clock that is wrong; "
             f"`{admit}` applies them now"
         )
     if replica.forked == "open":
         admit = f"waggle members admit {device} {shorten_id(replica.last)} --reason fork"
         return (
-            f"device {device} wrote two histories and neither is applied, so nothing starts or "
+            f"device {label} wrote two histories and neither is applied, so nothing starts or "
             f"lands. `waggle verify` shows the fork; `{admit}` keeps the longest history"
         )
     return ""

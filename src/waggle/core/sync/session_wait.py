@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.polling import iter_poll_intervals
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.format.session_token import ID_PREFIX_CHARS, decode_token, encode_token
 from waggle.core.log.space import LocalSpace
 
@@ -68,7 +69,8 @@ def find_missing_entries(
         if entry_id is None or entry_id[:ID_PREFIX_CHARS] != id_prefix:
             raise WaggleError(
                 "behind",
-                f"entry {seq} of device {replica[:12]} differs from the one in the token",
+                f"entry {seq} of device {format_device(replica, 12)} differs from the one in the "
+                "token",
                 "Its log has two histories. See `waggle members` and `waggle verify`.",
             )
     return missing
@@ -76,7 +78,8 @@ def find_missing_entries(
 
 def _make_behind_error(missing: Mapping[str, tuple[int, str]], seconds: float) -> WaggleError:
     description = ", ".join(
-        f"entries up to {seq} of {replica[:12]}" for replica, (seq, _) in sorted(missing.items())
+        f"entries up to {seq} of {format_device(replica, 12)}"
+        for replica, (seq, _) in sorted(missing.items())
     )
     return WaggleError(
         "behind",

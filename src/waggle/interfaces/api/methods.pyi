@@ -538,6 +538,7 @@ class MethodGroup:
         self,
         *,
         remote: str | Sequence[str] = ...,
+        name: str | None = ...,
         agent: str | Sequence[str] = ...,
         remove: bool = ...,
         write: bool = ...,

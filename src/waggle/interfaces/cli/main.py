@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -139,6 +140,8 @@ class SessionOptions(Struct, frozen=True, kw_only=True):
 
 
 def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
+    from waggle.interfaces.commands import named_output  # `--version` and `--help` do not need it
+
     operation, values = parsed.operation, dict(parsed.values)
     as_json = bool(values.pop("as_json"))
     del values["verbose"]
@@ -158,7 +161,8 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
 
     def execute_command() -> tuple[Struct, str | None]:
         session.wait_for_tokens(context)
-        result = context.execute(operation, operation.request_type(**values))
+        with nullcontext() if as_json else named_output.use_current_names(context):
+            result = context.execute(operation, operation.request_type(**values))
         if not (as_json or session.wants_token):  # plain output shows no token of a write
             return result, None
         return result, session.create_token(context, operation)
@@ -174,6 +178,7 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
             sys.stderr.write(
                 "waggle: the read succeeded, but the store is not writable. Is the disk full?\n"
             )
+        rows = [] if as_json else named_output.format_result(context, operation, result)
     except WaggleError as error:
         finish()
         return report_error(error, as_json=as_json)
@@ -187,7 +192,7 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
     if unknown_settings and not as_json:
         warning = f"waggle: config.toml: {format_unknown_settings(unknown_settings)}"
         sys.stderr.write(replace_control_chars(warning) + "\n")
-    _print_result(operation, result, token, as_json=as_json)
+    _print_result(operation, result, rows, token, as_json=as_json)
     return operation.status(result)
 
 
@@ -231,12 +236,12 @@ def _build_encoding_error(error: UnicodeEncodeError) -> WaggleError:
 
 
 def _print_result(
-    operation: AnyOperation, result: Struct, token: str | None, *, as_json: bool
+    operation: AnyOperation, result: Struct, rows: list[str], token: str | None, *, as_json: bool
 ) -> None:
     if as_json:
         print_line(escape_json_controls(encode_result(result, token).decode()))
         return
-    _print_rows(operation, map(replace_control_chars, operation.show(result)))
+    _print_rows(operation, map(replace_control_chars, rows))
     if token is not None and not operation.writes:
         print_line(token)
 

@@ -11,6 +11,7 @@
   routine_status   the recent periods of each routine, and its next one
   effect_answers   the answers that the approval of an effect covers
   last_sync        when this device last synced, for the views of other devices
+  named_output     supplies the devices' names to the output that people read
   status_refresh   refreshes the queue snapshot after a decision
   shared_attempts  exchanges logs for a task that several devices attempt
   answers          collects the answers to a task

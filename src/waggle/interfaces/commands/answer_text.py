@@ -17,6 +17,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.view.trust import format_trust_command
 from waggle.interfaces.commands.verdict_text import quote_lines
 
@@ -153,7 +154,8 @@ def _format_answer_heading(answer: AnswerShape) -> str:
     name = shorten_id(answer.candidate)
     heading = f"answer {name}" if answer.state == "hidden" else f"{answer.state}: {name}"
     if answer.authors:
-        heading += f" by {format_truncated_list(answer.authors, NAMES_SHOWN_MAX, 40)}"
+        authors = [label_agent(sanitize_line(author, 40)) for author in answer.authors]
+        heading += f" by {format_truncated_list(authors, NAMES_SHOWN_MAX, 80)}"
     if answer.confidence is not None:
         heading += f" (confidence {answer.confidence}%)"
     if answer.passed_check:
@@ -176,7 +178,7 @@ def _format_answer(
     shown = answer.votes[: limits.votes]
     is_shortened = len(shown) < len(answer.votes)
     for vote in shown:
-        line = f"  {vote.stance}: {sanitize_line(vote.voter, 40)}"
+        line = f"  {vote.stance}: {label_agent(sanitize_line(vote.voter, 40))}"
         if not vote.trusted:
             line += " (untrusted)"
         if size := len(vote.reason.encode()):

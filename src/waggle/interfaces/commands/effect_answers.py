@@ -14,6 +14,7 @@ from waggle.base.utils.text import (
     quote_untrusted,
     shorten_id,
 )
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import RecordedReport, RecordedRequest
 from waggle.core.state.tasks import find_task
@@ -61,7 +62,7 @@ def read_coverage(space: LocalSpace, request: RecordedRequest, report: RecordedR
             problem="its request is for a text that is not the chosen answer on this device",
             next_step=(
                 f"Once the devices have synced, `waggle work` or `waggle up` on device "
-                f"{shorten_id(report.replica)} asks again"
+                f"{format_device(report.replica)} asks again"
             ),
             is_outdated=True,
         )

@@ -9,6 +9,7 @@ from msgspec import Struct
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import effect_tasks
 from waggle.core.state.effects import RecordedReport, TaskEffectState, iter_unexpired_requests
@@ -90,7 +91,7 @@ def _apply_later_decision(space: LocalSpace, report: RecordedReport) -> _Standin
     from waggle.core.ledger.requests import is_approved, is_approved_unread
     from waggle.workqueue.effects.rule import CommitRequest, explain_missing_approval
 
-    runner = f"`waggle work` or `waggle up` on device {shorten_id(report.replica)}"
+    runner = f"`waggle work` or `waggle up` on device {format_device(report.replica)}"
     unexpired = iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
     recorded = next((request for request in unexpired if request.id == body.request), None)
     if recorded is None:
@@ -121,4 +122,4 @@ def format_effect_tasks(rows: Iterable[EffectTask], *, is_brief: bool = True) ->
         yield f"effect   task {shorten_id(row.task)} {title} ({sanitize_line(row.offer)})"
         yield from format_covered_answers(row.answers, is_brief=is_brief)
         yield f"  {row.state}: {sanitize_line(row.why, len(row.why))}"
-        yield f"  reported by device {shorten_id(row.device)} at {row.since}"
+        yield f"  reported by device {format_device(row.device)} at {row.since}"

@@ -14,6 +14,7 @@ from waggle.base.utils.text import (
     shorten_id,
     shorten_prose,
 )
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.cycles import find_cycles
 from waggle.core.state.edit_rules import format_depends_command
@@ -136,7 +137,7 @@ def list_older_devices(space: LocalSpace) -> tuple[str, ...]:
 
 def describe_older_devices(devices: Sequence[str]) -> str:
     """Return the warning about `devices`, which `list_older_devices` has listed."""
-    names = format_truncated_list([*map(shorten_id, devices)], 5)
+    names = format_truncated_list([*map(format_device, devices)], 5)
     return (
         f"{format_count(len(devices), 'device')} ({names}) last ran the queue with an older "
         "version of waggle, which can land a change twice or on another branch"

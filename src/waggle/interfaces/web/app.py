@@ -18,6 +18,7 @@ from starlette.staticfiles import StaticFiles
 
 from waggle.base.errors import WaggleError, wrap_unexpected_error
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.named_output import use_cached_names
 from waggle.interfaces.web import compare_page, live_updates, pages, race_page, running_page
 from waggle.interfaces.web.auth import AuthMiddleware
 from waggle.interfaces.web.site import WEB_DIR, PageRequest, PageView, Site
@@ -72,7 +73,7 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
         # Read the actions before the data. Otherwise an action that ends in between would be shown
         # as finished on a page that lacks its result, and that page would not reload.
         actions = site.actions.list_running_and_recent(request.query_params.get("action", ""))
-        with site.open_context() as context:
+        with site.open_context() as context, use_cached_names(context):
             page_request = PageRequest(
                 path=request.path_params,
                 query=request.query_params,

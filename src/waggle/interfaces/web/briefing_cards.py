@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import escape_invisible, shorten_id, truncate_at_word
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.core.state.tasks import Task, list_removed_tasks, list_visible_tasks
@@ -101,7 +101,7 @@ def list_opinions(
     return [
         OpinionRow(
             candidate=names[opinion.candidate],
-            voter=format_writer(opinion.voter, space.replica),
+            voter=label_writer(opinion.voter, space.replica),
             is_for=opinion.score > 50,
             reason=opinion.reason,
         )

@@ -16,6 +16,7 @@ from waggle.base.git.locate import Repository
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_size
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.question_terms import read_terms
 from waggle.core.state.tasks import Task, list_tasks_by_id
@@ -206,7 +207,9 @@ def _build_candidate_rows(
         rows.append(
             CandidateRow(
                 id=first.id,
-                name=" = ".join(dict.fromkeys(place.candidate.name for place in group)),
+                name=" = ".join(
+                    dict.fromkeys(label_agent(place.candidate.name) for place in group)
+                ),
                 commit=files,
                 base=first.base,
                 text=None if files else _decode_candidate_text(first),

@@ -24,6 +24,7 @@ from waggle.core.votes.answer_schemas import compact_schema
 from waggle.interfaces import system
 from waggle.interfaces.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.named_output import format_result
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 
@@ -130,7 +131,8 @@ class ActionRunner:
 
         def run_command(context: Context) -> Sequence[str]:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)
-            rows = tuple(operation.show(context.execute(operation, _inline_schema(request))))
+            result = context.execute(operation, _inline_schema(request))
+            rows = tuple(format_result(context, operation, result))
             if passphrase:
                 self._failed_attempts = 0
             return rows

@@ -15,6 +15,7 @@ from waggle.base.utils.clock import SAMPLES_MAX, timestamp_to_millis
 from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.text import format_count, format_local_time, truncate_at_word
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state import task_lists
 from waggle.core.votes.candidates import RECENT_CANDIDATES
@@ -28,8 +29,8 @@ from waggle.interfaces.commands.facts.search import fact_search
 from waggle.interfaces.commands.forge_links import LinkedTask, list_active_linked_tasks
 from waggle.interfaces.commands.landing.land import next_
 from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfinished_tasks
-from waggle.interfaces.commands.log.log import format_entry_fields, hide_counter, log
-from waggle.interfaces.commands.members.trust import members
+from waggle.interfaces.commands.log.log import format_entry_fields, hide_pseudo_agents, log
+from waggle.interfaces.commands.members.trust import describe_name, members
 from waggle.interfaces.commands.status.attention import Need, Needs
 from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
 from waggle.interfaces.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
@@ -245,7 +246,7 @@ def _iter_task_states(
             state, detail = "review", _describe_pending_decision(row, holds.get(row.id, ""))
         elif row.id in cached_tasks:
             state, detail = cached_tasks[row.id].state, cached_tasks[row.id].why
-            detail = format_writer(detail, context.space.replica) if state == "running" else detail
+            detail = label_writer(detail, context.space.replica) if state == "running" else detail
         elif row.state != "open":
             state, detail = row.state, ""
         elif row.holder:
@@ -281,7 +282,7 @@ def _describe_pending_decision(row: TaskRow, hold: str) -> str:
 def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[str, str]:
     if race_status.was_race_interrupted(context.space, task):
         return "waiting", "race stopped"
-    return "running", format_writer(holder, context.space.replica)
+    return "running", label_writer(holder, context.space.replica)
 
 
 def build_task_board_page(context: Context, request: PageRequest) -> PageView:
@@ -382,6 +383,7 @@ def build_agents_page(context: Context, _request: PageRequest) -> PageView:
         title="Agents",
         nav="agents",
         values={
+            "describe_name": describe_name,
             "membership": members(context),
             "records": records,
             "reliable_min": RELIABLE_SAMPLE_MIN,
@@ -420,7 +422,7 @@ def build_log_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of the newest log entries, filtered by the search text."""
     query = request.get_query_param("find").casefold()
     newest = log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
-    entries = map(hide_counter, newest)
+    entries = map(hide_pseudo_agents, newest)
     shown = [
         entry for entry in entries if query in f"{entry.by} {entry.kind} {entry.line}".casefold()
     ]

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import escape_invisible, format_test_name, shorten_id, truncate_at_word
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import format_device, label_agent, label_writer
 from waggle.core.votes import briefing_text, finding_text
 from waggle.core.votes.verdicts import iter_warning_lines
 from waggle.interfaces import system
@@ -25,6 +25,7 @@ from waggle.interfaces.commands.answer_text import format_untrusted_devices
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import list_state_labels, read_forge_links
 from waggle.interfaces.commands.last_sync import describe_last_sync, find_last_sync
+from waggle.interfaces.commands.named_output import use_current_names
 from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
 from waggle.interfaces.commands.status.attention import (
     Need,
@@ -99,6 +100,8 @@ class Site:
         )
         self._templates.filters.update(
             short=shorten_id,
+            device=format_device,
+            with_device_name=label_agent,
             writer_name=self._format_writer_name,
             truncate_at_word=truncate_at_word,
             riskiest_first=briefing_text.sort_riskiest_first,
@@ -134,7 +137,7 @@ class Site:
         self.space.close()
 
     def _format_writer_name(self, writer: str) -> str:
-        return format_writer(writer, self.replica)
+        return label_writer(writer, self.replica)
 
     def _generate_idempotency_key(self) -> str:
         """Return a new idempotency key, so that a form that is submitted twice runs once."""
@@ -158,7 +161,8 @@ class Site:
         )
         with self.space._borrow_local_space() as local_space:  # noqa: SLF001 - keeps the CLI's hints
             context.use_already_open_space(local_space)
-            yield context
+            with use_current_names(context):
+                yield context
 
     def get_attention_items(self, context: Context) -> Needs:
         """Return what needs the operator's attention, cached until a change or for 5 seconds."""

@@ -5,7 +5,7 @@ This is only shown. The device that offers the effect decides from the target an
 
 from __future__ import annotations
 
-from waggle.base.utils.text import shorten_id
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import RecordedReport
 from waggle.core.state.fields import get_task_state_candidate
@@ -30,7 +30,8 @@ def explain_wait_after(space: LocalSpace, task: Task, report: RecordedReport) ->
     onto = find_task_target(space, next(unlanded, task.id)) or "its target"
     if decision := explain_unmet_dependency(task.id, dependencies, onto):
         return decision.reason
-    return f"what it needs is done, and device {shorten_id(report.replica)} has not reported since"
+    device = format_device(report.replica)
+    return f"what it needs is done, and device {device} has not reported since"
 
 
 def _read_progress(space: LocalSpace, task_id: str) -> tuple[Dependency, int]:

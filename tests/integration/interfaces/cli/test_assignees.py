@@ -139,7 +139,8 @@ def test_a_line_asks_for_an_answer_and_attempts(team, start):
     lines = ["[seq:7] [answer] [attempts:3] which database?", "[seq:8] fix scores[answer]"]
     (team.repo_root / "TODO.md").write_text("".join(f"{start}{line}\n" for line in lines))
     question, _ = team.json("import", "TODO.md", "--test", "false")["added"]
-    assert "needs-newer-waggle" in team.waggle("log").out
+    assert "needs-newer-waggle" in team.waggle("log", "--raw").out
+    assert "needs-newer-waggle" not in team.waggle("log").out + team.waggle("members").out
     team.json("task", "take", question)
     assert sorted(render_lines(team)) == lines
     assert team.json("import", "TODO.md")["added"] == []

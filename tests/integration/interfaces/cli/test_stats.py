@@ -12,6 +12,7 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import TaskClaim, TaskRelease
 from waggle.core.state.effects import EffectEnd, State
 from waggle.core.state.facts import FACTS, FactAssert
+from waggle.core.state.fences import update_fences
 from waggle.core.state.task_entries import TaskAdd, TaskEdit
 from waggle.core.votes.candidates import Candidate
 from waggle.interfaces.commands.context import Context
@@ -129,3 +130,9 @@ def test_conflicting_writes_are_those_with_a_different_concurrent_value(
         heads.add(entry)
         facts[entry] = value
     assert FACTS.count_concurrent_writes(space.refresh_view()) == (conflicting, len(facts))
+
+
+def test_a_fence_for_older_versions_is_not_a_claim(world: World, space: LocalSpace) -> None:
+    task = append_entry(world, space, TaskAdd(title="which?", wants_answer=True))
+    assert update_fences(space, [task])
+    assert count_failures(space)["tasks taken by two"] == (0, 0)

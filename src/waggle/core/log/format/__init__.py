@@ -9,6 +9,7 @@ equivocated, which two signatures over different hashes at the same seq prove.
 
   line           the format of a line and how it is encoded
   entry          lines as typed values; kinds are registered, and unknown ones are preserved
+  device_labels  a device's id and name as people read them
   chain          validation of consecutive lines (hash, sequence, time, limits) and admission
   segment        segments as commit messages and trees
   signed_lines   lines sent ahead of their segment under a signed head

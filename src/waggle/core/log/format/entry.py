@@ -128,7 +128,7 @@ def format_writer(writer: str, local_replica: str = "") -> str:
     return f"{name}@{device}"
 
 
-_DEVICE_SUFFIX_PATTERN = rf"@[0-9a-f]{{{DEVICE_CHARS}}}\s*\Z"
+_DEVICE_SUFFIX_PATTERN = rf"@[0-9a-f]{{{DEVICE_CHARS}}}\s*(\[.*\]\s*)?\Z"
 encode_canonical: Callable[[object], bytes] = msgspec.json.Encoder(order="sorted").encode
 """Encodes canonical JSON; see line.py."""
 _KIND_PATTERN = re.compile(r"[a-z]+(\.[a-z_]+)+")

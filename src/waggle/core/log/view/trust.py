@@ -484,6 +484,11 @@ def load_scans(db: sqlite3.Connection) -> dict[str, LogScan]:
     }
 
 
+def list_scanned_replicas(db: sqlite3.Connection) -> list[str]:
+    """Return the replicas that have a log here, accepted or not."""
+    return [replica for (replica,) in db.execute("SELECT replica FROM scanned")]
+
+
 def load_agent_names(db: sqlite3.Connection) -> dict[str, list[str]]:
     """Return the sorted agent names that appear in each log, by replica."""
     return group_pairs(db.execute("SELECT replica, name FROM agent ORDER BY replica, name"))

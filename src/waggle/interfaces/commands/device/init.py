@@ -12,6 +12,7 @@ from waggle.base.git.remote import find_remotes
 from waggle.base.git.subprocess_git import Git
 from waggle.core.log.journal import config
 from waggle.core.log.view.trust import format_trust_command
+from waggle.core.state import device_names
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.init_result import Initialised, format_init
 from waggle.interfaces.commands.device.store_setup import create_store
@@ -51,6 +52,9 @@ class InitRequest(Struct, frozen=True, kw_only=True):
     remote: Annotated[
         tuple[str, ...], opt("a git remote, URL or path to sync with (repeatable)", "URL")
     ] = ()
+    name: Annotated[
+        str | None, opt('name this device for all members ("" removes the name)', "NAME")
+    ] = None
     agent: Annotated[tuple[str, ...], opt(_describe_agent_option(), "NAME")] = ()
     remove: Annotated[bool, opt("with --agent: remove only what that setup added")] = False
     write: Annotated[bool, opt("add the proposed settings to .waggle.toml")] = False
@@ -89,14 +93,14 @@ def init(context: Context, request: InitRequest) -> Initialised:
     _require_valid_request(context, request)
     if request.edits_settings:
         return _set_up_and_write_settings(context, request)
-    return _set_up_device(context, request.remote, request.agent, remove=request.remove)
+    return _set_up_device(context, request)
 
 
 def _set_up_and_write_settings(context: Context, request: InitRequest) -> Initialised:
     from waggle.workqueue.project.settings_file import LocalPolicyFile, add_settings
 
     file = LocalPolicyFile(context.repository.work_tree)
-    result = _set_up_device(context, request.remote, request.agent, remove=request.remove)
+    result = _set_up_device(context, request)
     toml = "".join(part.toml for part in (result.proposal, result.services) if part)
     proposal = add_settings(file.content, toml)
     if request.draft is None:
@@ -108,6 +112,8 @@ def _set_up_and_write_settings(context: Context, request: InitRequest) -> Initia
 
 
 def _require_valid_request(context: Context, request: InitRequest) -> None:
+    if request.name is not None:
+        _require_permitted_name(context, request.name, remove=request.remove)
     if request.remove and (request.remote or request.edits_settings or not request.agent):
         raise WaggleError(
             "usage",
@@ -129,10 +135,9 @@ def _require_valid_request(context: Context, request: InitRequest) -> None:
         )
 
 
-def _set_up_device(
-    context: Context, remote: tuple[str, ...], agent: tuple[str, ...], *, remove: bool
-) -> Initialised:
-    """Create the store, add the remotes, configure the agents and propose settings."""
+def _set_up_device(context: Context, request: InitRequest) -> Initialised:
+    """Create and name the device, add the remotes, configure the agents and propose settings."""
+    agent, remove = request.agent, request.remove
     repository = context.repository
     # Plan before writing, so that a refusal leaves everything unchanged.
     agent_plan = _plan_agent_setup(context, agent, remove=remove) if agent else None
@@ -140,12 +145,14 @@ def _set_up_device(
         files = agent_plan.apply()
         return Initialised(store=repository.store_dir, files=files, notes=agent_plan.notes)
     owner, created, public_key = create_store(context)
-    remotes = _add_remotes(context, remote)
+    remotes = _add_remotes(context, request.remote)
+    name = _update_name(context, request.name, is_new=created)
     has_remote = bool(remotes) or "origin" in Git(repository.git_dir).list_remotes()
     # The first push is announced too, but by then it is too late to change the setting.
     will_push = created and has_remote
     result = Initialised(
         replica=owner.replica,
+        name=name,
         created=created,
         store=repository.store_dir,
         operator=public_key,
@@ -157,6 +164,34 @@ def _set_up_device(
     if not is_package_present("workqueue"):
         return result
     return _add_proposals(context, result)
+
+
+def _require_permitted_name(context: Context, name: str, *, remove: bool) -> None:
+    if remove:
+        raise WaggleError(
+            "usage",
+            "nothing was changed: --remove cannot be combined with --name",
+            'To remove the name, run `waggle init --name ""`.',
+        )
+    if context.in_race:
+        raise WaggleError(
+            "not_allowed", "nothing was changed: only the user can name a device", "Ask the user."
+        )
+    device_names.require_valid_name(name)
+
+
+def _update_name(context: Context, name: str | None, *, is_new: bool) -> str | None:
+    """Record `name` unless it is None, and return the name that this device has."""
+    if name is not None:
+        device_names.set_own_name(context.space, name, context.agent)
+        return name or None
+    if is_new:
+        return None
+    try:
+        db = context.space.refresh_view()
+    except WaggleError:  # setting up must also work with a damaged log, which `doctor` reports
+        return None
+    return device_names.load_claimed_names(db).get(context.space.replica)
 
 
 def _plan_agent_setup(context: Context, agents: tuple[str, ...], *, remove: bool) -> EditPlan:

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from waggle.base.shared_types import Change, ProposedServices, ProposedTests
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import escape_invisible
+from waggle.core.log.format.device_labels import format_device
 from waggle.interfaces.diagnostics.findings import Diagnosis, format_diagnoses
 
 
@@ -28,6 +29,8 @@ class Initialised(Model, frozen=True, kw_only=True):
 
     replica: str | None = None
     """None with `--remove`, which neither needs nor creates a store."""
+    name: str | None = None
+    """The device's name, if it has one."""
     created: bool = False
     store: str
     operator: str | None = None
@@ -58,7 +61,8 @@ def format_init(result: Initialised) -> Iterator[str]:
     """Yield the lines of `result`. Only proposed settings are indented by four spaces."""
     if result.replica is not None:
         status = "created" if result.created else "already set up"
-        yield f"{status}: {result.store} (device {result.replica[:12]})"
+        device = format_device(result.replica, 12, name=result.name)
+        yield f"{status}: {result.store} (device {device})"
     for file in result.files:
         action = _ACTION_LABELS.get(file.action, file.action)
         yield f"{action}: {file.path}{f' ({file.note})' if file.note else ''}"
@@ -74,6 +78,8 @@ def format_init(result: Initialised) -> Iterator[str]:
     elif result.written is not None:
         yield "nothing to add, so .waggle.toml was not written"
     yield from (f"optional: {setting}" for setting in result.optional_settings)
+    if result.name is None and result.written is None:
+        yield "optional: `waggle init --name laptop` gives this device a name that members see"
     yield from _format_next_steps(result)
 
 

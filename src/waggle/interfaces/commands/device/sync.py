@@ -16,6 +16,7 @@ from waggle.base.git.remote_errors import REFUSAL_CHARS_MAX
 from waggle.base.git.transport import Transport
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.journal.unpushed import (
     WithheldCandidates,
     format_withheld_candidates,
@@ -294,7 +295,7 @@ def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
         yield from _format_remote_sync_report(exchanged, report)
     for replica, count in result.held_back.items():
         yield (
-            f"not accepted: {format_count(count, 'entry')} from {shorten_id(replica)}; see "
+            f"not accepted: {format_count(count, 'entry')} from {format_device(replica)}; see "
             "`waggle members`"
         )
     if result.waiting is not None:
@@ -336,7 +337,7 @@ def _format_remote_sync_report(exchanged: Exchanged, report: Report) -> Iterator
         yield f"  {exchanged.trouble.next_step}"
     for replica in exchanged.untaken:
         yield (
-            f"{name}: its copy of the log of {shorten_id(replica)} failed verification and was "
+            f"{name}: its copy of the log of {format_device(replica)} failed verification and was "
             "ignored"
         )
         yield (
@@ -351,5 +352,6 @@ def _format_remote_sync_report(exchanged: Exchanged, report: Report) -> Iterator
             f"{sanitize_line(exchanged.beats.trouble.text)}"
         )
     for finding in exchanged.findings:
-        location = f"{finding.replica[:12]} seq {finding.seq}: " if finding.replica else ""
+        device = format_device(finding.replica, 12)
+        location = f"{device} seq {finding.seq}: " if finding.replica else ""
         yield f"{finding.kind}: {location}{sanitize_line(finding.what)}"

@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
 from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.sync.node import create_daemon
 from waggle.core.sync.space_session import DaemonEvent
@@ -146,7 +147,7 @@ def _format_daemon_event(event: DaemonEvent) -> str:
                 f"{event.report.head} local entries"
             )
         parts += [
-            f"{finding.kind}: {finding.replica[:12]}: {finding.what}"
+            f"{finding.kind}: {format_device(finding.replica, 12)}: {finding.what}"
             for finding in exchanged.findings
         ]
     return sanitize_line("; ".join(parts), 400)

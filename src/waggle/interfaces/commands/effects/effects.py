@@ -16,6 +16,7 @@ from waggle.core.ledger.effects import (
     format_resolve_commands,
 )
 from waggle.core.ledger.resolution import resolve_effect
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
@@ -103,7 +104,7 @@ def _format_effects(result: Effects) -> Iterator[str]:
         command_line = " ".join(map(sanitize_line, (request.offer, *request.values)))
         yield (
             f"{sanitize_line(request.key)}  {status}: {command_line}, requested by "
-            f"{sanitize_line(request.by)}"
+            f"{label_agent(sanitize_line(request.by))}"
         )
         if request.refusal:
             yield f"  not run: {sanitize_line(request.refusal)}"
@@ -116,7 +117,8 @@ def _format_effects(result: Effects) -> Iterator[str]:
         yield f"no request starts here: {sanitize_line(result.blocked, len(result.blocked))}"
     for row in result.effects:
         key = sanitize_line(row.key)
-        yield f"{key}  {row.state}, by {sanitize_line(row.by)}, attempt {row.attempt}"
+        requester = label_agent(sanitize_line(row.by))
+        yield f"{key}  {row.state}, by {requester}, attempt {row.attempt}"
         if row.state == "in doubt":
             yield f"  {sanitize_line(row.said.strip()[-200:]) or 'its outcome is unknown'}"
             yield f"  check whether it happened, then: {format_resolve_commands(key)}"

@@ -15,7 +15,7 @@ from waggle.base.utils.clock import MILLIS_MAX, make_timestamp
 from waggle.base.utils.ids import SEEN_ID_CHARS
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_timestamp, sanitize_line, shorten_id
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state.fact_keys import list_similar_keys
 from waggle.core.state.fact_writes import (
     load_register,
@@ -155,7 +155,7 @@ def format_register(register: RegisterShape) -> Iterator[str]:
 def format_fact_value(fact: FactShape) -> str:
     """Format a fact's value with its writer, time and source."""
     value = "(retracted)" if fact.value is None else sanitize_line(fact.value, VALUE_CHARS_SHOWN)
-    writer = sanitize_line(format_writer(fact.by))
+    writer = sanitize_line(label_writer(fact.by))
     source = f", from {sanitize_line(fact.source)}" if fact.source else ""
     return f"{value}  [{shorten_id(fact.id)} {writer} {fact.at}{source}]"
 

@@ -11,15 +11,20 @@ from waggle.base.errors import ERROR_KINDS
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_timestamp, sanitize_line, shorten_id
 from waggle.core.log.audit import Audit, verify_logs
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import format_device, label_writer
+from waggle.core.log.format.entry import DEVICE_CHARS
 from waggle.core.log.journal import operator_key
 from waggle.core.log.journal.quarantine import list_quarantined
 from waggle.core.log.storage.commit import format_log_ref
+from waggle.core.state.claims import FENCE_NAMES
 from waggle.core.state.question_terms import COUNTER_ELECTORATE
 from waggle.core.state.replicas import list_replicas
 from waggle.core.votes.question_records import COUNTER_NAME
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
+
+_WRITER_COLUMNS = 26
+_PSEUDO_AGENT_LABELS = {COUNTER_NAME: "(the count)"} | dict.fromkeys(FENCE_NAMES, "(version guard)")
 
 
 class EntryShape(Model, frozen=True, kw_only=True):
@@ -52,28 +57,30 @@ def format_entry_fields(entry: EntryShape) -> str:
     )
 
 
-def hide_counter(entry: EntryShape) -> EntryShape:
-    """Return `entry` without the voter that stands for the count. Only older versions need it."""
-    if COUNTER_NAME not in entry.line:
+def hide_pseudo_agents(entry: EntryShape) -> EntryShape:
+    """Return `entry` without the names under which waggle itself writes for older versions."""
+    if COUNTER_NAME not in entry.line and entry.by not in _PSEUDO_AGENT_LABELS:
         return entry
     fields = msgspec.json.decode(entry.line)
     if fields.get("electorate") == list(COUNTER_ELECTORATE):
         del fields["electorate"]
-    if entry.by == COUNTER_NAME:
+    if entry.by in _PSEUDO_AGENT_LABELS:
         fields.pop("by", None)
-        entry = msgspec.structs.replace(entry, by="(the count)")
+        entry = msgspec.structs.replace(entry, by=_PSEUDO_AGENT_LABELS[entry.by])
     return msgspec.structs.replace(entry, line=msgspec.json.encode(fields).decode())
 
 
 def _format_log(result: EntryList) -> Iterator[str]:
-    for stored in result.entries:
-        if result.raw:
-            yield sanitize_line(stored.line, 1 << 20)
-            continue
-        entry = hide_counter(stored)
-        writer = sanitize_line(format_writer(f"{entry.replica}/{entry.by}"))
+    if result.raw:
+        yield from (sanitize_line(entry.line, 1 << 20) for entry in result.entries)
+        return
+    entries = [hide_pseudo_agents(entry) for entry in result.entries]
+    writers = [sanitize_line(label_writer(f"{entry.replica}/{entry.by}")) for entry in entries]
+    name_widths = (len(format_device(entry.replica)) - DEVICE_CHARS for entry in entries)
+    width = _WRITER_COLUMNS + max(name_widths, default=0)
+    for entry, writer in zip(entries, writers, strict=True):
         yield (
-            f"{shorten_id(entry.id)}  {entry.at}  {writer:<26} {entry.kind:<18} "
+            f"{shorten_id(entry.id)}  {entry.at}  {writer:<{width}} {entry.kind:<18} "
             f"{sanitize_line(format_entry_fields(entry), 90)}"
         )
 
@@ -162,13 +169,14 @@ def _format_verification(result: Verified) -> Iterator[str]:
     )
     for problem in report.problems:
         yield (
-            f"{problem.harm}: {problem.replica[:12]} seq {problem.seq}: "
+            f"{problem.harm}: {format_device(problem.replica, 12)} seq {problem.seq}: "
             f"{sanitize_line(problem.reason)}"
         )
     for fork in report.forks:
         ids = " and ".join(fork.ids)
         suffix = "; resolved by the operator" if fork.replica in result.settled else ""
-        yield f"fork: {fork.replica[:12]} wrote two entries with seq {fork.seq}: {ids}{suffix}"
+        device = format_device(fork.replica, 12)
+        yield f"fork: {device} wrote two entries with seq {fork.seq}: {ids}{suffix}"
     yield "verification passed" if result.verified else "verification FAILED"
 
 

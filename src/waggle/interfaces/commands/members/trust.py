@@ -19,6 +19,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.view import pools, trust
 from waggle.core.log.view.trust import (
     Admit,
@@ -36,7 +37,6 @@ from waggle.core.membership.trust_decisions import (
 )
 from waggle.core.state.replicas import Replica, list_replicas
 from waggle.core.state.retirement import get_retired_replicas
-from waggle.core.votes.question_records import COUNTER_NAME
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.members.output import (
@@ -89,6 +89,10 @@ class MemberShape(Model, frozen=True, kw_only=True):
     revoked: bool = False
     """Whether the invitation with which it joined was revoked."""
     retired: bool = False
+    name: str | None = None
+    """Its name, if it is this device or a trusted one."""
+    claimed_name: str | None = None
+    """What it calls itself, if it is not trusted. Any device can claim any name."""
 
 
 class PoolShape(Model, frozen=True, kw_only=True):
@@ -140,7 +144,9 @@ def _build_member_model(replica: Replica) -> MemberShape:
         future=format_timestamp(replica.future) if replica.future else None,
         last=format_timestamp(replica.at) if replica.at else None,
         last_id=replica.last or None,
-        agents=tuple(name for name in replica.agents if name != COUNTER_NAME),
+        agents=replica.agents,
+        name=replica.name,
+        claimed_name=replica.claimed_name,
         pool=replica.invited.pool if replica.invited else None,
         revoked=replica.invited is not None and replica.invited.is_revoked,
     )
@@ -176,7 +182,29 @@ def _format_pool(pool: PoolShape) -> str:
     return f"pool {pool.name}: {format_count(pool.workers, 'worker')}, {states[pool.state]}{reason}"
 
 
+def describe_name(member: MemberShape, listed: Sequence[MemberShape]) -> str:
+    """Return a caution if the name of `member` is only claimed, or another in `listed` has it."""
+    name = (member.name or member.claimed_name or "").lower()
+    if not name:
+        return ""
+    namesakes = [
+        shorten_id(other.id)
+        for other in listed
+        if other.id != member.id and (other.name or "").lower() == name
+    ]
+    if member.claimed_name is None:
+        if not namesakes:
+            return ""
+        return f"has the same name as {format_truncated_list(namesakes, 3)}; go by the id"
+    claim = f'not trusted, and calls itself "{member.claimed_name}"'
+    if namesakes:
+        claim += f", but is a different device from {format_truncated_list(namesakes, 3)}"
+    return f"{claim}; check its id before you trust it"
+
+
 def _format_members(result: MemberList) -> Iterator[str]:
+    labels = {member.id: format_device(member.id) for member in result.members}
+    label_width = max(map(len, labels.values()), default=0)
     for member in result.members:
         count = format_count(member.entries, "entry")
         if member.admitted < member.entries:
@@ -186,9 +214,11 @@ def _format_members(result: MemberList) -> Iterator[str]:
         )
         own_marker = "  (this device)" if member.own else "  (retired)" * member.retired
         yield (
-            f"{shorten_id(member.id)}  {count:<28} {member.last or 'nothing yet':<20}  "
+            f"{labels[member.id]:<{label_width}}  {count:<28} {member.last or 'nothing yet':<20}  "
             f"{agent_names}{own_marker}"
         )
+        if name_note := describe_name(member, result.members):
+            yield f"          {name_note}"
         yield from (f"          {note}" for note in _format_member_notes(member))
         for agent in result.agents:
             if agent.replica == member.id:
@@ -196,7 +226,7 @@ def _format_members(result: MemberList) -> Iterator[str]:
     member_ids = {member.id for member in result.members}
     for agent in result.agents:
         if agent.replica not in member_ids:
-            yield f"{shorten_id(agent.replica)}  no log here yet: {format_agent(agent)}"
+            yield f"{format_device(agent.replica)}  no log here yet: {format_agent(agent)}"
     yield from map(_format_pool, result.pools)
     if result.hidden:
         yield f"{format_count(result.hidden, 'retired device')} not shown: `waggle members --all`"
@@ -346,7 +376,7 @@ _DECISION_LABELS = {
 def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:
     label = _DECISION_LABELS.get(result.kind, result.kind)
     for member in (result.member, *result.others):
-        device = shorten_id(member.id)
+        device = format_device(member.id)
         if member.entries:
             entries = format_count(member.entries, "entry")
             yield f"{label}: {member.admitted} of {entries} from {device} now accepted"

@@ -17,6 +17,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.votes import candidates
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
@@ -123,7 +124,7 @@ def _format_consequences(result: AnswerConsequences, leader: str | None = None) 
 
 def _format_decision(verb: str, decision: Decision) -> str:
     task = f"task {shorten_id(decision.task)} {quote_untrusted(decision.title, TITLE_BYTES_MAX)}"
-    author = sanitize_line(decision.agent, 40)
+    author = label_agent(sanitize_line(decision.agent, 40))
     return f"{verb} {shorten_id(decision.candidate)} (from {author}) for {task}"
 
 

@@ -10,7 +10,7 @@ import msgspec
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import quote_untrusted, shorten_id, shorten_prose
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates, votes
 from waggle.core.votes.ballot import BallotCandidate
@@ -85,7 +85,7 @@ def build_ranking_model(
         why=[f"{place.by}: {place.why}" for place in places if place.why],
         said=outcome.said,
         disagreed=[
-            format_writer(voter, context.space.replica)
+            label_writer(voter, context.space.replica)
             + (f": {shorten_prose(reason, output.QUOTE_BYTES_MAX)}" if reason else "")
             for voter, reason in downvotes
         ],

@@ -24,6 +24,7 @@ from waggle.base.utils.text import (
     shorten_id,
     shorten_prose,
 )
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.checks import list_failures
@@ -309,6 +310,8 @@ def _format_ranked_changes(choice: Choice) -> Iterator[str]:
         yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
     yield from format_headline(choice, brief=False) if choice.places else ["no candidates yet"]
     names = build_display_names(place.candidate for place in choice.places)
+    labels = {candidate: label_agent(name) for candidate, name in names.items()}
+    width = 20 + max((len(labels[key]) - len(names[key]) for key in names), default=0)
     for place in choice.places:
         candidate = place.candidate
         votes = candidate.votes
@@ -319,7 +322,7 @@ def _format_ranked_changes(choice: Choice) -> Iterator[str]:
             )
         if candidate.confidence is not None:
             details.append(f"confidence {candidate.confidence}%")
-        yield f"{place.rank:3}. {names[candidate.id]:<20} {', '.join(details)}"
+        yield f"{place.rank:3}. {labels[candidate.id]:<{width}} {', '.join(details)}"
         text = format_text(candidate.id, choice.texts.get(candidate.id, ""), SUMMARY.other_lines)
         yield from (f"     {line}" for line in text)
         yield from (f"       {line}" for line in format_briefing(candidate.briefing, brief=True))

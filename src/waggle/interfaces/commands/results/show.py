@@ -18,6 +18,7 @@ from waggle.base.utils.text import (
     shorten_prose,
 )
 from waggle.core.events import RunStatus, format_run_status
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
@@ -144,7 +145,7 @@ def _choose_limits(result: Shown) -> AnswerLimits:
 
 
 def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterator[str]:
-    author = sanitize_line(candidate.author or "(hidden)", 40)
+    author = label_agent(sanitize_line(candidate.author or "(hidden)", 40))
     yield f"  {shorten_id(candidate.id)}  {author:<20} {candidate.tested}"
     text = result.texts.get(candidate.id, "")
     lines_max = _choose_limits(result).first_lines
@@ -169,7 +170,7 @@ def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterat
             else ""
         )
         yield (
-            f"      {comment.by} commented{place}: "
+            f"      {label_agent(comment.by)} commented{place}: "
             f"{quote_untrusted(comment.text, output.QUOTE_BYTES_MAX)}"
         )
     yield from (f"      ! {sanitize_line(flag)}" for flag in candidate.flags)

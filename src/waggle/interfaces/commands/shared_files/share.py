@@ -39,6 +39,7 @@ from waggle.core.files.removals import restore_removed_lines
 from waggle.core.files.textmerge.merge import Text
 from waggle.core.files.wanted_text import load_wanted_text
 from waggle.core.files.watcher import require_main_worktree
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.state.file_modes import ReplayableSave, list_replayable_saves, load_stamp_history
 from waggle.core.state.file_saves import FileSave, list_file_saves, list_saved_paths
@@ -300,7 +301,7 @@ def _format_files(result: SharedList) -> Iterator[str]:
     for conflict in result.twice:
         numbers, devices = (
             ", ".join(map(str, conflict.lines)),
-            format_truncated_list([*map(shorten_id, conflict.devices)], 3),
+            format_truncated_list([*map(format_device, conflict.devices)], 3),
         )
         yield (
             f"{sanitize_line(conflict.path)}  line {numbers}: versions of one line, edited "
@@ -424,7 +425,7 @@ def _format_saves(result: SaveList) -> Iterator[str]:
     for save in result.saves:
         guessed = f" ({save.guessed} on a guess)" if save.guessed else ""
         yield (
-            f"{shorten_id(save.id)}  {save.at}  {shorten_id(save.device)}  +{save.added} "
+            f"{shorten_id(save.id)}  {save.at}  {format_device(save.device)}  +{save.added} "
             f"-{save.removed}{guessed}"
         )
         yield from (f"  {sanitize_line(line, 160)}" for line in save.lines)

@@ -18,6 +18,7 @@ from waggle.base.utils.files import read_cache_file
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_epoch_ms, format_truncated_list, shorten_id
 from waggle.core.ledger import requests
+from waggle.core.log.format.device_labels import format_device, label_agent, label_writer
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.journal.quarantine import list_quarantined
 from waggle.core.state import task_lists
@@ -223,7 +224,7 @@ def _list_items_for_race_outcome(
     downvotes = () if has_ruling else votes.list_rejections(context.space.refresh_view(), leader.id)
     if downvotes:
         objections = [
-            f"{format_writer(voter, context.space.replica)}: {reason}"
+            f"{label_writer(voter, context.space.replica)}: {reason}"
             for voter, reason in downvotes
             if reason
         ]
@@ -283,7 +284,7 @@ def _list_effect_requests(context: Context) -> Iterator[Need]:
         if not is_for_task and requests.is_approved(context.space, request.id) is None:
             command_line = " ".join((request.body.offer, *request.body.values))
             reason = (
-                f"{format_writer(request.by, context.space.replica)} requests {command_line}, "
+                f"{label_writer(request.by, context.space.replica)} requests {command_line}, "
                 f"valid until {format_epoch_ms(request.until_ms)}"
             )
             yield Need(kind="effect", of=request.id, title=request.body.effect, why=reason)
@@ -323,7 +324,7 @@ def _list_fact_conflict_answers(
 ) -> Iterable[PossibleAnswer]:
     for head in register.heads:
         source = f", from {head.source}" if head.source else ""
-        by = f"{format_writer(head.writer, context.space.replica)}{source}"
+        by = f"{label_writer(head.writer, context.space.replica)}{source}"
         yield PossibleAnswer(value="(retracted)" if head.value is None else head.value, by=by)
 
 
@@ -342,13 +343,15 @@ def _list_member_problems(context: Context) -> Iterator[Need]:
         if member.forked == "open":
             reason = "its log has forked, because a copy of its store was used"
             yield Need(
-                kind="forked", of=member.replica, title=shorten_id(member.replica), why=reason
+                kind="forked", of=member.replica, title=format_device(member.replica), why=reason
             )
     for agent in list_agents(context):
         if agent.state in {"suspect", "lapsed"} and agent.doing:
             reason = f"no heartbeat since {agent.seen or agent.since}, while working on a task"
             name = format_writer(f"{agent.replica}/{agent.name}", context.space.replica)
-            yield Need(kind="silent", of=name, title=name, why=reason, task=agent.doing)
+            yield Need(
+                kind="silent", of=name, title=label_agent(name), why=reason, task=agent.doing
+            )
 
 
 def _list_quarantined_items(context: Context) -> Iterator[Need]:

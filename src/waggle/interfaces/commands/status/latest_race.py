@@ -9,6 +9,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.task_entries import State
 from waggle.core.state.tasks import read_task_fields
@@ -71,7 +72,8 @@ def format_latest_race(race: LatestRace, columns: int) -> str:
     elif race.state != "open":
         outcome = f"{race.state}, no candidate accepted"
     else:
-        outcome = f"{sanitize_line(race.leads, 20)} leads" if race.leads else "no candidate passes"
+        leader = label_agent(sanitize_line(race.leads or "", 20))
+        outcome = f"{leader} leads" if race.leads else "no candidate passes"
     if race.verdict is not None:
         outcome += f" ({format_label(race.verdict, accepted=race.approved)})"
     suffix = f": {outcome}: `waggle choose`"

@@ -24,6 +24,7 @@ from waggle.base.utils.text import (
     shorten_id,
     shorten_prose,
 )
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.facts import FACTS
@@ -462,7 +463,7 @@ def _format_entry_locations(result: StatusShape) -> Iterator[str]:
 def _format_logs(result: StatusShape) -> Iterator[str]:
     space = "" if result.space == DEFAULT_SPACE else f" in space {result.space}"
     entries = format_count(result.entries, "entry")
-    yield f"log: this device ({shorten_id(result.replica)}) has recorded {entries}{space}"
+    yield f"log: this device ({format_device(result.replica)}) has recorded {entries}{space}"
     if result.has_remote or result.replicas or result.node:  # Otherwise there can be no copies.
         yield from _format_entry_locations(result)
     if result.node:

@@ -18,7 +18,7 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.ledger import task_locks
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.journal.journal import Written
 from waggle.core.log.space import Draft
 from waggle.core.state import claims, tasks
@@ -271,7 +271,7 @@ def _reserve_in_ledger(
             raise WaggleError(
                 "invalid",
                 f"task {shorten_id(task.id)} was completed by "
-                f"{format_writer(reservation.holder)}, which has not been synced to this device "
+                f"{label_writer(reservation.holder)}, which has not been synced to this device "
                 "yet",
                 f"Take another: `{context.format_follow_up_command('task take')} --exclusive`.",
             )
@@ -363,7 +363,7 @@ def _explain_failed_claim(context: Context, winner: Claim | None, own_claim: Cla
         "lost to" if own_claim else "already taken by",
         context.format_follow_up_command("task take"),
     )
-    holder, expiry = format_writer(winner.by), format_epoch_ms(winner.ends_ms)
+    holder, expiry = label_writer(winner.by), format_epoch_ms(winner.ends_ms)
     return f"{prefix} {holder} until {expiry}; take another: `{take_command}`"
 
 

@@ -9,7 +9,7 @@ import msgspec
 
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state import claims, cycles, task_lists, tasks
 from waggle.core.state.duplicate_titles import Similar, find_similar_tasks
 from waggle.core.state.fields import get_task_state_candidate
@@ -237,10 +237,10 @@ def _format_progress(result: TaskDetail) -> Iterator[str]:
 def _format_further_claims(claims: Sequence[ClaimShape]) -> Iterator[str]:
     for claim in claims[1:]:
         if claim.is_place:
-            yield f"also being answered by {format_writer(claim.by)}"
+            yield f"also being answered by {label_writer(claim.by)}"
         else:
-            winner = format_writer(claims[0].by)
-            yield f"also claimed by {format_writer(claim.by)}: lost to {winner}"
+            winner = label_writer(claims[0].by)
+            yield f"also claimed by {label_writer(claim.by)}: lost to {winner}"
 
 
 def _format_task_detail(result: TaskDetail) -> Iterator[str]:

@@ -18,7 +18,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state import claims, task_lists, tasks
 from waggle.core.state.claim_rules import (
     get_claim_state,
@@ -229,7 +229,7 @@ def _query_task_row(
 def _format_removal_notes(db: sqlite3.Connection, task: Task, fields: Fields) -> Iterator[str]:
     unseen_edits = find_edits_surviving_removal(db, task.id, fields)
     if unseen_edits:
-        editors = ", ".join(sorted({format_writer(head.by) for head in unseen_edits}))
+        editors = ", ".join(sorted({label_writer(head.by) for head in unseen_edits}))
         yield f"not removed: the removal did not include an edit by {editors}"
 
 
@@ -244,7 +244,7 @@ def _format_terms_notes(db: sqlite3.Connection, task: Task) -> Iterator[str]:
     earlier.append(get_terms(tasks.read_added_body(db, task.id)))
     for terms in earlier:
         if is_lowered(terms, get_terms(task.body)):
-            yield f"{format_writer(task.terms_by)} lowered its terms from {_format_terms(terms)}"
+            yield f"{label_writer(task.terms_by)} lowered its terms from {_format_terms(terms)}"
             return
 
 
@@ -350,7 +350,7 @@ def list_lost_claims(context: Context) -> list[LostClaim]:
 def _describe_holder(holder: str, until: str | None) -> str:
     if is_effect_writer(holder):
         return "an effect: see `waggle effects`"
-    return f"claimed by {format_writer(holder)} until {until}"
+    return f"claimed by {label_writer(holder)} until {until}"
 
 
 def _list_terms(task: TaskRow) -> list[str]:
@@ -405,14 +405,14 @@ def format_conflicts(conflicts: Iterable[ConflictShape]) -> Iterator[str]:
         yield f"conflict in {conflict.field}; the first value is used:"
         for write in conflict.values:
             yield (
-                f"  {shorten_id(write.id)}  {format_writer(write.by)}  {write.at}  "
+                f"  {shorten_id(write.id)}  {label_writer(write.by)}  {write.at}  "
                 f"{sanitize_line(write.value, 100)}"
             )
 
 
 def format_lost_claims(lost_claims: Iterable[LostClaim]) -> Iterator[str]:
     for claim in lost_claims:
-        winner_text = f" to {format_writer(claim.to)}" if claim.to else ""
+        winner_text = f" to {label_writer(claim.to)}" if claim.to else ""
         yield (
             f"you lost your claim on {shorten_id(claim.task)}{winner_text}: "
             f"{sanitize_line(claim.title, 60)}"

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.text import shorten_id
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.journal.identity import is_race_agent
 from waggle.core.state import claims, question_terms
 from waggle.core.state.fences import update_fences
@@ -139,7 +139,7 @@ def _require_unstarted(context: Context, task: Task) -> None:
     elif _has_runs(context, task):
         reason = "an agent has run on it"
     elif claim := claims.find_working_claim(db, task.id, context.runtime.now_ms()):
-        reason = f"{format_writer(claim.by, context.space.replica)} has claimed it"
+        reason = f"{label_writer(claim.by, context.space.replica)} has claimed it"
         if claim.by == context.writer:
             next_step = f"Run `waggle task release {name}`, and then edit it again."
     else:

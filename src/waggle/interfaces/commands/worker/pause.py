@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_epoch_ms, sanitize_line
 from waggle.core.log.format import statements
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state import pauses
 from waggle.core.state.pauses import WorkPause
 from waggle.interfaces.commands.context import Context, Durable
@@ -33,7 +33,7 @@ def _format_pause_state(result: Paused) -> Iterator[str]:
         )
         return
     reason_suffix = f": {sanitize_line(result.reason, 200)}" if result.reason else ""
-    yield f"Paused since {result.since} by {format_writer(result.by or '')}{reason_suffix}"
+    yield f"Paused since {result.since} by {label_writer(result.by or '')}{reason_suffix}"
     yield (
         "Other devices stop when they next sync (send this with `waggle sync`). Undo with "
         "`waggle resume`."

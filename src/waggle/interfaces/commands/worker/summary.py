@@ -23,7 +23,8 @@ from waggle.base.utils.text import (
     shorten_id,
     shorten_prose,
 )
-from waggle.core.log.format.entry import DEVICE_CHARS, format_writer
+from waggle.core.log.format.device_labels import format_device, label_agent
+from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import claims
@@ -383,7 +384,8 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
         yield f"  waiting for tests or review: {finished}; `waggle work` continues there"
     for agent in summary.resting[:ROWS_MAX]:
         until = f" until {agent.until}" if agent.until else ""
-        yield f"paused   {agent.name}{until}: {sanitize_line(agent.why, len(agent.why))}"
+        name = label_agent(agent.name)
+        yield f"paused   {name}{until}: {sanitize_line(agent.why, len(agent.why))}"
 
 
 def format_questions(tasks: Sequence[WaitingTask]) -> Iterator[str]:
@@ -457,7 +459,7 @@ def _format_landing_footer(summary: QueueSummary) -> Iterator[str]:
     if summary.results:
         yield f"  {verdict_text.format_label_counts(task.verdict for task in summary.results)}"
     devices = ["this device"] if summary.tested_here else []
-    devices += [f"device {device[:DEVICE_CHARS]}" for device in summary.tested_by]
+    devices += [f"device {format_device(device)}" for device in summary.tested_by]
     if devices:
         caveat = " (invited, so `waggle land` tests it again)" if summary.needs_local_test else ""
         yield f"  tested on {format_truncated_list(devices, ROWS_MAX)}{caveat}"

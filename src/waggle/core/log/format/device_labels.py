@@ -1,0 +1,59 @@
+"""How a device is written for people: its id, followed by its name if it has one.
+
+A formatter gets only a command's result, so an interface supplies the names around it with
+`show_device_names`. Elsewhere, as in JSON and the Python API, ids stay bare. Never use these
+functions for a command to copy, or for text that is stored, published or compared.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+from waggle.base.utils.ids import get_writer_replica
+from waggle.core.log.format.entry import DEVICE_CHARS, format_writer
+
+NameLoader = Callable[[], Mapping[str, str]]
+"""Returns the names to show, by full device id and by each short id that is unambiguous."""
+
+_name_loader: ContextVar[NameLoader] = ContextVar("name_loader", default=dict)
+_AGENT_ON_DEVICE_PATTERN = rf"(?s)(.*)@([0-9a-f]{{{DEVICE_CHARS}}})"
+
+
+@contextmanager
+def show_device_names(load_names: NameLoader) -> Iterator[None]:
+    """Show names within the block. `load_names` is called only when a device is formatted."""
+    token = _name_loader.set(load_names)
+    try:
+        yield
+    finally:
+        _name_loader.reset(token)
+
+
+def format_device(device: str, id_chars: int = DEVICE_CHARS, *, name: str | None = None) -> str:
+    """Format the id `device` as `8c1d22aa [laptop]`, or as `8c1d22aa` if it has no name to show.
+
+    The brackets set the name apart from remarks such as `(this device)` and from quoted text. A
+    caller that already has the device's validated `name` can pass it.
+    """
+    name = name or _name_loader.get()().get(device)
+    if not name:
+        return device[:id_chars]
+    return f"{device[:id_chars]} [{name}]"
+
+
+def label_writer(writer: str, local_replica: str = "") -> str:
+    """Format `writer` as `format_writer` does, but with its device's name."""
+    agent = format_writer(writer, local_replica)
+    if found := re.fullmatch(_AGENT_ON_DEVICE_PATTERN, agent):
+        return f"{found[1]}@{format_device(get_writer_replica(writer))}"
+    return agent
+
+
+def label_agent(agent: str) -> str:
+    """Add the device's name to `agent`, a result's field that `format_writer` has formatted."""
+    if found := re.fullmatch(_AGENT_ON_DEVICE_PATTERN, agent):
+        return f"{found[1]}@{format_device(found[2])}"
+    return agent
