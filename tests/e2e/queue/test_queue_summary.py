@@ -140,13 +140,13 @@ def test_races_are_not_counted_as_queued_tasks(queue_project: QueueProject) -> N
     counts = queue_project.work(*TEST).result["branch"]["counts"]
     assert counts == {"running": 1, "done": 2}, "JSON counts every task"
     branch = run_and_read(queue_project, "next")
-    assert "all queued tasks: 1 done\n" in branch
+    assert "all queued tasks: 1 accepted\n" in branch
     assert f"not part of the queue: 1 open race: `waggle choose {undecided[:8]}`" in branch
     assert "running" not in branch
-    assert "queue    1 done," in run_and_read(queue_project, "status")
+    assert "queue    1 accepted," in run_and_read(queue_project, "status")
 
     queue_project.json("approve", queue_project.json("choose", undecided)["winner"]["id"])
-    assert "all queued tasks: 2 done\n" in run_and_read(queue_project, "next")
+    assert "all queued tasks: 2 accepted\n" in run_and_read(queue_project, "next")
 
 
 def test_worker_points_out_a_task_that_a_race_left_open(queue_project: QueueProject) -> None:
@@ -155,7 +155,7 @@ def test_worker_points_out_a_task_that_a_race_left_open(queue_project: QueueProj
     agent = queue_project.write_agent("ant", "open('a.txt', 'w').write('x')")
     output = run_and_read(queue_project, "work", "--agent", agent, *TEST)
     assert output.count(f"so it is queued; `waggle task remove {task[:8]}`") == 1
-    assert "all queued tasks: 1 done\n" in output
+    assert "all queued tasks: 1 accepted\n" in output
 
 
 def test_idle_worker_says_when_it_retries(

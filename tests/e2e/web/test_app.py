@@ -141,7 +141,7 @@ def test_queue_run_is_reviewed_and_landed(web_project: WebProject, page: Page) -
     expect(heading).to_have_text("Nothing to land: main is up to date")
     assert web_project.git("diff", "--name-only", before, "main").split() == ["ant.txt", "cat.txt"]
     page.get_by_role("link", name="Overview").click()
-    expect(page.get_by_role("heading", name="Done")).to_be_visible()
+    expect(page.get_by_role("heading", name="Finished")).to_be_visible()
 
 
 def test_fact_conflict_is_resolved_by_keyboard(web_project: WebProject, page: Page) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 
 from waggle.agents.races.race_status import is_race_running
 from waggle.agents.records import runs
-from waggle.agents.records.agent_questions import AgentQuestion
+from waggle.agents.records.agent_questions import AgentQuestion, list_questions
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import task_lists
 from waggle.core.state.fields import get_task_state_candidate
@@ -39,6 +39,12 @@ def list_open_races(space: LocalSpace, listed: Collection[str]) -> dict[str, str
         for task in waiting[:MAX_TASKS_RANKED]
         if get_task_state_candidate(read_task_fields(db, task)) is None
     }
+
+
+def list_unanswered_race_questions(space: LocalSpace) -> list[AgentQuestion]:
+    """Return the questions that agents have asked in this device's races, and nobody answered."""
+    questions = list_questions(space.read_snapshot().own)
+    return filter_race_questions(space, [item for item in questions if item.answer is None])
 
 
 def filter_race_questions(

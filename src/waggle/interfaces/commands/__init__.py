@@ -5,6 +5,8 @@
   idempotency      decides whether a repeated key asks for the same write
   registry         the module that defines each command
   edit_upkeep      applies accepted edits to shared files after every command
+  task_stage       decides the one state of a task that every view shows
+  stage_reader     gathers the facts for it
   queue_notices    tasks on hold, other targets and older devices
   effect_status    what the tasks that are effects wait for
   goal_status      how each goal stands

@@ -19,6 +19,7 @@ from waggle.base.utils.text import (
 )
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.view.trust import format_trust_command
+from waggle.interfaces.commands.task_stage import TaskStage, append_stage
 from waggle.interfaces.commands.verdict_text import quote_lines
 
 AnswerState = Literal[
@@ -137,15 +138,21 @@ def format_answers(result: TaskAnswers, limits: AnswerLimits = SUMMARY) -> Itera
     yield from format_untrusted_devices(result.untrusted)
 
 
-def format_task_heading(result: TaskAnswers, title_chars: int = 56) -> str:
+def format_task_heading(
+    result: TaskAnswers, title_chars: int = 56, stage: TaskStage | None = None
+) -> str:
     """Return the id and title of the task of `result`, and whether it has a chosen answer."""
     label = "answered" if result.chosen else "answers"
-    return f"{label:<8} task {shorten_id(result.task)} {sanitize_line(result.title, title_chars)}"
+    suffix = "" if stage == label else append_stage("", stage)
+    title = sanitize_line(result.title, max(8, title_chars - len(suffix)))
+    return f"{label:<8} task {shorten_id(result.task)} {title}{suffix}"
 
 
-def format_answered_task(result: TaskAnswers, limits: AnswerLimits) -> Iterator[str]:
+def format_answered_task(
+    result: TaskAnswers, limits: AnswerLimits, stage: TaskStage | None = None
+) -> Iterator[str]:
     """Yield `result` below its task's title, for a report that lists holds itself."""
-    yield format_task_heading(result)
+    yield format_task_heading(result, stage=stage)
     for line in format_answers(replace(result, hold=""), limits):
         yield f"  {line}"
 

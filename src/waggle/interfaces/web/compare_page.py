@@ -30,6 +30,7 @@ from waggle.interfaces import system
 from waggle.interfaces.commands.answers import build_task_answers, list_untrusted_devices
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.results import lookup, show
+from waggle.interfaces.commands.stage_reader import read_stage
 from waggle.interfaces.commands.status.attention import Need
 from waggle.interfaces.commands.tasks.listing import task_show
 from waggle.interfaces.web import diff_view, result_matrix
@@ -159,7 +160,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "anchor": _parse_comment_anchor(request, diff),
             "question": None if names_hidden else _find_need(request, task, "question"),
             "agent_question": None if names_hidden else agent_question,
-            "queue_state": queue_status.state if queue_status and queue_status.result else "",
+            "stage": None if names_hidden else read_stage(context.space, task.id),
             "diffs": {
                 review_diff.candidate: review_diff
                 for review_diff in list_review_diffs(

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec import Struct
 
-from waggle.agents.races import race_status
 from waggle.agents.races.running import list_running_agents
 from waggle.agents.records import runs
 from waggle.base.utils.clock import SAMPLES_MAX, timestamp_to_millis
@@ -21,7 +20,7 @@ from waggle.core.state import task_lists
 from waggle.core.votes.candidates import RECENT_CANDIDATES
 from waggle.core.votes.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.core.winners import leaderboard
-from waggle.interfaces.commands.answer_status import list_latest_answers, update_cached_tasks
+from waggle.interfaces.commands.answer_status import list_latest_answers
 from waggle.interfaces.commands.chain_status import ChainSummary, list_chains
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.facts.facts import fact_conflicts
@@ -32,6 +31,7 @@ from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfi
 from waggle.interfaces.commands.log.log import format_entry_fields, hide_pseudo_agents, log
 from waggle.interfaces.commands.members.trust import describe_name, members
 from waggle.interfaces.commands.status.attention import Need, Needs
+from waggle.interfaces.commands.task_stage import FINISHED_STAGES, IN_PROGRESS_STAGES, STAGES
 from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
 from waggle.interfaces.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
 from waggle.interfaces.web.activity_chart import summarize_activity
@@ -46,9 +46,6 @@ from waggle.workqueue.decisions.review_diffs import read_review_diff
 from waggle.workqueue.integration.work_settings import load_settings
 from waggle.workqueue.scheduling import status_cache
 
-BOARD_STATES = (
-    "waiting", "ready", "running", "unjudged", "stopped", "needs_input", "review", "done", "failed",
-)  # fmt: skip
 CARDS_MAX = 100
 """The maximum number of tasks shown for each state. The rest are only counted."""
 CARD_NOTE_CHARS_MAX = 100
@@ -102,7 +99,6 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
                 if need.kind != "review" or need.task not in listed
             ],
             "summary": summary,
-            "running": groups["running"],
             "diffs": {
                 task.result: read_review_diff(
                     context.space, context.repository, task.result, task.verdict
@@ -111,10 +107,8 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
                 if task.result
             },
             "titles": listed,
-            "waiting": [task for task in groups["waiting"] if task.task not in listed],
-            "ready": groups["ready"],
-            "unjudged": groups["unjudged"],
-            "done": [item for item in groups["done"] if item.task in recent_tasks],
+            "in_progress": {stage: groups[stage] for stage in IN_PROGRESS_STAGES if groups[stage]},
+            "finished": _select_cards(groups, FINISHED_STAGES, recent_tasks),
             "activities": summarize_activity(ended, begin_ms, now_ms),
             "begin": format_local_time(begin_ms),
             "end": format_local_time(now_ms),
@@ -122,6 +116,14 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
             "recent_runs": recent_runs,
         },
     )
+
+
+def _select_cards(
+    groups: Mapping[str, Sequence[TaskCard]], stages: Sequence[str], tasks: Collection[str]
+) -> dict[str, list[TaskCard]]:
+    """Return the cards of `tasks` in each of `stages` that has any."""
+    selected = {stage: [card for card in groups[stage] if card.task in tasks] for stage in stages}
+    return {stage: cards for stage, cards in selected.items() if cards}
 
 
 _VISITS_FILE = "looked.json"
@@ -208,14 +210,19 @@ def _group_tasks_by_state(
     context: Context, request: PageRequest, query: str = ""
 ) -> Mapping[str, Sequence[TaskCard]]:
     """Return the tasks whose titles contain `query`, by state."""
-    cards: dict[str, list[TaskCard]] = {state: [] for state in BOARD_STATES}
+    cards: dict[str, list[TaskCard]] = {state: [] for state in STAGES}
     for state, task, title, detail in _iter_task_states(context, request):
         if query.casefold() in title.casefold():
             cards.setdefault(state, []).append(TaskCard(task, title, detail))
     return cards
 
 
-def _describe_input(need: Need) -> str:
+def _describe_need(need: Need) -> str:
+    """Return the note for a card whose task waits for the answer or the action in `need`."""
+    if need.kind == "on hold":
+        return truncate_at_word(need.why, CARD_NOTE_CHARS_MAX)
+    if need.kind != "input":
+        return ""
     if need.offered_answers:
         return f"answered: {need.offered_answers[0].text}"
     return need.why
@@ -224,44 +231,24 @@ def _describe_input(need: Need) -> str:
 def _iter_task_states(
     context: Context, request: PageRequest
 ) -> Iterator[tuple[str, str, str, str]]:
-    """Yield the state, id, title and status note of each task, preferring the workers' view."""
-    cached_tasks = update_cached_tasks(
-        context.space, status_cache.load_tasks(context.space.store_dir)
-    )
+    """Yield the stage, id, title and status note of each task."""
+    cached_tasks = status_cache.load_tasks(context.space.store_dir)
     rows = _list_task_rows(context, request.needs)
     titles = {row.id: row.title for row in rows}
-    awaiting_decision = {
-        row.task for row in request.needs.waits if row.kind not in {"review", "answers"}
-    }
-    questions = {
-        need.task: _describe_input(need) for need in request.needs.waits if need.kind == "input"
-    }
-    holds = {need.task: need.why for need in request.needs.waits if need.kind == "on hold"}
+    notes = {need.task: _describe_need(need) for need in request.needs.waits}
     running = describe_running_tasks(list_running_agents(context.space))
-    unjudged = runs.filter_unjudged_tasks(context.space.refresh_view(), titles)
-    for row in (row for row in rows if not row.removed):
-        if row.id in questions:
-            state, detail = "needs_input", questions[row.id]
-        elif row.id in awaiting_decision:
-            state, detail = "review", _describe_pending_decision(row, holds.get(row.id, ""))
-        elif row.id in cached_tasks:
-            state, detail = cached_tasks[row.id].state, cached_tasks[row.id].why
-            detail = label_writer(detail, context.space.replica) if state == "running" else detail
-        elif row.state != "open":
-            state, detail = row.state, ""
-        elif row.holder:
-            state, detail = _describe_claimed_task(context, row.id, row.holder)
-        elif row.candidates:
-            state, detail = "review", format_count(row.candidates, "candidate")
+    for row in rows:
+        if row.removed or row.stage is None:
+            continue
+        cached = cached_tasks.get(row.id)
+        queue_note = cached.why if cached and cached.state != "running" else ""
+        if row.stage in {"running", "claimed"}:
+            note = running.get(row.id) or label_writer(row.holder or "", context.space.replica)
+        elif row.stage in FINISHED_STAGES:
+            note = ""
         else:
-            state, detail = ("waiting" if row.blockers else "ready"), ""
-        # A worker that was stopped has released its tasks since it cached their states.
-        if row.id in unjudged and state in {"ready", "running"} and not row.holder:
-            state, detail = "unjudged", "its change waits for tests or review"
-        if state == "waiting" and not detail:
-            names = [titles.get(other.id, other.id[:8]) for other in row.waits]
-            detail = f"depends on {', '.join(names[:3])}" if names else ""
-        yield state, row.id, row.title, (state == "running" and running.get(row.id)) or detail
+            note = notes.get(row.id) or queue_note or _describe_idle_task(row, titles)
+        yield row.stage, row.id, row.title, note
 
 
 def _list_task_rows(context: Context, needs: Needs) -> list[TaskRow]:
@@ -273,16 +260,15 @@ def _list_task_rows(context: Context, needs: Needs) -> list[TaskRow]:
     return build_task_rows(context, tasks)
 
 
-def _describe_pending_decision(row: TaskRow, hold: str) -> str:
-    if row.answer and hold:
-        return truncate_at_word(hold, CARD_NOTE_CHARS_MAX)
-    return format_count(row.candidates, "candidate")
-
-
-def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[str, str]:
-    if race_status.was_race_interrupted(context.space, task):
-        return "waiting", "race stopped"
-    return "running", label_writer(holder, context.space.replica)
+def _describe_idle_task(row: TaskRow, titles: Mapping[str, str]) -> str:
+    if row.stage == "unjudged":
+        return "its change waits for tests or review"
+    if row.stage == "stopped":
+        return "race stopped"
+    if row.waits:
+        names = [titles.get(other.id, other.id[:8]) for other in row.waits]
+        return f"depends on {', '.join(names[:3])}"
+    return format_count(row.candidates, "candidate") if row.candidates else ""
 
 
 def build_task_board_page(context: Context, request: PageRequest) -> PageView:

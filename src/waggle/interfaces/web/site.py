@@ -33,6 +33,7 @@ from waggle.interfaces.commands.status.attention import (
     collect_attention_items,
     list_effects_in_doubt,
 )
+from waggle.interfaces.commands.task_stage import get_stage_tone
 from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.workqueue.scheduling import status_cache
@@ -125,6 +126,7 @@ class Site:
             format_failure=finding_text.format_failure,
             group_failures_by_candidate=finding_text.group_failures_by_candidate,
             format_untrusted_devices=format_untrusted_devices,
+            get_stage_tone=get_stage_tone,
             list_follow_ups=briefing_text.list_follow_ups,
             get_lead=briefing_text.get_lead,
             format_line_counts=briefing_text.format_line_counts,

@@ -50,6 +50,8 @@ from waggle.interfaces.commands.queue_notices import (
     format_notices,
     format_other_targets,
 )
+from waggle.interfaces.commands.stage_reader import read_queue_stages
+from waggle.interfaces.commands.task_stage import TaskStage, count_stages
 from waggle.workqueue.integration.refs import get_queue_branches
 from waggle.workqueue.integration.task_targets import (
     count_tasks_of_other_targets,
@@ -72,11 +74,6 @@ STATES = (
     "done",
     "dropped",
 )
-_STATE_NAMES = {
-    "dropped": "dropped or removed",
-    "review": "in review",
-    "needs_input": "with a question",
-}
 
 
 class QueuedTaskState(Model, frozen=True, kw_only=True):
@@ -107,6 +104,8 @@ class QueuedTaskState(Model, frozen=True, kw_only=True):
     """What the author and the reviewer wrote about `result`."""
     offered_answers: tuple[OfferedAnswer, ...] = ()
     """What its agents answered instead of changing files, if that is what it waits with."""
+    stage: TaskStage | None = None
+    """The state that every view shows for the task."""
 
 
 TaskStanding = QueuedTaskState  # the released name
@@ -170,6 +169,8 @@ class BranchShape(Model, frozen=True, kw_only=True):
     """The branch to pass to `--onto`; empty if it is this clone's primary target."""
     has_only_answers: bool = False
     """Whether every task asks for an answer, so that nothing can ever land."""
+    stages: dict[str, int] = msgspec.field(default_factory=dict)
+    """The queue's tasks without those of races, counted by the state that every view shows."""
 
 
 def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
@@ -177,13 +178,17 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
     queue, branch, scheduled = snapshot.queue, snapshot.branch, snapshot.tasks
     placed = [queue.candidates[candidate].task for candidate in branch.candidates]
     links = read_forge_links(space)
-    results = [_build_task_status_model(space, snapshot, task, placed, links) for task in placed]
     states = snapshot.list_states()
     counts = Counter(states.values())
+    stages = read_queue_stages(space, states)
+
+    def describe(task: str) -> QueuedTaskState:
+        model = _build_task_status_model(space, snapshot, task, placed, links)
+        return msgspec.structs.replace(model, stage=stages.get(task))
+
+    results = [describe(task) for task in placed]
     unfinished = [
-        _build_task_status_model(space, snapshot, task.task, placed, links)
-        for task in scheduled.values()
-        if task.state not in {"done", "dropped"}
+        describe(task.task) for task in scheduled.values() if task.state not in {"done", "dropped"}
     ]
     unfinished.sort(key=lambda task: (STATES.index(task.state), queue.tasks[task.task].at))
     order = {candidate: n for n, candidate in enumerate(snapshot.review_branch.candidates)}
@@ -214,6 +219,7 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
         other_targets=count_tasks_of_other_targets(space, snapshot.target.name),
         selector=snapshot.target.selector,
         has_only_answers={task.wants_answer for task in queue.tasks.values()} == {True},
+        stages=count_stages(stages[task] for task in stages.keys() - races),
     )
 
 
@@ -393,14 +399,8 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
 
 
 def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
-    counts = {**(Counter(branch.counts) - Counter(branch.race_counts)), "held": len(branch.held)}
-    counts["waiting"] = counts.get("waiting", 0) - len(branch.held)
-    counts["with an answer"] = sum(
-        bool(task.offered_answers) for task, _ in list_unfinished_tasks(branch)
-    )
-    counts["needs_input"] = counts.get("needs_input", 0) - counts["with an answer"]
-    named = {_STATE_NAMES.get(state, state): count for state, count in counts.items() if count > 0}
-    yield f"all queued tasks: {verdict_text.format_counts(named)}" if named else "no tasks queued"
+    counts = verdict_text.format_counts(branch.stages)
+    yield f"all queued tasks: {counts}" if counts else "no tasks queued"
     listed_elsewhere = {*branch.open_races, *(notice.task for notice in branch.notices)}
     unfinished = [
         (task, conflicting)
@@ -409,9 +409,9 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
     ]
     shown = max(SHOWN_MAX, sum(task.state in {"failed", "needs_input"} for task, _ in unfinished))
     for task, conflicting in unfinished[:shown]:
-        state = (
-            get_waiting_label(task.offered_answers) if task.state == "needs_input" else task.state
-        )
+        state: str = task.stage or task.state
+        if task.state == "needs_input":
+            state = get_waiting_label(task.offered_answers)
         heading = f"{state:<8} task {shorten_id(task.task)} {shorten_prose(task.title, 50)}"
         if task.state == "needs_input":
             yield heading

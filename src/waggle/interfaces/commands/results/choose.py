@@ -42,6 +42,7 @@ from waggle.interfaces.commands.operation import (
 )
 from waggle.interfaces.commands.results import last_shown, output
 from waggle.interfaces.commands.shared_attempts import fetch_attempts
+from waggle.interfaces.commands.stage_reader import read_stage
 from waggle.interfaces.commands.status_refresh import refresh_snapshot
 from waggle.interfaces.registry import is_package_present
 
@@ -149,7 +150,10 @@ def choose(
     if outcome.winner is not None and outcome.winner.checks.lacks_cheat_check:
         check = context.render_command(f"waggle check {shorten_id(outcome.winner.id)}")
         notes.append(f"run `{check}` to check the top candidate for code that subverts assertions")
-    return msgspec.structs.replace(choice, notes=notes, last_sync=find_last_sync(context))
+    stage = read_stage(context.space, resolved_task.id)
+    return msgspec.structs.replace(
+        choice, notes=notes, stage=stage, last_sync=find_last_sync(context)
+    )
 
 
 def _describe_local_branch(context: Context, task: Task, winner: BallotCandidate) -> list[str]:

@@ -51,6 +51,7 @@ from waggle.interfaces.commands.answer_text import (
 from waggle.interfaces.commands.briefing_lines import format_briefing
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.last_sync import LastSync, format_last_sync
+from waggle.interfaces.commands.task_stage import TaskStage, append_stage
 from waggle.interfaces.commands.verdict_text import (
     format_choices,
     format_finding,
@@ -217,6 +218,8 @@ class Choice(Model, frozen=True, kw_only=True):
     """The devices that have candidates but are not trusted."""
     last_sync: LastSync | None = None
     """For `choose`, when this device last synced; None if there is nothing to sync with."""
+    stage: TaskStage | None = None
+    """For `choose`, the state that every view shows. A previewed rule does not change it."""
 
 
 def build_display_names(candidates: Iterable[CandidateShape]) -> dict[str, str]:
@@ -289,7 +292,6 @@ def format_headline(choice: Choice, *, brief: bool) -> Iterator[str]:
 
 
 def _format_ranked_answers(choice: Choice, answers: TaskAnswers) -> Iterator[str]:
-    yield f"task {shorten_id(choice.task)}  {shorten_prose(choice.title, 60)}"
     yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
     yield from format_answers(answers, msgspec.structs.replace(SUMMARY, answers=None))
     yield from format_next_step(answers)
@@ -297,6 +299,8 @@ def _format_ranked_answers(choice: Choice, answers: TaskAnswers) -> Iterator[str
 
 
 def format_ranking(choice: Choice) -> Iterator[str]:
+    heading = f"task {shorten_id(choice.task)}  {shorten_prose(choice.title, 60)}"
+    yield append_stage(heading, choice.stage)
     if choice.answers:
         yield from _format_ranked_answers(choice, choice.answers)
     else:
@@ -305,7 +309,6 @@ def format_ranking(choice: Choice) -> Iterator[str]:
 
 
 def _format_ranked_changes(choice: Choice) -> Iterator[str]:
-    yield f"task {shorten_id(choice.task)}  {shorten_prose(choice.title, 60)}  [{choice.status}]"
     if choice.what_if or choice.rule != DEFAULT_RULE:
         yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
     yield from format_headline(choice, brief=False) if choice.places else ["no candidates yet"]

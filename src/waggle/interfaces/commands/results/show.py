@@ -45,7 +45,9 @@ from waggle.interfaces.commands.operation import (
 )
 from waggle.interfaces.commands.results import output
 from waggle.interfaces.commands.results.review_diff import format_review_diff
+from waggle.interfaces.commands.stage_reader import read_stage
 from waggle.interfaces.commands.status_refresh import find_cached_task
+from waggle.interfaces.commands.task_stage import TaskStage, append_stage
 from waggle.interfaces.commands.verdict_text import format_finding
 from waggle.interfaces.registry import is_package_present
 
@@ -138,6 +140,8 @@ class Shown(Model, frozen=True, kw_only=True):
     """The texts and the votes on them, if the task asks for an answer."""
     texts: dict[str, str] = msgspec.field(default_factory=dict)
     """For any other task, the text of each candidate that is one."""
+    stage: TaskStage | None = None
+    """The state that every view shows. A blind review omits it, because votes affect it."""
 
 
 def _choose_limits(result: Shown) -> AnswerLimits:
@@ -190,7 +194,8 @@ def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterat
 
 
 def _format_task_details(result: Shown) -> Iterator[str]:
-    yield f"task {shorten_id(result.task)}  {sanitize_line(result.title)}"
+    heading = f"task {shorten_id(result.task)}  {sanitize_line(result.title)}"
+    yield append_stage(heading, result.stage)
     yield from format_links(result.forge)
     description = f"{result.prompt}\n".removeprefix(f"{result.title}\n").strip("\n")
     yield from (f"  {sanitize_line(line)}" for line in description.splitlines()[:20])
@@ -236,6 +241,7 @@ def _format_task_details(result: Shown) -> Iterator[str]:
             "in_review",
             "review_reason",
             "forge",
+            "stage",
         ),
         depth=1,
     ),
@@ -286,6 +292,7 @@ def _build_task_details(
         },
         answers=task_answers,
         texts={} if task_answers else read_texts(context.space, selected),
+        stage=None if blind else read_stage(context.space, task.id),
     )
     # Runs, checkpoints and the rest would reveal the agents' names.
     if blind or not is_package_present("workqueue"):

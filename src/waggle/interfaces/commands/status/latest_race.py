@@ -17,6 +17,7 @@ from waggle.core.votes.candidates import exist_for_task, get_origin
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.task_stage import TaskStage, append_stage
 from waggle.interfaces.commands.verdict_text import format_label
 
 
@@ -65,17 +66,14 @@ def find_latest_race(context: Context) -> LatestRace | None:
     )
 
 
-def format_latest_race(race: LatestRace, columns: int) -> str:
-    """Return the outcome of `race` as one line that fits into `columns`."""
-    if race.taken:
-        outcome = f"accepted {sanitize_line(race.taken, 20)}'s candidate"
-    elif race.state != "open":
-        outcome = f"{race.state}, no candidate accepted"
-    else:
-        leader = label_agent(sanitize_line(race.leads or "", 20))
-        outcome = f"{leader} leads" if race.leads else "no candidate passes"
-    if race.verdict is not None:
-        outcome += f" ({format_label(race.verdict, accepted=race.approved)})"
-    suffix = f": {outcome}: `waggle choose`"
-    title_width = max(8, min(24, columns - len(suffix) - len(shorten_id(race.task)) - 1))
-    return f"{shorten_id(race.task)} {sanitize_line(race.title, title_width)}{suffix}"
+def format_latest_race(race: LatestRace, stage: TaskStage | None, columns: int) -> str:
+    """Return the `stage` of `race` and its best candidate as one line that fits into `columns`."""
+    suffix = append_stage("", stage)
+    if author := race.taken or race.leads:
+        suffix += f" {label_agent(sanitize_line(author, 20))}"
+        if race.verdict is not None:
+            suffix += f" ({format_label(race.verdict, accepted=race.approved)})"
+    suffix += ": `waggle choose`"
+    prefix = f"{shorten_id(race.task)} "
+    title_width = max(8, columns - len(prefix) - len(suffix))
+    return f"{prefix}{sanitize_line(race.title, title_width)}{suffix}"

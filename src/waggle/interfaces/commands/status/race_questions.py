@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from waggle.agents.races.undecided import filter_race_questions
-from waggle.agents.records.agent_questions import list_questions
+from waggle.agents.races.undecided import list_unanswered_race_questions
 from waggle.base.utils.grouping import group_pairs
 from waggle.core.state import task_lists
 from waggle.interfaces.commands.context import Context
@@ -15,10 +14,8 @@ from waggle.interfaces.commands.worker.summary import WaitingTask
 
 def list_tasks_awaiting_answer(context: Context) -> list[WaitingTask]:
     """Return the open tasks whose local race waits for an answer; `why` is the question."""
-    view = context.space.read_snapshot()
-    db = view.db
-    unanswered = [entry for entry in list_questions(view.own) if entry.answer is None]
-    raced = filter_race_questions(context.space, unanswered)
+    db = context.space.refresh_view()
+    raced = list_unanswered_race_questions(context.space)
     texts = group_pairs((question.task, question.text) for question in raced)
     waiting = []
     for task, title in task_lists.read_open_titles(db, texts).items():

@@ -31,6 +31,7 @@ from waggle.core.state.facts import FACTS
 from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.task_lists import Counts, count_tasks_by_state
+from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.sync.replication_status import (
     Part,
     compute_replication_ranges,
@@ -91,6 +92,7 @@ from waggle.interfaces.commands.routine_status import (
 )
 from waggle.interfaces.commands.shared_files import doubts
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
+from waggle.interfaces.commands.stage_reader import read_stages
 from waggle.interfaces.commands.status.assignments import (
     Assignment,
     format_assignments,
@@ -108,6 +110,7 @@ from waggle.interfaces.commands.status.overview import (
 )
 from waggle.interfaces.commands.status.race_questions import list_tasks_awaiting_answer
 from waggle.interfaces.commands.status_refresh import refresh_rewritten_targets
+from waggle.interfaces.commands.task_stage import TaskStage, append_stage
 from waggle.interfaces.commands.verdict_text import format_choices, format_finding
 from waggle.interfaces.commands.worker.summary import (
     TITLE_CHARS_MAX,
@@ -239,6 +242,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     goals: tuple[GoalStatus, ...] = ()
     """The unfinished goals, and those that were met in the last week."""
     routines: tuple[RoutineStatus, ...] = ()
+    stages: dict[str, TaskStage] = msgspec.field(default_factory=dict)
+    """The state that every view shows for each open race, and for `race` and `answers`."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -259,7 +264,7 @@ def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
         yield f"  {STALL_CONSEQUENCE}"
     yield from format_goals(result.goals)
     yield from format_questions(result.race_questions)
-    yield from _format_races([race for race in result.open_races if race.finding.needs_person])
+    yield from _format_races(result, needs_person=True)
     yield from format_pending_decisions(result.work) if result.work else ()
     yield from format_notices(result.notices)
     yield from doubts.format_doubts_for_status(result.files)
@@ -281,7 +286,7 @@ def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
         yield from format_queue_summary(result.work)
     yield from format_routines(result.routines)
     yield from format_other_targets(result.other_targets)
-    yield from _format_races([race for race in result.open_races if not race.finding.needs_person])
+    yield from _format_races(result, needs_person=False)
     yield from _format_latest_answers(result)
     yield from format_chains(result.chains)
     yield from format_untrusted_candidates(result.untrusted)
@@ -300,12 +305,14 @@ def _format_latest_answers(result: StatusShape) -> Iterator[str]:
     Their holds and conflicts are among the notices.
     """
     for latest in result.answers[:1]:
-        yield from format_answered_task(msgspec.structs.replace(latest, conflict=""), BRIEF)
+        stage = result.stages.get(latest.task)
+        yield from format_answered_task(msgspec.structs.replace(latest, conflict=""), BRIEF, stage)
         explained = [task.task for task in result.work.attempting] if result.work else []
         if latest.chosen is None and latest.task not in explained:
             yield from (f"  {line}" for line in format_next_step(latest))
     for earlier in result.answers[1:]:
-        yield f"{format_task_heading(earlier, 30)}: `waggle choose {shorten_id(earlier.task)}`"
+        heading = format_task_heading(earlier, 30, result.stages.get(earlier.task))
+        yield f"{heading}: `waggle choose {shorten_id(earlier.task)}`"
 
 
 def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
@@ -322,11 +329,13 @@ def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
         yield f'  {watch}`waggle remark {task} "TEXT"` or `waggle stop {task}`'
 
 
-def _format_races(races: Sequence[WaitingTask]) -> Iterator[str]:
+def _format_races(result: StatusShape, *, needs_person: bool) -> Iterator[str]:
+    races = [race for race in result.open_races if race.finding.needs_person == needs_person]
     for race in races[:ROWS_MAX]:
         label = "decide" if race.finding.needs_person else "race"
         title = shorten_prose(race.title, TITLE_CHARS_MAX)
-        yield f"{label:<8} task {shorten_id(race.task)} {title}"
+        heading = f"{label:<8} task {shorten_id(race.task)} {title}"
+        yield append_stage(heading, result.stages.get(race.task))
         lines = [*format_finding(race.finding), *format_choices(race.finding, queued=False)]
         if not race.finding.needs_person:
             lines += format_briefing(race.briefing, brief=True)
@@ -353,7 +362,7 @@ def status(context: Context) -> StatusShape:
     writer = f"{space.journal.replica}/{context.agent.name}"
     work = build_queue_summary(context)
     block = find_start_block(space)
-    return StatusShape(
+    result = StatusShape(
         replica=space.journal.replica,
         space=space.name,
         entries=head,
@@ -405,6 +414,14 @@ def status(context: Context) -> StatusShape:
         goals=list_goal_statuses(space),
         routines=list_routine_statuses(space),
     )
+    return msgspec.structs.replace(result, stages=_read_listed_stages(space, result))
+
+
+def _read_listed_stages(space: LocalSpace, result: StatusShape) -> dict[str, TaskStage]:
+    listed = [*list_open_races(space, frozenset()), *(item.task for item in result.answers)]
+    if result.race:
+        listed.append(result.race.task)
+    return read_stages(space, list_tasks_by_id(space.refresh_view(), dict.fromkeys(listed)))
 
 
 def _list_refs_set_aside(space: LocalSpace) -> dict[str, str]:
@@ -497,7 +514,7 @@ def _format_candidates(result: StatusShape) -> Iterator[str]:
         return  # The queue summary already covers these candidates, which need no votes.
     undecided = {other.task for other in result.open_races if other.finding.needs_person}
     if race is not None and race.task not in undecided:
-        yield format_latest_race(race, COLUMNS)
+        yield format_latest_race(race, result.stages.get(race.task), COLUMNS)
     newest = f" (of the newest {RECENT_CANDIDATES})" if candidates.older else ""
     if candidates.open:
         summary = f"{candidates.open} for {format_count(candidates.tasks, 'open task')}{newest}"
@@ -514,8 +531,12 @@ def _format_task_counts(result: StatusShape) -> Iterator[str]:
     open_count, started, done = tasks.open - racing, tasks.claimed - racing, tasks.done - raced
     started = max(0, started - sum(effect.state != "running" for effect in result.effects))
     if open_count or done or not (result.race or result.answers):
-        counts = f"{open_count} open ({tasks.ready} ready, {started} started), {done} done"
-        yield f"tasks: {counts}: `waggle task list`"
+        # A race that has failed releases its task, which the log then counts as ready.
+        failed = min(tasks.ready, Counter(result.stages.values())["failed"])
+        details = f"{tasks.ready - failed} ready, {started} started"
+        if failed:
+            details += f", {failed} failed"
+        yield f"tasks: {open_count} open ({details}), {done} done: `waggle task list`"
 
 
 def _format_pending_work(result: StatusShape) -> Iterator[str]:

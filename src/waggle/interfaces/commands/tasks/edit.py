@@ -47,6 +47,7 @@ from waggle.interfaces.commands.operation import (
     operation,
     opt,
 )
+from waggle.interfaces.commands.stage_reader import read_stages
 from waggle.interfaces.commands.status_refresh import find_cached_task, refresh_snapshot
 from waggle.interfaces.commands.tasks import output
 from waggle.interfaces.commands.tasks.add import (
@@ -97,9 +98,11 @@ class TaskList(Model, frozen=True, kw_only=True):
 def _format_task_summaries(result: TaskList) -> Iterator[str]:
     if not result.tasks:
         yield "no tasks yet; add one with `waggle task add TITLE`"
+    stage_width = output.measure_stage_column(result.tasks)
     for task in result.tasks:
+        stage = (task.stage or "").ljust(stage_width)
         count = f"{task.candidates:3} candidate{' ' if task.candidates == 1 else 's'}"
-        yield f"{shorten_id(task.id)}  {task.at}  {count}  {sanitize_line(task.title, 70)}"
+        yield f"{shorten_id(task.id)}  {task.at}  {count}  {stage}  {sanitize_line(task.title, 70)}"
 
 
 @operation("tasks", example="waggle tasks --limit 5", show=_format_task_summaries, reads=True)
@@ -107,9 +110,10 @@ def tasks(context: Context, *, limit: LimitOpt = 20) -> TaskList:
     """List tasks newest first, with less detail than `task list`."""
     db = context.space.refresh_view()
     listed_tasks = list_visible_tasks(db, limit or -1)
+    stages = read_stages(context.space, listed_tasks)
     return TaskList(
         tasks=[
-            output.build_task_model(task, candidates.count_for_task(db, task.id))
+            output.build_task_model(task, candidates.count_for_task(db, task.id), stages[task.id])
             for task in listed_tasks
         ]
     )

@@ -126,8 +126,9 @@ def _build_task_rows(context: Context, matches: list[Task], limit: int) -> TaskR
 
 
 def _format_task_rows(result: TaskRows) -> Iterator[str]:
+    stage_width = output.measure_stage_column(result.tasks)
     for task in result.tasks:
-        yield from output.format_task_row(task)
+        yield from output.format_task_row(task, stage_width)
     if result.more:
         yield "more tasks exist; show all with --limit 0"
     for cycle in result.cycles:
@@ -214,15 +215,16 @@ class TaskDetail(Model, frozen=True, kw_only=True):
 
 
 def _format_progress(result: TaskDetail) -> Iterator[str]:
-    if result.queue_state == "needs_input":
+    stage = result.task.stage
+    if stage == "needs input" and result.queue_state == "needs_input":
         yield "its agent has an answer:" if result.offered_answers else "its agent asks:"
         yield from format_question_or_answers(
             result.task.id, result.queue_reason, result.offered_answers
         )
         return
-    if result.queue_state in {"review", "failed", "stopped"}:
-        heading = "in review" if result.queue_state == "review" else result.queue_state
-        yield from format_heading_with_reason(heading, result.queue_reason)
+    has_reason = result.queue_state in {"review", "failed", "stopped"}
+    if has_reason and stage in {"in review", "failed", "stopped"}:
+        yield from format_heading_with_reason(stage, result.queue_reason)
     elif result.progress:
         yield result.progress
     if result.answers:

@@ -41,9 +41,13 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
+from waggle.interfaces.commands.stage_reader import read_stages
+from waggle.interfaces.commands.task_stage import FINISHED_STAGES, TaskStage
 
 MAX_BLOCKERS_SHOWN = 5
 """How many blocking tasks are printed."""
+STAGE_COLUMN_MIN = 7
+"""The width of the common stages, so that the rows of separate commands line up."""
 NOT_EXCLUSIVE_NOTE = (
     "claimed, but not exclusively: another agent may claim it too before you both sync"
 )
@@ -69,9 +73,11 @@ class TaskShape(Model, frozen=True, kw_only=True):
     """The command that the conclusion of an answer must pass."""
     schema: str = ""
     """The JSON Schema that it must fit."""
+    stage: TaskStage | None = None
+    """The state that every view shows for the task."""
 
 
-def build_task_model(task: Task, candidate_count: int) -> TaskShape:
+def build_task_model(task: Task, candidate_count: int, stage: TaskStage | None = None) -> TaskShape:
     return TaskShape(
         id=task.id,
         title=task.body.title,
@@ -85,6 +91,7 @@ def build_task_model(task: Task, candidate_count: int) -> TaskShape:
         lead=task.body.lead,
         check=task.body.check,
         schema=task.body.schema,
+        stage=stage,
     )
 
 
@@ -170,7 +177,8 @@ def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[Task
         _query_task_row(db, now_ms, writer, task, context.render_command, links.get(task.id))
         for task in listed_tasks
     ]
-    return [replace(row, onto=targets.get(row.id, "")) for row in rows]
+    stages = read_stages(context.space, listed_tasks)
+    return [replace(row, onto=targets.get(row.id, ""), stage=stages[row.id]) for row in rows]
 
 
 def _read_targets(context: Context, listed_tasks: Sequence[Task]) -> Mapping[str, str]:
@@ -376,7 +384,7 @@ def _list_annotations(task: TaskRow) -> list[str]:
         annotations.append(f"assigned to {sanitize_line(task.assignee, 40)}")
     if task.onto:
         annotations.append(f"onto {sanitize_line(task.onto, 40)}")
-    if task.review:
+    if task.review and task.stage not in FINISHED_STAGES:
         annotations.append("needs approval")
     if task.mine == "held" and task.answer and task.attempts > 1:
         annotations.append("you have a place")  # The holder may have another one.
@@ -388,12 +396,17 @@ def _list_annotations(task: TaskRow) -> list[str]:
     return annotations
 
 
-def format_task_row(task: TaskRow) -> Iterator[str]:
+def measure_stage_column(listed_tasks: Iterable[TaskShape]) -> int:
+    """Return the width of the longest stage among `listed_tasks`."""
+    return max((len(task.stage or "") for task in listed_tasks), default=0)
+
+
+def format_task_row(task: TaskRow, stage_width: int = 0) -> Iterator[str]:
     annotations = _list_annotations(task)
-    state = "removed" if task.removed else task.state
+    stage = (task.stage or task.state).ljust(max(stage_width, STAGE_COLUMN_MIN))
     title = sanitize_line(task.title, 70)
     yield (
-        f"{shorten_id(task.id)}  p{task.priority}  {state:<7}  {title}  {' '.join(annotations)}"
+        f"{shorten_id(task.id)}  p{task.priority}  {stage}  {title}  {' '.join(annotations)}"
     ).rstrip()
     for note in task.notes:
         yield f"          {note}"

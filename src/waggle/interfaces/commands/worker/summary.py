@@ -52,6 +52,8 @@ from waggle.interfaces.commands.offered_answers import (
     get_waiting_label,
     list_offered_answers,
 )
+from waggle.interfaces.commands.stage_reader import read_queue_stages
+from waggle.interfaces.commands.task_stage import count_stages
 from waggle.interfaces.commands.worker.unreviewed import (
     UnreviewedChange,
     format_unreviewed_changes,
@@ -63,6 +65,8 @@ from waggle.workqueue.scheduling.queue_findings import load_finding
 from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 
 DAY_MS = 24 * 3600 * 1000
+_NOT_COUNTED = frozenset({"failed", "needs input", "in review", "dropped", "removed"})
+"""The stages that the line of counts omits. `status` lists the first three above it."""
 ROWS_MAX = 3
 REVIEWS_MAX = 5
 CHANGES_MAX = 10
@@ -154,6 +158,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """Whether what would land was tested, and tests fail that do not fail on the target."""
     unreviewed: tuple[UnreviewedChange, ...] = ()
     """The changes without an agent's review that would land, or landed in the last 24 hours."""
+    stages: dict[str, int] = msgspec.field(default_factory=dict)
+    """The queue's tasks without those of races, counted by the state that every view shows."""
 
 
 Morning = QueueSummary  # the released name
@@ -188,7 +194,7 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
     races = status_cache.select_races_outside_queue(
         runs.list_race_tasks(view.db), states, {task.task for task in results}
     )
-
+    stages = read_queue_stages(context.space, states)
     ready = [task for task, state in states.items() if state == "ready"]
     tested_on = cached.tested_on if cached.tested and cached.tips else ()
 
@@ -211,6 +217,7 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         unjudged=tuple(sorted(runs.filter_unjudged_tasks(view.db, ready))),
         counts=dict(Counter(states.values())),
         race_counts=dict(Counter(states[task] for task in races)),
+        stages=count_stages(stages[task] for task in stages.keys() - races),
         failed=select_by_state("failed"),
         for_you=select_by_state("review"),
         resting=_list_paused_agents(context, view.db, now_ms),
@@ -365,12 +372,9 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
         yield f"  {sanitize_line(task.why, 1000)}"
     if len(summary.attempting) > ROWS_MAX:
         yield f"… {len(summary.attempting) - ROWS_MAX} more with several attempts: `waggle next`"
-    states = {**(Counter(summary.counts) - Counter(summary.race_counts)), "held": len(summary.held)}
-    states["waiting"] = states.get("waiting", 0) - len(summary.held)
-    states["ready"] = states.get("ready", 0) - len(summary.unjudged)
-    states["unjudged"] = len(summary.unjudged)
-    names = ("ready", "running", "unjudged", "waiting", "held", "stopped", "done")
-    counts = [f"{states[name]} {name}" for name in names if states.get(name)]
+    counts = [
+        f"{count} {stage}" for stage, count in summary.stages.items() if stage not in _NOT_COUNTED
+    ]
     price = (
         f", ${summary.cost_microusd / 1_000_000:,.2f} in the last 24 hours"
         if summary.cost_microusd
