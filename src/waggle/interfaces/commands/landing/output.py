@@ -18,6 +18,7 @@ from waggle.base.utils.text import (
     shorten_id,
     shorten_prose,
 )
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes.briefing_text import sort_riskiest_first
@@ -235,7 +236,7 @@ def _build_task_status_model(
     reason = scheduled.reason
     if scheduled.state == "running":
         agents = map(format_running_details, list_running_agents(space, task))
-        reason = "; ".join(agents) or format_writer(reason, space.replica)
+        reason = "; ".join(agents) or label_writer(reason, space.replica)
         if scheduled.progress:
             reason += f"; {scheduled.progress}"
     elif scheduled.state == "ready" and filter_unjudged_tasks(space.refresh_view(), [task]):
