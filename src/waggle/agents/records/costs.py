@@ -7,8 +7,10 @@ runs are counted next to each sum, and no price is estimated for them.
 from __future__ import annotations
 
 import sqlite3
+from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 
+import msgspec
 from msgspec import Struct
 
 from waggle.agents.records.runs import Usage, list_run_usage
@@ -17,6 +19,15 @@ from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import tasks
 from waggle.core.votes import candidates, checks
 from waggle.core.votes.candidates import RulingEffect, WorkerStatus
+
+QUERY_KINDS = {
+    "reviewer": "review",
+    "judge": "judgment",
+    "plan": "plan",
+    "draft": "draft",
+    "sample": "sample",
+}
+"""What a query is called, by the role that its log entry names."""
 
 
 class Cost(Model, frozen=True, kw_only=True):
@@ -32,6 +43,8 @@ class Cost(Model, frozen=True, kw_only=True):
     """How many of their candidates pass their tests or were approved."""
     answers: int = 0
     """The number of additional queries to an agent for a plan or a judgment."""
+    queries: dict[str, int] = msgspec.field(default_factory=dict)
+    """Those queries, counted by kind: one of the values of `QUERY_KINDS`, or `other`."""
 
 
 class AgentPrice(Struct, frozen=True, kw_only=True):
@@ -49,11 +62,13 @@ def sum_costs(usages: Iterable[Usage], accepted_ids: Collection[str]) -> Cost:
     usages = list(usages)
     prices = [usage.cost_microusd for usage in usages if usage.cost_microusd is not None]
     tokens = [usage.tokens for usage in usages if usage.tokens is not None]
+    queries = Counter(QUERY_KINDS.get(usage.name, "other") for usage in usages if usage.is_query)
+    answers = queries.total()
     # Summed in Python, because values from untrusted devices could overflow SQLite's sum.
-    answers = sum(usage.is_query for usage in usages)
     return Cost(
         runs=len(usages) - answers,
         answers=answers,
+        queries=dict(queries),
         unpriced=len(usages) - len(prices),
         cost_microusd=sum(prices) if prices else None,
         tokens=sum(tokens) if tokens else None,

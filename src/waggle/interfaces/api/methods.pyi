@@ -886,7 +886,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Costs:
-        """Show tokens and money spent by agents. Costs are grouped by task, agent and day (noon to noon), as the agents' clients report them. "Answers" are agent calls for `plan` or for judging, and an endpoint's samples in `decide`. A plan belongs to no task."""
+        """Show tokens and money spent by agents. Costs are grouped by task, agent and day (noon to noon), as the agents' clients report them. Besides attempts at a task, it counts reviews, judgments, plans, drafts of settings and an endpoint's samples in `decide`. Plans and drafts belong to no task."""
     def work(
         self,
         *,

@@ -10,6 +10,7 @@ from tests.support.race.workspace import Workspace
 from tests.support.snapshots import trusting
 
 from waggle.agents.records.costs import rank_agents_by_price
+from waggle.agents.records.query_costs import AskEnd
 from waggle.agents.records.runs import RunEnd, RunPlan, RunUsage
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
@@ -157,7 +158,7 @@ def test_cost_command_groups_by_task_agent_and_queue_run(workspace: Workspace) -
     assert [entry["name"] for entry in shown["tasks"]] == [second, first]
     assert names["claude"] == {
         "runs": 2, "unpriced": 0, "cost_microusd": 3_500_000, "tokens": 2000, "accepted": 1,
-            "answers": 0,
+            "answers": 0, "queries": {},
     }  # fmt: skip
     assert (names["codex"]["cost_microusd"], names["codex"]["unpriced"]) == (None, 1)
     assert names["old"]["accepted"] == 1, "a race's candidate is accepted if its tests pass"
@@ -166,9 +167,26 @@ def test_cost_command_groups_by_task_agent_and_queue_run(workspace: Workspace) -
     assert workspace.json("cost", "--since", "2100-01-01")["total"]["runs"] == 0
     output = workspace.waggle("cost").out
     assert "$3.50+" in output
-    assert "2 of 4 runs are not included in the prices" in output
+    assert "the cost of 2 of 4 runs is not known" in output
+    assert output.endswith(("codex, old\n", "old, codex\n"))
     for wrong in ("soon", "25:00", "2026-13-01"):
         assert workspace.expect_error("cost", "--since", wrong)[1]["code"] == "invalid"
+
+
+def test_cost_names_each_kind_of_run_and_omits_empty_columns(workspace: Workspace) -> None:
+    workspace.json("init")
+    with workspace.space() as space:
+        for role in ("reviewer", "reviewer", "plan", "future"):
+            space.append(Draft(body=AskEnd(command="codex", name=role)), ANN)
+    heading, row, *_, note = workspace.waggle("cost").out.splitlines()
+    assert heading == "reviews  plans  other runs  agent"
+    assert row.split() == ["2", "1", "1", "codex"]
+    assert note == "the cost is not known, because no agent reported one"
+
+    with workspace.space() as space:
+        space.append(Draft(body=AskEnd(command="claude", name="judge", cost_microusd=400)), ANN)
+    _, priced, unpriced, *_ = workspace.waggle("cost").out.splitlines()
+    assert (priced.split()[0], unpriced.split()[0]) == ("$0.0004", "?")
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, time, timedelta
 from typing import Annotated
 
@@ -15,12 +15,14 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.local_time import find_last_time, list_instants
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
 
 _RELATIVE_TIME = re.compile(r"(\d{1,6})([mhd])")
+_UNKNOWN = "?"
+_AGENTS_NAMED_MAX = 5
 _UNITS = {"m": "minutes", "h": "hours", "d": "days"}
 
 
@@ -52,28 +54,60 @@ def _format_costs(result: Costs) -> Iterator[str]:
     if not result.total.runs and not result.total.answers:
         yield "no agent has run yet"
         return
+    total = _format_cells(result.total)
+    # A column that is empty for the total is empty in every row.
+    columns = [name for name, cell in total.items() if cell not in {"0", _UNKNOWN}]
+    table: list[tuple[Mapping[str, str], str]] = []
     for heading, rows in (
-        ("tasks", result.tasks), ("agents", result.agents), ("days (noon to noon)", result.nights)
+        ("task", result.tasks), ("agent", result.agents), ("day (noon to noon)", result.nights)
     ):  # fmt: skip
         if rows:
-            yield heading
+            table.append(({name: name for name in columns}, heading))
         for row in rows:
-            name = shorten_id(row.name) if heading == "tasks" else sanitize_line(row.name, 40)
-            yield f"  {_format_cost_row(row.cost)}  {name}  {sanitize_line(row.title, 60)}".rstrip()
-    yield f"total\n  {_format_cost_row(result.total)}"
-    if result.total.unpriced:
-        unpriced = f"{result.total.unpriced} of {result.total.runs + result.total.answers} runs"
-        yield f"{unpriced} are not included in the prices, because their clients report no cost"
+            name = shorten_id(row.name) if heading == "task" else sanitize_line(row.name, 40)
+            table.append((_format_cells(row.cost), f"  {name}  {sanitize_line(row.title, 60)}"))
+    table.append((total, "total"))
+    widths = {name: max(len(cells[name]) for cells, _ in table) for name in columns}
+    for cells, label in table:
+        aligned = [cells[name].rjust(widths[name]) for name in columns]
+        yield "  ".join([*aligned, label]).rstrip()
+    yield from _format_unknown_costs(result)
 
 
-def _format_cost_row(cost: Cost) -> str:
-    price = "unknown" if cost.cost_microusd is None else f"${cost.cost_microusd / 1_000_000:,.2f}"
-    more = "+" if cost.unpriced and cost.cost_microusd is not None else " "
-    tokens = "" if cost.tokens is None else f"{cost.tokens:,} tokens"
-    answers = f", {format_count(cost.answers, 'answer')}" if cost.answers else ""
-    return (
-        f"{price:>9}{more} {tokens:>20}  {cost.accepted:>3} of {cost.runs} runs accepted{answers}"
-    )
+def _format_cells(cost: Cost) -> dict[str, str]:
+    """Return the text of `cost` for every possible column, by heading."""
+    cells = {
+        "cost": _format_price(cost),
+        "tokens": _UNKNOWN if cost.tokens is None else f"{cost.tokens:,}",
+        "attempts": str(cost.runs),
+        "passed or approved": str(cost.accepted),
+    }
+    for kind in costs.QUERY_KINDS.values():
+        cells[f"{kind}s"] = str(cost.queries.get(kind, 0))
+    cells["other runs"] = str(cost.queries.get("other", 0))
+    return cells
+
+
+def _format_price(cost: Cost) -> str:
+    if cost.cost_microusd is None:
+        return _UNKNOWN
+    price = f"${cost.cost_microusd / 1_000_000:,.2f}"
+    if cost.cost_microusd and price == "$0.00":
+        price = f"${cost.cost_microusd / 1_000_000:.6f}".rstrip("0")
+    return f"{price}+" if cost.unpriced else price
+
+
+def _format_unknown_costs(result: Costs) -> Iterator[str]:
+    total = result.total
+    if not total.unpriced:
+        return
+    if total.cost_microusd is None:
+        yield "the cost is not known, because no agent reported one"
+        return
+    silent = [row.name for row in result.agents if row.cost.unpriced]
+    runs = f"{total.unpriced} of {total.runs + total.answers} runs"
+    names = format_truncated_list(silent, _AGENTS_NAMED_MAX, 40)
+    yield f"the cost of {runs} is not known ({_UNKNOWN}) and is missing from sums (+): {names}"
 
 
 @operation("cost", example="waggle cost --since 12h", show=_format_costs, reads=True)
@@ -90,8 +124,8 @@ def cost(
     """Show tokens and money spent by agents.
 
     Costs are grouped by task, agent and day (noon to noon), as the agents' clients report them.
-    "Answers" are agent calls for `plan` or for judging, and an endpoint's samples in `decide`. A
-    plan belongs to no task.
+    Besides attempts at a task, it counts reviews, judgments, plans, drafts of settings and an
+    endpoint's samples in `decide`. Plans and drafts belong to no task.
     """
     db = context.space.refresh_view()
     begin_ms = 0 if since is None else _parse_since(since, context.runtime.now_ms())
