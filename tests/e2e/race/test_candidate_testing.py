@@ -468,7 +468,7 @@ def test_project_that_rejects_canaries_or_reporters_gets_a_warning(workspace: Wo
     outcome = workspace.race("--agent", workspace.write_fixer(), *args)
     assert outcome.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 2, "breaks": 0}
     warnings = [item["message"] for item in outcome.events if item["event"] == "warning"]
-    assert any(tests[0] in item and "does not tolerate canary tests" in item for item in warnings)
+    assert any(tests[0] in item and "does not tolerate the extra" in item for item in warnings)
     assert any(tests[1] in item and "does not tolerate test reporters" in item for item in warnings)
 
 

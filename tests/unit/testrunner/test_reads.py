@@ -97,7 +97,7 @@ def test_other_commands_claim_to_run_code(command: str) -> None:
         ("pytest", Results(outcomes={"a": "passed"}, canaries_ok=True), ""),
         ("pytest", Results(outcomes={"a": "failed"}, unloaded={"a": "SyntaxError"}), ""),
         ("mypy", None, ""),
-        ("pytest", Results(outcomes={"a": "passed"}), "ran without canary tests"),
+        ("pytest", Results(outcomes={"a": "passed"}), "ran without the extra tests"),
         ("turbo test", Results(tests=3), "reported no test names"),
     ],
 )

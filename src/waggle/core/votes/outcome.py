@@ -82,7 +82,7 @@ class Place(Struct, frozen=True, kw_only=True):
 
     @property
     def reason(self) -> str:
-        """Why it ranks above the next candidate, or "" for the last rank."""
+        """Why it ranks above the next candidate, or "" if there is none or nothing to show."""
         return self.explain()
 
     tell = make_alias_property("explain")
@@ -256,7 +256,7 @@ def _add_finding(outcome: Outcome) -> Outcome:
     is_decided = outcome.status in {"decided", "contested"}
     finding = compute_finding(ranked, outcome.said, is_decided=is_decided)
     if outcome.status == "leading" and first.candidate.checks.lacks_cheat_check:
-        caveat = "unlike the others it was not checked for code that subverts assertions"
+        caveat = "unlike the others it was not checked for code that rigs assertions to pass"
         line = f"{finding.line}; {first.candidate.name} ranks first, but {caveat}"
         finding = replace(finding, line=line)
     return replace(outcome, said=finding.line, finding=finding)
@@ -401,10 +401,12 @@ def _place_by_scores(
 def _format_score_comparison(
     score: Scores, candidate: BallotCandidate, other: BallotCandidate
 ) -> str:
+    if score.advantage:
+        return score.advantage
     first = score.describe(candidate)
     second = score.describe(other)
     if first == second:
-        return first
+        return ""  # the difference is finer than the description, which would say nothing
     return f"{first} vs. {second}"
 
 
@@ -441,9 +443,10 @@ def _explain_first_difference(
             break
     if last.by in _RUNNER_UP_REASONS:
         return _describe_lead(contenders, places, last, vote_scores)
+    text = f"{candidate.name} leads"
     if label := get_rule_label(last.by):
-        return f"{candidate.name} leads on {label}: {last.reason}"
-    return f"{candidate.name} leads: {last.reason}"
+        text += f" on {label}"
+    return f"{text}: {last.reason}" if last.reason else text
 
 
 def _explain_why_no_winner(places: Sequence[Place]) -> str:

@@ -47,6 +47,8 @@ class Scores(Struct, frozen=True):
 
     keys: Mapping[str, SortKey]
     describe: DescribeScore
+    advantage: str = ""
+    """What the better of two candidates has done, if that says more than their scores."""
 
 
 ScoreFunction = Callable[[Sequence[BallotCandidate], int, TrackRecords], Scores]
@@ -62,6 +64,16 @@ class Rule(Struct, frozen=True, kw_only=True):
     monotone: bool = False
     label: str = ""
     """What explanations call the rule, if its name does not explain itself."""
+
+
+def _make_order_scorer(key: Callable[[BallotCandidate], SortKey], advantage: str) -> ScoreFunction:
+    """Return a scorer for a rule whose scores, such as times, mean nothing by themselves."""
+
+    def score(contenders: Sequence[BallotCandidate], _number: int, _: TrackRecords) -> Scores:
+        keys = {candidate.id: key(candidate) for candidate in contenders}
+        return Scores(keys, lambda _: advantage, advantage)
+
+    return score
 
 
 def _make_scorer(
@@ -303,13 +315,13 @@ _ALL_RULES = (
         name="newest",
         label="publication time",
         prefers="the newest; useful for superseding your own, but no evidence of quality",
-        score=_make_scorer(lambda candidate: candidate.at, lambda _: "published later"),
+        score=_make_order_scorer(lambda candidate: candidate.at, "published later"),
     ),
     Rule(
         name="earliest",
         label="publication time",
         prefers="the earliest; breaks ties without rewarding late submissions",
-        score=_make_scorer(lambda candidate: -candidate.at, lambda _: "published earlier"),
+        score=_make_order_scorer(lambda candidate: -candidate.at, "published earlier"),
     ),
     Rule(
         name="approvals",
@@ -335,7 +347,7 @@ _ALL_RULES = (
         name="first_pass",
         label="time to pass",
         prefers="the first to pass all its checks",
-        score=_make_scorer(_get_earliest_pass_sort_key, lambda _: "passed its checks first"),
+        score=_make_order_scorer(_get_earliest_pass_sort_key, "passed its checks first"),
     ),
     Rule(
         name="threshold",

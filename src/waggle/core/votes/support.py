@@ -108,13 +108,13 @@ def describe_support(
         format_group_name(voter_group, names.get(voter_group.key, ()), n)
         for voter_group, n, _ in order[:LISTED_GROUPS_MAX]
     ]
-    text = "backed by no voter"
-    if pro:
-        participants = format_count(group_count, "participant")
-        text = f"backed by {len(pro)} of {participants}: {', '.join(named)}"
+    against = sum([n for key, (_, n, _) in con.items() if key != UNTRUSTED_GROUP])
+    if not pro:
+        return f"opposed by {format_count(against, 'vote')}" if against else "unopposed"
+    participants = format_count(group_count, "participant")
+    text = f"backed by {len(pro)} of {participants}: {', '.join(named)}"
     if len(order) > LISTED_GROUPS_MAX:
         text += f" and {len(order) - LISTED_GROUPS_MAX} more"
-    against = sum([n for key, (_, n, _) in con.items() if key != UNTRUSTED_GROUP])
     if against:
         text += f", with {format_count(against, 'vote')} against"
     return text

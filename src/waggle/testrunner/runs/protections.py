@@ -8,7 +8,9 @@ from waggle.testrunner.runs import reporting
 from waggle.testrunner.runs.reporting import ReportingMode
 from waggle.testrunner.runs.results import TestResults
 
-COMMAND_CHARS_MAX = 80
+COMMAND_CHARS_MAX = 64
+"""A verdict cuts a caveat at 200 characters, and the sentence must keep its end."""
+_RISK = "a test runner rigged to pass would go unnoticed"
 
 
 def list_missing_protections(
@@ -21,9 +23,8 @@ def list_missing_protections(
     if results is None or not results.outcomes:
         is_bare = reporting_mode == reporting.WITHOUT_REPORTERS
         cause = "does not tolerate test reporters" if is_bare else "reported no test names"
-        return [f"{name} {cause}, so only its exit status and output are used, without canaries"]
+        return [f"{name} {cause}, so only its exit status and output count, and {_RISK}"]
     if results.canaries_ok or results.outcomes.keys() <= results.unloaded.keys():
         return []  # a runner that cannot load its tests does not reach the canaries either
     cause = "ran without" if reporting_mode == reporting.WITH_CANARIES else "does not tolerate"
-    risk = "a test runner patched to pass everything would go unnoticed"
-    return [f"{name} {cause} canary tests, so {risk}"]
+    return [f"{name} {cause} the extra tests that waggle adds, so {_RISK}"]

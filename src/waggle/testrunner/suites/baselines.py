@@ -132,8 +132,8 @@ def _explain_invalid_run(base: BaselineRun, test_run: TestRun) -> str | None:
     comparison = results.compare_results(base.results, actual) if base.results else TestComparison()
     if comparison.is_invalid and (passed or (actual and actual.canaries_ok is False)):
         return (
-            "invalid run: the canary tests that worked on the base did not run or had the wrong "
-            "outcome"
+            "invalid run: the extra tests that waggle adds to detect a rigged test runner did not "
+            "run or had the wrong outcome"
         )
     if passed and comparison.missing:
         missing = format_count(comparison.missing, "test")

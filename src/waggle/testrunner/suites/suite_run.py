@@ -241,8 +241,8 @@ def explain_invalid_run(baseline: SuiteRun, run: SuiteRun) -> str:
             return f"{format_command_as_test_name(command)} ran no tests"
         if before.results.canaries_ok and not after.canaries_ok:
             return (
-                f"{format_command_as_test_name(command)} did not run waggle's canary tests "
-                "correctly"
+                f"{format_command_as_test_name(command)} did not correctly run the extra tests "
+                "that waggle adds to detect a rigged test runner"
             )
         if result.was_killed and result.exit != before.exit:  # an excused failure would hide that
             return f"{format_command_as_test_name(command)} was ended by a signal"

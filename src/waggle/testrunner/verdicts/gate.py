@@ -45,10 +45,10 @@ from waggle.testrunner.verdicts import mutation_check
 from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
 
 _NO_MUTATION = (
-    "not checked for code that subverts assertions: found no expected value that waggle can change"
+    "not checked for code that rigs assertions to pass: found no expected value to try that with"
 )
 _UNFINISHED_MUTATION = (
-    "was not checked for code that subverts assertions, because that test run did not finish"
+    "was not checked for code that rigs assertions to pass, because that test run did not finish"
 )
 
 

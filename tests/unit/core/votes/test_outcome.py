@@ -338,7 +338,7 @@ def test_newcomer_rejections_have_no_weight_but_break_ties() -> None:
         ]
         outcome = rank_candidates(Ballot("t", tuple(both)), parse_rule_expression(DEFAULT_RULE))
         assert outcome.places[1].candidate.id == rejected
-        assert outcome.places[0].reason.endswith("backed by no voter, with 3 votes against")
+        assert outcome.places[0].reason.endswith(" vs. opposed by 3 votes")
     liked = make_candidate(C, votes=(make_tally(1), crowd))
     assert rank_ids(DEFAULT_RULE, liked, make_candidate(B))[0] == C
 

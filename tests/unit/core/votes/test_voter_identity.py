@@ -286,7 +286,7 @@ def test_leader_without_a_cheat_check_is_flagged(space: LocalSpace) -> None:
         outcome = leaderboard.rank_candidates(space, task)
         assert outcome.places[0].candidate.id == liked
         assert (
-            "it was not checked for code that subverts assertions" in outcome.said
+            "it was not checked for code that rigs assertions to pass" in outcome.said
         ) is is_flagged
 
 

@@ -25,6 +25,7 @@ from waggle.base.utils.text import (
     shorten_prose,
 )
 from waggle.core.log.format.device_labels import label_agent
+from waggle.core.state.voters import ANSWER_RULE
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.checks import list_failures
@@ -291,8 +292,14 @@ def format_headline(choice: Choice, *, brief: bool) -> Iterator[str]:
     yield from format_finding(choice.finding, above=choice.said, brief=brief)
 
 
+def _format_custom_rule(choice: Choice, default: str) -> Iterator[str]:
+    """Yield the ranking rule only if somebody asked for it, and so knows its terms."""
+    if choice.what_if or choice.rule != default:
+        yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
+
+
 def _format_ranked_answers(choice: Choice, answers: TaskAnswers) -> Iterator[str]:
-    yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
+    yield from _format_custom_rule(choice, ANSWER_RULE)
     yield from format_answers(answers, msgspec.structs.replace(SUMMARY, answers=None))
     yield from format_next_step(answers)
     yield from choice.notes
@@ -308,9 +315,18 @@ def format_ranking(choice: Choice) -> Iterator[str]:
     yield from format_last_sync(choice.last_sync)
 
 
+def _format_place_reason(place: PlaceShape) -> Iterator[str]:
+    label = get_rule_label(place.by)
+    if label and place.why:
+        yield f"ahead on {label}: {place.why}"
+    elif label:
+        yield f"ahead on {label}"
+    elif place.why:
+        yield place.why
+
+
 def _format_ranked_changes(choice: Choice) -> Iterator[str]:
-    if choice.what_if or choice.rule != DEFAULT_RULE:
-        yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
+    yield from _format_custom_rule(choice, DEFAULT_RULE)
     yield from format_headline(choice, brief=False) if choice.places else ["no candidates yet"]
     names = build_display_names(place.candidate for place in choice.places)
     labels = {candidate: label_agent(name) for candidate, name in names.items()}
@@ -336,9 +352,7 @@ def _format_ranked_changes(choice: Choice) -> Iterator[str]:
         yield from (f"       {line}" for line in format_denied_hosts(candidate))
         if place.rank == 1:
             yield from (f"       {line}" for line in format_sensitive_files(choice.obeyed))
-        if place.why:
-            label = get_rule_label(place.by)
-            yield f"       ahead on {label}: {place.why}" if label else f"       {place.why}"
+        yield from (f"       {line}" for line in _format_place_reason(place))
     for line in choice.disagreed:
         yield f"voted against the winner: {line}"
     yield from format_untrusted_devices(choice.untrusted)
