@@ -17,6 +17,7 @@
   status_refresh   refreshes the queue snapshot after a decision
   shared_attempts  exchanges logs for a task that several devices attempt
   answers          collects the answers to a task
+  question_state   whether questions are finished or on hold, from the core alone
   answer_status    which tasks are answered or on hold
   answer_text      their result type, and its text
   answer_checks    runs a question's check outside a race or a worker

@@ -6,22 +6,21 @@ from collections.abc import Collection, Iterable, Mapping
 
 from msgspec import Struct
 
-from waggle.agents.reviews.check_errors import find_check_error
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.claims import find_working_claim
-from waggle.core.state.fields import get_task_state_candidate
-from waggle.core.state.tasks import Task, list_tasks_by_id, read_latest_edits, read_task_fields
+from waggle.core.state.tasks import (
+    Task,
+    find_task,
+    list_tasks_by_id,
+    read_latest_edits,
+)
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_choice import AnswerDecision
-from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.finished_questions import divide_questions
-from waggle.core.winners.steps import find_step_conflicts
 from waggle.interfaces.commands.answer_text import TaskAnswers
 from waggle.interfaces.commands.answers import build_task_answers
+from waggle.interfaces.commands.question_state import read_question_states
 from waggle.workqueue.scheduling.status_cache import CachedTask
-
-_DONE = CachedTask(state="done")
 
 
 class EarlierAnswers(Struct, frozen=True):
@@ -61,48 +60,18 @@ def update_cached_tasks(
     With `only`, no other question is brought up to date.
     """
     updated = dict(cached)
-    if only:
-        tasks = [only]
-    else:
-        questions = divide_questions(space)
-        updated.update(dict.fromkeys(questions.finished, _DONE))
-        tasks = list_tasks_by_id(space.refresh_view(), questions.unfinished)
-    reader = AnswerReader(space)
-    for task in tasks:
-        if state := _read_question_state(space, reader, task, cached.get(task.id)):
-            updated[task.id] = state
-    for task_id, conflict in find_step_conflicts(space).items():
-        updated[task_id] = CachedTask(state="done", notice=conflict)
+    for task_id, question in read_question_states(space, only).items():
+        previous = cached.get(task_id)
+        if question.is_done:
+            updated[task_id] = CachedTask(state="done", notice=question.notice)
+        elif question.notice:
+            updated[task_id] = CachedTask(
+                state="waiting", why=question.notice, notice=question.notice
+            )
+        elif previous and previous.is_from_decision:
+            is_blocked = find_task(space.refresh_view(), task_id).blockers > 0
+            updated[task_id] = CachedTask(state="waiting" if is_blocked else "ready")
     return updated
-
-
-def _read_question_state(
-    space: LocalSpace, reader: AnswerReader, task: Task, cached: CachedTask | None
-) -> CachedTask | None:
-    """Return the state of the question `task`, or None if the queue's snapshot says it."""
-    decision = reader.read_decision(task)
-    if decision.chosen:
-        return CachedTask(state="done", notice=decision.conflict)
-    if _is_closed_by_hand(space, task):
-        return _DONE
-    hold = decision.hold or find_check_error(space, decision)
-    if hold and not _is_being_judged(space, task, decision):
-        return CachedTask(state="waiting", why=hold, notice=hold)
-    if cached and cached.is_from_decision:
-        return CachedTask(state="waiting" if task.blockers else "ready")
-    return None
-
-
-def _is_being_judged(space: LocalSpace, task: Task, decision: AnswerDecision) -> bool:
-    if decision.propose(is_sampling_over=True).action is not QuestionAction.ASK_JUDGE:
-        return False
-    return find_working_claim(space.view.db, task.id, space.runtime.now_ms()) is not None
-
-
-def _is_closed_by_hand(space: LocalSpace, task: Task) -> bool:
-    """Return whether `task` was marked as done without naming an answer."""
-    fields = read_task_fields(space.refresh_view(), task.id)
-    return task.state == "done" and get_task_state_candidate(fields) is None
 
 
 def list_latest_answers(space: LocalSpace, window: int, limit: int) -> tuple[TaskAnswers, ...]:

@@ -6,6 +6,7 @@ therefore imported only when the log has an entry that calls for it.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Literal
@@ -21,7 +22,11 @@ from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.core.votes.outcome import Outcome
+    from waggle.interfaces.commands.question_state import QuestionState
     from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
+
+_SNAPSHOT_PATHS = ("branch.json", "targets")
+"""Where `status_cache` keeps the snapshot of the primary target, and those of the others."""
 
 
 def read_stages(space: LocalSpace, tasks: Sequence[Task]) -> dict[str, TaskStage]:
@@ -51,13 +56,21 @@ def read_queue_stages(space: LocalSpace, states: Mapping[str, str]) -> dict[str,
     return stages | _StageReader(space, others, snapshots).read_stages()
 
 
+def _may_have_snapshot(space: LocalSpace) -> bool:
+    """Return whether a queue may have run in this clone, without loading the queue's code."""
+    if not is_package_present("workqueue"):
+        return False
+    paths = (os.path.join(space.store_dir, name) for name in _SNAPSHOT_PATHS)
+    return any(map(os.path.exists, paths))
+
+
 class _Snapshots:
     """The last snapshots of this clone's queues."""
 
     def __init__(self, space: LocalSpace) -> None:
         self._db = space.refresh_view()
         self._statuses: list[CachedStatus] = []
-        if is_package_present("workqueue"):
+        if _may_have_snapshot(space):
             from waggle.workqueue.scheduling.status_cache import list_statuses
 
             self._statuses = list_statuses(space.store_dir)
@@ -107,7 +120,7 @@ class _StageReader:
         if stored in {"dropped", "removed"}:
             return StageFacts(stored=stored)
         cached = self._find_current_snapshot(task)
-        queue = self._snapshots.describe(cached) if cached else QueueFacts()
+        queue = self._read_queue_facts(task, cached)
         if StageFacts(stored=stored, queue=queue).is_finished:
             return StageFacts(
                 stored=stored, queue=queue, candidates=self._read_result(task, cached)
@@ -129,23 +142,29 @@ class _StageReader:
     # --- the queue ---
 
     @cached_property
-    def _cached_tasks(self) -> Mapping[str, CachedTask]:
-        """The snapshots' tasks, with the questions brought up to date."""
+    def _questions(self) -> Mapping[str, QuestionState]:
         questions = [task for task in self._tasks if task.body.wants_answer]
-        if not questions or not is_package_present("workqueue"):
-            return self._snapshots.tasks
-        from waggle.interfaces.commands.answer_status import update_cached_tasks
+        if not questions:
+            return {}
+        from waggle.interfaces.commands.question_state import read_question_states
 
-        only = questions[0] if len(questions) == 1 else None
-        return update_cached_tasks(self._space, self._snapshots.tasks, only)
+        return read_question_states(self._space, questions[0] if len(questions) == 1 else None)
+
+    def _read_queue_facts(self, task: Task, cached: CachedTask | None) -> QueueFacts:
+        """Return what `cached` says about `task`, unless the log decides it as a question."""
+        question = self._questions.get(task.id)
+        if question and (question.is_done or question.notice):
+            state = "done" if question.is_done else "waiting"
+            return QueueFacts(state=state, has_notice=bool(question.notice))
+        if question and (cached is None or cached.is_from_decision):
+            return QueueFacts(state="ready")  # even if it was marked as done with an old answer
+        return self._snapshots.describe(cached) if cached else QueueFacts()
 
     def _find_current_snapshot(self, task: Task) -> CachedTask | None:
         """Return what the queue says about `task`, unless the log has since contradicted it."""
-        cached = self._cached_tasks.get(task.id)
-        if cached is None or cached is not self._snapshots.tasks.get(task.id):
-            return cached  # a question's state, which was just read from the log
-        if cached.state == "dropped":
-            return None  # it was restored
+        cached = self._snapshots.tasks.get(task.id)
+        if cached is None or cached.state == "dropped":  # a dropped task has been restored
+            return None
         if cached.state == "done":
             was_reopened = task.state == "open" and cached.result is None
             return None if was_reopened else cached

@@ -109,6 +109,7 @@ def build_ranking_model(
     tool=Tool(
         "Show the winner, why, and who disagreed.",
         arguments=(TASK, Arg("rule", "try another rule"), Arg("top", "only the top N")),
+        hidden=("stage",),  # agents read `status`, and the tool list has no tokens to spare
     ),
     in_race="results",
 )
@@ -149,7 +150,7 @@ def choose(
         notes += _describe_local_branch(context, resolved_task, outcome.winner)
     if outcome.winner is not None and outcome.winner.checks.lacks_cheat_check:
         check = context.render_command(f"waggle check {shorten_id(outcome.winner.id)}")
-        notes.append(f"run `{check}` to check the top candidate for code that subverts assertions")
+        notes.append(f"run `{check}` to check the top candidate for code that rigs assertions")
     stage = read_stage(context.space, resolved_task.id)
     return msgspec.structs.replace(
         choice, notes=notes, stage=stage, last_sync=find_last_sync(context)

@@ -194,7 +194,6 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
     races = status_cache.select_races_outside_queue(
         runs.list_race_tasks(view.db), states, {task.task for task in results}
     )
-    stages = read_queue_stages(context.space, states)
     ready = [task for task, state in states.items() if state == "ready"]
     tested_on = cached.tested_on if cached.tested and cached.tips else ()
 
@@ -217,7 +216,7 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         unjudged=tuple(sorted(runs.filter_unjudged_tasks(view.db, ready))),
         counts=dict(Counter(states.values())),
         race_counts=dict(Counter(states[task] for task in races)),
-        stages=count_stages(stages[task] for task in stages.keys() - races),
+        stages=_count_queue_stages(context.space, states, races),
         failed=select_by_state("failed"),
         for_you=select_by_state("review"),
         resting=_list_paused_agents(context, view.db, now_ms),
@@ -236,6 +235,13 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
             read_forge_links(context.space).keys() & {task.task for task in results}
         ),
     )
+
+
+def _count_queue_stages(
+    space: LocalSpace, states: Mapping[str, str], races: Sequence[str]
+) -> dict[str, int]:
+    own_states = {task: states[task] for task in states.keys() - races}
+    return count_stages(read_queue_stages(space, own_states).values())
 
 
 def _sum_recent_costs(db: sqlite3.Connection, now_ms: int) -> int | None:
