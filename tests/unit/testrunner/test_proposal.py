@@ -181,6 +181,79 @@ def test_keys_skip_a_step_job_or_file_wherever_it_moves(tmp_path: Path) -> None:
         assert states == ["no check", "skipped", "run", "skipped"]
 
 
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ({"run": "tox -e a"}, {"run": "tox -e b"}),
+        ({"run": "tox", "env": {"A": "1"}}, {"run": "tox", "env": {"A": "2"}}),
+        ({"run": "tox"}, {"run": "tox", "working-directory": "web"}),
+        ({"uses": "a/b@v1", "with": {"args": "-x"}}, {"uses": "a/b@v1", "with": {"args": "-y"}}),
+    ],
+)
+def test_step_is_replaced_until_it_changes(before: Any, after: Any, tmp_path: Path) -> None:
+    def classify(step: dict[str, object], **settings: Any) -> Any:
+        files = {WORKFLOW: make_workflow({"name": "Test", **step})}
+        return propose(tmp_path, files, "pytest", **settings).checks[0]
+
+    replaced = {classify(before).pinned_key: "pytest"}
+    same = classify(before, replaced=replaced)
+    assert (same.state, same.replacement) == ("replaced", "pytest")
+    assert classify(after, replaced=replaced, skipped={"ci.yml": "the rest"}).state == "not run"
+    assert classify(before, replaced={"ci.yml/ci": "pytest"}).state == "not run"
+
+
+def test_replaced_file_of_another_system_is_watched(tmp_path: Path) -> None:
+    first = propose(tmp_path, {".travis.yml": "script: a"}).checks[0]
+    for text, state in (("script: a", "replaced"), ("script: b", "not run")):
+        proposal = propose(tmp_path, {".travis.yml": text}, replaced={first.pinned_key: "a"})
+        assert proposal.checks[0].state == state
+
+
+def test_fingerprint_that_settings_have_stored_is_stable(tmp_path: Path) -> None:
+    assert propose(tmp_path, {WORKFLOW: make_workflow("tox")}).checks[0].fingerprint == "54076667"
+
+
+@pytest.mark.parametrize(
+    ("step", "job", "is_automation"),
+    [
+        ({"name": "Deploy", "run": "./ship"}, {}, True),
+        ({"uses": "actions/labeler@v5"}, {}, True),
+        ("./ship", {"environment": "production"}, True),
+        ("./anything", {}, False),
+        ("pytest", {"environment": "production"}, False),
+        ({"name": "Verify the release", "run": "./anything"}, {}, False),
+    ],
+)
+def test_only_a_sign_without_any_of_a_check_makes_a_step_automation(
+    step: Any, job: dict[str, object], is_automation: Any, tmp_path: Path
+) -> None:
+    check = propose(tmp_path, {WORKFLOW: make_workflow(step, **job)}).checks[0]
+    assert (check.state, check.is_automation) == ("not run", is_automation)
+
+
+@pytest.mark.parametrize(
+    ("guess", "steps", "expected"),
+    [
+        ("python -m pytest -q", ["pytest --cov=app tests"], ["pytest --cov=app tests"]),
+        ("pytest", ["coverage run -m pytest"], ["coverage run -m pytest"]),
+        ("pytest", ["make check"], ["make check"]),
+        ("npm test", ["npx jest --ci --coverage"], ["npx jest --ci --coverage"]),
+        ("go test ./...", ["go test -race ./..."], ["go test -race ./..."]),
+        ("npm test", ["pytest --cov", "pytest --junitxml=a.xml"], ["npm test", "pytest --cov"]),
+        ("pytest", ["pytest -m slow"], ["pytest", "pytest -m slow"]),
+        ("pytest", ["pytest tests/slow"], ["pytest", "pytest tests/slow"]),
+        ("npm run all", ["npx jest --ci"], ["npm run all"]),
+        ("pytest", ["pytest", {"run": "pytest", "env": {"A": "1"}}], ["pytest", "A=1 pytest"]),
+    ],
+)
+def test_proposal_has_each_suite_once(
+    guess: str, steps: list[Any], expected: list[str], tmp_path: Path
+) -> None:
+    files = {WORKFLOW: make_workflow(*steps)}
+    proposal = propose(tmp_path, files, guess, are_tests_detected=True)
+    assert list(proposal.settings.tests) == expected
+
+
 def test_gitlab_jobs_inherit_and_include(tmp_path: Path) -> None:
     pipeline = """
 include: [{local: /ci/**.yml}, {template: SAST.yml}, missing.yml]

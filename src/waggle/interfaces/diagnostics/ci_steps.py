@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import groupby
 
 from waggle.base.utils.text import sanitize_line
 from waggle.interfaces.diagnostics.findings import Diagnoses, make_ok, make_warning
+from waggle.testrunner.discovery.ci_coverage import ProjectCheck, strip_fingerprint
 from waggle.workqueue.project.checkout import Checkout
 from waggle.workqueue.project.detection import (
     build_proposal,
@@ -16,25 +18,24 @@ from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 
 _HOW_TO_SETTLE = f"""\
 To run one, add its command to `tests`, `slow_tests` or `setup` in {POLICY_FILE}, with the same
-directory and variables. Write a whole script as `cd DIR && NAME=value bash -e -c 'SCRIPT'`.
-`waggle init --write` adds those without a remark in parentheses.
-No command matches an action, an unread file, or a step with a value that only CI knows:
-add an equivalent command if there is one, and skip the step with that reason.
-To leave one out, add `"KEY" = "the reason"` below `[skipped]`, with the key in quotes above.
+directory and variables. `waggle init --write` adds those without a remark in parentheses.
+If a command of yours checks the same in another way, say so in `tests`, with the key in quotes
+above: `{{ run = "COMMAND", replaces = ["KEY"] }}`. Only that settles an action, an unread file, or
+a step with a value that only CI knows.
+To leave one out, add `"KEY" = "the reason"` below `[skipped]`.
 A key is FILE/JOB/STEP; FILE/JOB skips the rest of a job, and FILE the rest of a file."""
+_STATE_LABELS = {"no check": "no check", "run": "run", "skipped": "left out"}
 
 
 def check_ci_steps(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
     """Yield the steps that `settings` settle, those that are not run, and unused keys."""
     checks = build_proposal(checkout, settings).checks
-    for state in ("no check", "run", "skipped"):
-        settled = [check for check in checks if check.state == state]
-        for (job, reason), group in groupby(settled, lambda check: (check.job_key, check.reason)):
-            details = (job, ", ".join(check.name for check in group), sanitize_line(reason))
-            yield make_ok("ci-steps", f"CI, {state}: {': '.join(filter(None, details))}")
+    for state in ("no check", "run", "replaced", "skipped"):
+        yield from _report_settled([check for check in checks if check.state == state])
     if unrun := [check for check in checks if check.state == "not run"]:
-        lines = [*map(describe_check, unrun), _HOW_TO_SETTLE]
+        lines = [*_list_unrun(unrun), _HOW_TO_SETTLE]
         yield make_warning("unrun-checks", summarize_unrun_checks(unrun), "\n".join(lines))
+    yield from _check_replacements(checks, settings)
     keys = {key for check in checks for key in check.keys}
     for key in sorted(settings.skipped.keys() - keys):
         yield make_warning(
@@ -42,3 +43,52 @@ def check_ci_steps(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
             f'"{sanitize_line(key)}" in [skipped] matches no step that CI runs for a change',
             f"Remove it from {POLICY_FILE}, or use a key that `waggle doctor` prints.",
         )
+
+
+def _report_settled(checks: Sequence[ProjectCheck]) -> Diagnoses:
+    """Yield one line for the steps of a job that have the same state for the same reason."""
+    groups = groupby(checks, lambda check: (_label_state(check), check.job_key, check.reason))
+    for (label, job, reason), group in groups:
+        details = (job, ", ".join(check.name for check in group), sanitize_line(reason))
+        yield make_ok("ci-steps", f"CI, {label}: {': '.join(filter(None, details))}")
+
+
+def _label_state(check: ProjectCheck) -> str:
+    if check.state == "replaced":
+        return f"replaced by `{sanitize_line(check.replacement)}`"
+    return _STATE_LABELS[check.state]
+
+
+def _list_unrun(unrun: Sequence[ProjectCheck]) -> list[str]:
+    lines = [describe_check(check) for check in unrun if not check.is_automation]
+    if others := [describe_check(check) for check in unrun if check.is_automation]:
+        lines += ["These look like deployments or bots, and are not run either:", *others]
+    return lines
+
+
+def _check_replacements(checks: Sequence[ProjectCheck], settings: WorkPolicy) -> Diagnoses:
+    """Warn of each entry of `replaces` whose step has changed, is gone, or is not watched."""
+    entries = {entry for entries in settings.replaced_steps.values() for entry in entries}
+    for check in checks:
+        if not check.replacement or check.pinned_key in entries:
+            continue
+        key = check.keys[-1]
+        command = sanitize_line(check.replacement)
+        update = f'write the entry in `replaces` as "{check.pinned_key}"'
+        if check.state == "replaced":
+            message = f'waggle will not notice if "{key}" changes, although `{command}` replaces it'
+            yield make_warning("unpinned-step", message, f"To be warned, {update}.")
+        else:
+            message = f'"{key}" has changed since `{command}` was declared to replace it'
+            next_step = f"If the command still checks the same, {update}."
+            yield make_warning("changed-step", message, next_step)
+    known = {check.keys[-1] for check in checks}
+    for entry in sorted(entries - known):
+        if strip_fingerprint(entry) not in known:
+            yield make_warning(
+                "unused-replacement",
+                f'"{sanitize_line(entry)}" in `replaces` is not the key of a step that CI runs for '
+                "a change",
+                f"Remove it from {POLICY_FILE}, or use a key that `waggle doctor` prints. The key "
+                "of a whole job or file does not count.",
+            )

@@ -1,4 +1,4 @@
-"""Put every step of CI into exactly one state: run, skipped, no check or not run. Pure."""
+"""Put every step of CI into one state: run, replaced, skipped, no check or not run. Pure."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from msgspec import Struct, structs
 
 from waggle.base.utils.text import sanitize_line
 from waggle.testrunner.discovery import step_matching
+from waggle.testrunner.discovery.ci_purposes import is_automation
 from waggle.testrunner.discovery.ci_workflows import CiJob, CiStep
 from waggle.testrunner.discovery.containers import list_job_containers
 from waggle.testrunner.ecosystems.servers import parse_url
@@ -19,18 +20,23 @@ from waggle.testrunner.ecosystems.servers import parse_url
 NAME_CHARS_MAX = 50
 """Maximum length of the part of a key that names a step."""
 _ADDRESS_PART = re.compile(r"(?:HOST|PORT|USER|USERNAME|PASSWORD)$")
-StepState: TypeAlias = Literal["run", "skipped", "no check", "not run"]
+_FINGERPRINT_SUFFIX = re.compile(r"@[0-9a-f]{8}$")
+StepState: TypeAlias = Literal["run", "replaced", "skipped", "no check", "not run"]
 
 
 class CheckSettings(Struct, frozen=True, kw_only=True):
     """The settings that decide what becomes of a step."""
 
     tests: tuple[str, ...] = ()
+    are_tests_detected: bool = False
+    """Whether `tests` are waggle's guess, because the project names none."""
     setup: str | None = None
     other_commands: tuple[str, ...] = ()
     """The slow tests, and the commands that prepare the services for tests."""
     env: Mapping[str, str] = {}
     skipped: Mapping[str, str] = {}
+    replaced: Mapping[str, str] = {}
+    """The test command for each entry of `replaces`: a step's key, usually with its fingerprint."""
     services: Collection[str | int] = ()
     """The kinds, names and ports of the services, and `$NAME` for each variable that they set."""
 
@@ -53,9 +59,20 @@ class ProjectCheck(Struct, frozen=True, kw_only=True):
     keys: tuple[str, ...]
     """The `[skipped]` keys that match it: its file's, its job's and lastly its own."""
     step: CiStep
+    fingerprint: str
+    """Identifies the text of the step, as CI's file has it."""
     state: StepState = "not run"
     reason: str = ""
     """Why it is skipped, or why waggle proposes no command for it."""
+    replacement: str = ""
+    """The command that is declared to replace it, even if the step has changed since."""
+    is_automation: bool = False
+    """Whether it looks like a deployment or a bot. That affects only summaries, not its state."""
+
+    @property
+    def pinned_key(self) -> str:
+        """The entry of `replaces` that stands for the step as it is now."""
+        return f"{self.keys[-1]}@{self.fingerprint}"
 
     @property
     def job_key(self) -> str:
@@ -66,12 +83,42 @@ class ProjectCheck(Struct, frozen=True, kw_only=True):
         """The step's part of its key, or "" if it is the whole job."""
         return self.keys[-1].removeprefix(self.job_key).removeprefix("/")
 
-    def apply_skipped(self, skipped: Mapping[str, str]) -> ProjectCheck:
-        """Return this check as skipped if it is not run and `skipped` has one of its keys."""
+    def apply_declarations(self, settings: CheckSettings) -> ProjectCheck:
+        """Return this check as replaced or skipped, if it is not run and `settings` say so."""
+        if self.state != "not run":
+            return self
+        # Only a step's own key counts, because a command cannot stand for steps added later.
+        for entry in (self.pinned_key, self.keys[-1]):
+            if command := settings.replaced.get(entry):
+                return structs.replace(self, state="replaced", reason="", replacement=command)
+        for entry, command in settings.replaced.items():
+            if strip_fingerprint(entry) == self.keys[-1]:
+                # The key of a job in [skipped] must not hide the change.
+                reason = "it has changed since a command was declared to replace it"
+                return structs.replace(self, reason=reason, replacement=command)
         for key in reversed(self.keys):
-            if self.state == "not run" and key in skipped:
-                return structs.replace(self, state="skipped", reason=skipped[key])
+            if key in settings.skipped:
+                return structs.replace(self, state="skipped", reason=settings.skipped[key])
         return self
+
+
+def strip_fingerprint(entry: str) -> str:
+    """Return the key of the step in an `entry` of `replaces`."""
+    return _FINGERPRINT_SUFFIX.sub("", entry)
+
+
+def compute_fingerprint(step: CiStep) -> str:
+    """Return a checksum of what `step` does. Settings store it, so its parts must not change."""
+    parts = (
+        step.action,
+        step.script.strip(),
+        step.shell,
+        step.directory,
+        sorted(step.variables.items()),
+        sorted(step.inputs.items()),
+        step.file_checksum,
+    )
+    return f"{zlib.crc32(ascii(parts).encode()):08x}"
 
 
 def classify_steps(jobs: Iterable[CiJob], settings: CheckSettings) -> Iterator[ProjectCheck]:
@@ -95,8 +142,15 @@ def classify_steps(jobs: Iterable[CiJob], settings: CheckSettings) -> Iterator[P
                 state = "run"
             elif missing and not reason:
                 reason = f"CI starts {missing[0]} for it, which [services] does not declare"
-            check = ProjectCheck(keys=keys, step=step, state=state, reason=reason)
-            yield check.apply_skipped(settings.skipped)
+            check = ProjectCheck(
+                keys=keys,
+                step=step,
+                fingerprint=compute_fingerprint(original),
+                state=state,
+                reason=reason,
+                is_automation=is_automation(job, step),
+            )
+            yield check.apply_declarations(settings)
 
 
 def _drop_service_variables(step: CiStep, settings: CheckSettings) -> CiStep:

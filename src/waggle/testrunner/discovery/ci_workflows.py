@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import glob
 import re
+import zlib
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.utils.parsing import get_nested, get_table, parse_yaml
 from waggle.testrunner.discovery import ci_conditions
@@ -61,12 +63,16 @@ class CiStep(Struct, frozen=True, kw_only=True):
     shell: str = DEFAULT_SHELL
     directory: str = ""
     variables: dict[str, str] = {}
+    inputs: dict[str, str] = {}
+    """The `with` table of an action."""
     unread: str = ""
     """Why waggle cannot tell what the step does, or ""."""
     condition: str = ""
     """Why CI may not require it of every change on this system, or ""."""
     is_barrier: bool = False
     """Whether it only waits for steps in the background, or cancels them."""
+    file_checksum: int = 0
+    """For a job or file that was not read, the checksum of the file, which stands for its text."""
 
 
 class CiJob(Struct, frozen=True, kw_only=True):
@@ -77,25 +83,38 @@ class CiJob(Struct, frozen=True, kw_only=True):
     steps: tuple[CiStep, ...]
     services: dict[str, dict[str, Any]] = {}
     """The containers that CI starts for it, in the form of a compose file's services."""
+    environment: str = ""
+    """The environment to which CI says that it deploys."""
 
 
 def read_jobs(project: Project) -> Iterator[CiJob]:
     """Yield all jobs, except those of workflows that are known not to run for a change."""
     for index, file in enumerate(find_files(project, (*_WORKFLOW_GLOBS, _GITLAB_FILE))):
         try:
-            yield from _read_pipeline(project, file, index)
+            jobs = _read_pipeline(project, file, index)
         except ValueError as error:
-            yield _make_unread_job(file, "", str(error))
+            jobs = [_make_unread_job(file, "", str(error))]
+        yield from _add_file_checksums(project, file, jobs)
     for file in find_files(project, _OTHER_SYSTEMS.split()):
-        yield _make_unread_job(
-            file, "", "it configures a service whose checks waggle does not read"
-        )
+        reason = "it configures a service whose checks waggle does not read"
+        yield from _add_file_checksums(project, file, [_make_unread_job(file, "", reason)])
     if project.find_existing(_PRE_COMMIT_FILE):  # pre-commit.ci needs no other file
         yield CiJob(file=_PRE_COMMIT_FILE, steps=(CiStep(script="pre-commit run --all-files"),))
 
 
 def _make_unread_job(file: str, name: str, reason: str) -> CiJob:
     return CiJob(file=file, name=name, steps=(CiStep(unread=reason),))
+
+
+def _add_file_checksums(project: Project, file: str, jobs: list[CiJob]) -> Iterator[CiJob]:
+    """Yield the `jobs` of `file`, with its checksum in those that have no text of their own."""
+    checksum = zlib.crc32(project.read_text(file).replace("\r\n", "\n").encode())
+    for job in jobs:
+        step = job.steps[0]
+        if len(job.steps) == 1 and step.unread and not step.script:
+            yield replace(job, steps=(replace(step, file_checksum=checksum),))
+        else:
+            yield job
 
 
 def _read_pipeline(project: Project, file: str, files_read: int) -> list[CiJob]:
@@ -196,10 +215,17 @@ def _list_workflow_jobs(file: str, workflow: dict[str, Any]) -> Iterator[CiJob]:
             for key, table in get_table(job, "services").items()
         }
         if steps := tuple(_list_workflow_steps(workflow, get_table(job))):
-            yield CiJob(file=file, name=name, steps=steps, services=services)
+            environment = _get_environment(job)
+            yield CiJob(
+                file=file, name=name, steps=steps, services=services, environment=environment
+            )
         else:
             called = get_text(job, "uses") or "this kind of job"
             yield _make_unread_job(file, name, f"waggle does not follow {called}")
+
+
+def _get_environment(job: object) -> str:
+    return get_text(job, "environment") or get_text(job, "environment", "name")
 
 
 def _list_workflow_steps(workflow: dict[str, Any], job: dict[str, Any]) -> Iterator[CiStep]:
@@ -230,6 +256,7 @@ def _list_workflow_steps(workflow: dict[str, Any], job: dict[str, Any]) -> Itera
             shell=_SHELLS.get(shell, DEFAULT_SHELL),
             directory=get_text(step, "working-directory"),
             variables=_merge_variables(inherited, step.get("env")),
+            inputs=_merge_variables(step.get("with")),
             unread=unread,
             condition=condition,
             is_barrier=bool(barrier) and step.keys().isdisjoint(("run", "uses", "parallel")),
@@ -326,7 +353,10 @@ def _read_gitlab_job(document: dict[str, Any], name: str) -> CiJob:
         variables=variables,
         condition=ci_conditions.explain_gitlab_job(job, rules),
     )
-    return CiJob(file=_GITLAB_FILE, name=name, steps=(step,), services=services)
+    environment = _get_environment(job)
+    return CiJob(
+        file=_GITLAB_FILE, name=name, steps=(step,), services=services, environment=environment
+    )
 
 
 def _list_rules(value: object) -> list[dict[str, Any]]:

@@ -16,9 +16,15 @@ from waggle.base.utils.text import sanitize_line
 from waggle.testrunner.changes.relative_paths import prepend_cd, strip_leading_cd
 from waggle.testrunner.discovery import step_matching
 from waggle.testrunner.discovery.check_trace import CheckTracer, mark_as_checks
-from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck, classify_steps
+from waggle.testrunner.discovery.ci_coverage import (
+    CheckSettings,
+    ProjectCheck,
+    classify_steps,
+    compute_fingerprint,
+)
 from waggle.testrunner.discovery.ci_workflows import CiStep, read_jobs
 from waggle.testrunner.discovery.detect import PackageTests
+from waggle.testrunner.discovery.same_suite import have_same_variables, includes_suite
 from waggle.testrunner.ecosystems import CI_PATTERNS
 from waggle.testrunner.ecosystems.inspection import checks, tasks
 from waggle.testrunner.ecosystems.packages import scripts
@@ -59,6 +65,9 @@ def propose_tests(
         for script in tasks.list_check_scripts(project):  # they stand in for CI
             declared = PackageTests(directory="", command=script, reason="", is_run=False)
             packages = [*packages, declared]
+    tracer = CheckTracer(project)
+    guesses = settings.tests if settings.are_tests_detected else ()
+    is_guess_in_ci = any(check.state == "run" for check, _ in found)
     results = []
     for check, install in (*_list_untested_packages(project, packages, settings), *found):
         step = check.step
@@ -72,13 +81,34 @@ def propose_tests(
         local = _localize_step(project, step)
         command = step_matching.format_step(local)
         reason = _find_obstacle(project, step, settings) or _find_missing_program(project, local)
-        extended = structs.replace(settings, tests=(*settings.tests, command))
+        # CI's own command takes the place of a guess. With other variables it may be another
+        # suite, so a guess that CI runs too has to stay.
+        superseded = [
+            guess
+            for guess in guesses
+            if includes_suite(tracer, command, guess)
+            and (not is_guess_in_ci or have_same_variables(command, guess))
+        ]
+        kept = [test for test in settings.tests if test not in superseded]
+        reason = reason or _find_same_suite(tracer, command, kept)
+        extended = structs.replace(settings, tests=(*kept, command))
         if len(extended.tests) > commands_max:
             reason = reason or f"at most {commands_max} test commands are allowed"
         if not reason:
             settings = structs.replace(extended, setup=_extend_setup(settings.setup, install))
         results.append(structs.replace(check, reason=reason))
     return Proposal(checks=results, settings=settings)
+
+
+def _find_same_suite(tracer: CheckTracer, command: str, tests: Sequence[str]) -> str:
+    """Return which of `tests` makes `command` redundant, as a reason; or else ""."""
+    for test in tests:
+        if includes_suite(tracer, test, command) and have_same_variables(test, command):
+            return (
+                f"`{sanitize_line(test, 60)}` runs the same tests with other options; use this "
+                "step's command instead, or add the step to its `replaces`"
+            )
+    return ""
 
 
 def _extend_setup(setup: str | None, install: str) -> str | None:
@@ -102,10 +132,11 @@ def _list_untested_packages(
         check = ProjectCheck(
             keys=(f"{sanitize_line(package.directory)}/" if package.directory else script,),
             step=CiStep(script=script, directory=package.directory, variables=dict(settings.env)),
+            fingerprint=compute_fingerprint(CiStep(script=script, directory=package.directory)),
             reason=package.obstacle,
         )
         install = package.install and prepend_cd(package.directory, package.install)
-        yield check.apply_skipped(settings.skipped), install
+        yield check.apply_declarations(settings), install
 
 
 def _localize_step(project: Project, step: CiStep) -> CiStep:

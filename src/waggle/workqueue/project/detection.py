@@ -24,6 +24,7 @@ from waggle.testrunner.discovery.detect import (
 from waggle.testrunner.discovery.proposal import Proposal, propose_tests
 from waggle.testrunner.discovery.step_matching import list_relevant_variables, summarize_step
 from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.project.checkout import Checkout
 from waggle.workqueue.project.policy_sources import read_checkout_policy, read_committed_policy
 from waggle.workqueue.settings import policy
@@ -97,14 +98,28 @@ def build_proposal(
     inits = [item.init for item in settings.services.values() if item.init and item.init_for_tests]
     current = CheckSettings(
         tests=tuple(command for command in tests if command not in settings.slow_tests),
+        are_tests_detected=not settings.tests,
         setup=settings.setup,
         other_commands=(*settings.slow_tests, *inits),
         env=settings.env,
         skipped=settings.skipped,
+        replaced=_list_replacements(checkout, settings),
         services={*services, *list_service_keys(settings)},
     )
     project = Project(checkout.repository.work_tree or os.devnull, checkout.environ)
     return propose_tests(project, packages, current, policy.COMMANDS_MAX)
+
+
+def _list_replacements(checkout: Checkout, settings: policy.WorkPolicy) -> dict[str, str]:
+    """Return the command for each entry of `replaces`, if it runs and has to pass."""
+    running = {*settings.tests, *settings.slow_tests}
+    excuses = Excuses(known_failures=settings.known_failures)
+    replacements: dict[str, str] = {}
+    for command, entries in settings.replaced_steps.items():
+        is_running = command in running or checkout.make_command_portable(command) in running
+        if is_running and not excuses.is_listed(f"`{command}`"):
+            replacements |= dict.fromkeys(entries, command)
+    return replacements
 
 
 def propose_test_settings(
@@ -133,8 +148,13 @@ def propose_test_settings(
 
 
 def _format_test(command: str, settings: policy.WorkPolicy) -> str:
-    if paths := settings.test_paths.get(command):
-        return f"{{ run = {_format_toml(command)}, paths = {_format_toml(paths)} }}"
+    fields = {
+        "paths": settings.test_paths.get(command),
+        "replaces": settings.replaced_steps.get(command),
+    }
+    extras = [f"{name} = {_format_toml(value)}" for name, value in fields.items() if value]
+    if extras:
+        return f"{{ run = {_format_toml(command)}, {', '.join(extras)} }}"
     return _format_toml(command)
 
 
@@ -166,10 +186,14 @@ def _describe_checks(checks: Sequence[ProjectCheck]) -> Iterator[str]:
             yield from map(describe_check, steps)
 
 
-def summarize_unrun_checks(checks: Sequence[ProjectCheck]) -> str:
-    """Return one line about the `checks` that are not run."""
-    listed = format_truncated_list([check.keys[-1] for check in checks], 3)
-    count = format_count(len(checks), "step")
+def summarize_unrun_checks(steps: Sequence[ProjectCheck]) -> str:
+    """Return one line about the `steps` that are not run, which names only the checks."""
+    keys = [step.keys[-1] for step in steps if not step.is_automation]
+    if not keys:
+        count = format_count(len(steps), "step")
+        return f"CI has {count} that waggle does not run, but none looks like a check"
+    listed = format_truncated_list(keys, 3)
+    count = format_count(len(keys), "step")
     return f"waggle does not run {count} of this project's checks: {listed}"
 
 

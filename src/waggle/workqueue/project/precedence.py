@@ -33,6 +33,7 @@ from waggle.workqueue.project.policy_sources import find_head_commit, read_check
 from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.policy_changes import describe_test_settings_change
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 
 Options = TypeVar("Options", bound=TestOptions)
@@ -102,7 +103,7 @@ def warn_about_unused_settings(checkout: Checkout) -> None:
         local = policy.parse_policy(read_checkout_file(checkout)).policy
         if not committed.policy.services:  # a first table applies immediately
             local = replace(local, services={})
-        if changed := policy.describe_test_settings_change(committed.policy, local):
+        if changed := describe_test_settings_change(committed.policy, local):
             checkout.warn(f"your change to {changed} applies once it is committed")
 
 

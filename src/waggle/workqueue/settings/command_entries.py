@@ -1,9 +1,9 @@
-"""The entries of `tests` in `.waggle.toml`: commands, or tables with a command and its paths."""
+"""The entries of `tests` in `.waggle.toml`: commands, or tables that say more about one."""
 
 from __future__ import annotations
 
 import re
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta, Struct
@@ -12,23 +12,46 @@ from waggle.base.utils.parsing import prepare_type
 from waggle.core.state.task_entries import Line
 
 GLOBS_MAX = 256
+REPLACED_STEPS_MAX = 256
 _UNSUPPORTED_GLOB = re.compile(r"^!|^/$|(?:^|/)\.\.?(?:/|$)|\{.*,")
 """Such a glob would match nothing, so that no candidate would run the command."""
 
 
-class _TestTable(Struct, frozen=True, forbid_unknown_fields=True):
+class _SlowTestTable(Struct, frozen=True, forbid_unknown_fields=True):
     run: Line
+    replaces: Annotated[tuple[Line, ...], Meta(max_length=REPLACED_STEPS_MAX)] = ()
+
+
+class _TestTable(_SlowTestTable, frozen=True, forbid_unknown_fields=True):
     paths: Annotated[tuple[Line, ...], Meta(min_length=1, max_length=GLOBS_MAX)] = ()
 
 
 class _TestEntries(Struct, frozen=True):
     tests: tuple[Line | _TestTable, ...] = ()
+    slow_tests: tuple[Line | _SlowTestTable, ...] = ()
 
 
-def read_test_entries(document: object) -> tuple[list[str], dict[str, tuple[str, ...]]]:
-    """Return the test commands in `document`, and their paths. Raise `ValidationError`."""
-    entries = msgspec.convert(document, prepare_type(_TestEntries)).tests
-    tables = [_TestTable(entry) if isinstance(entry, str) else entry for entry in entries]
+def read_test_entries(document: object) -> dict[str, Any]:
+    """Return the test commands in `document` as fields of `WorkPolicy`. Raise `ValidationError`."""
+    entries = msgspec.convert(document, prepare_type(_TestEntries))
+    tests = [_TestTable(entry) if isinstance(entry, str) else entry for entry in entries.tests]
+    slow_tests = [
+        _SlowTestTable(entry) if isinstance(entry, str) else entry for entry in entries.slow_tests
+    ]
+    _require_valid_paths(tests)
+    replaced_steps: dict[str, list[str]] = {}
+    for table in (*tests, *slow_tests):
+        if table.replaces:
+            replaced_steps.setdefault(table.run, []).extend(table.replaces)
+    return {
+        "tests": [table.run for table in tests],
+        "tests.paths": {table.run: table.paths for table in tests if table.paths},
+        "tests.replaces": replaced_steps,
+        "slow_tests": [table.run for table in slow_tests],
+    }
+
+
+def _require_valid_paths(tables: list[_TestTable]) -> None:
     commands = [table.run for table in tables]
     for table in tables:
         if table.paths and commands.count(table.run) > 1:
@@ -37,4 +60,3 @@ def read_test_entries(document: object) -> tuple[list[str], dict[str, tuple[str,
             raise msgspec.ValidationError(
                 f"tests: write {glob!r} like web/**, from the root and without !, ./ or braces"
             )
-    return commands, {table.run: table.paths for table in tables if table.paths}

@@ -54,11 +54,6 @@ POLICY_BYTES_MAX = 256 * 1024
 COMMANDS_MAX = 16
 HOSTS_MAX = 256
 PORTS_MAX = 64
-TEST_SETTINGS = (
-    "tests", "slow_tests", "setup", "ports", "test_timeout", "agent_timeout", "known_failures",
-    "placeholder_tests", "services", "env",
-)  # fmt: skip
-"""The settings that a race uses too, besides `network`."""
 Dollars = Annotated[float, Meta(ge=0)]
 Port = Annotated[int, Meta(ge=1, le=65535)]
 Seconds = Annotated[float, Meta(gt=0, le=SECONDS_MAX)]
@@ -82,6 +77,8 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     """The `paths` of those entries of `tests` that have any, by command."""
     slow_tests: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
     """Commands that must pass only for the branch, and before a race's winner lands."""
+    replaced_steps: dict[str, tuple[str, ...]] = msgspec.field(default={}, name="tests.replaces")
+    """The steps of CI that an entry of `tests` or `slow_tests` `replaces`, by command."""
     setup: Line | None = None
     """A command that prepares the tests."""
     ports: Annotated[tuple[Port, ...], Meta(max_length=PORTS_MAX)] = ()
@@ -198,8 +195,7 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
 
 def _convert_policy(document: Mapping[str, Any]) -> WorkPolicy:
     """Return the policy in `document`. Raise `ValidationError`."""
-    commands, paths = read_test_entries(document)
-    settings = {**document, "tests": commands, "tests.paths": paths}
+    settings = {**document, **read_test_entries(document)}
     if env := get_table(document, "env"):
         settings["env"] = env_table.format_values(env)
     return msgspec.convert(settings, prepare_type(WorkPolicy))
@@ -541,45 +537,6 @@ def require_allowed_agent(policy: WorkPolicy, agent: str) -> None:
             f"{POLICY_FILE} allows only {', '.join(policy.agents)}, not {agent!r}",
             "Use one of these agents, or change that file on the target branch.",
         )
-
-
-def describe_policy_changes(before: WorkPolicy, after: WorkPolicy) -> str:
-    """Describe the settings that differ between two policies."""
-    old, new = _flatten_settings(before), _flatten_settings(after)
-    return "; ".join(
-        f"{name} = {_format_setting(name, new.get(name))}, "
-        f"was {_format_setting(name, old.get(name))}"
-        for name in new | old
-        if new.get(name) != old.get(name)
-    )
-
-
-def describe_test_settings_change(before: WorkPolicy, after: WorkPolicy) -> str:
-    """Name the `TEST_SETTINGS` that differ between two policies, or return "" if none does."""
-    names = [f"`{name}`" for name in TEST_SETTINGS if getattr(before, name) != getattr(after, name)]
-    if before.test_paths != after.test_paths:
-        names.append("`paths`")
-    return f"{', '.join(names)} in {POLICY_FILE}" if names else ""
-
-
-def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
-    settings = msgspec.structs.asdict(policy)
-    del settings["schedules"]  # routines report their own changes
-    settings["try"] = settings.pop("try_")
-    settings["tests.paths"] = settings.pop("test_paths")
-    for table in ("budget", "forge"):
-        if (struct := settings.pop(table)) is not None:
-            values = msgspec.structs.asdict(struct)
-            settings |= {f"{table}.{name}": value for name, value in values.items()}
-    for table in ("env", "skipped"):
-        entries = settings.pop(table).items()
-        settings |= {f"{table}.{sanitize_line(name)}": value for name, value in entries}
-    return settings
-
-
-def _format_setting(name: str, value: object) -> str:
-    is_unset = value is None or (value in ((), {}) and name != "network")
-    return "unset" if is_unset else msgspec.json.encode(value).decode()
 
 
 def _matches_allowed_agent(allowed: str, agent: str) -> bool:

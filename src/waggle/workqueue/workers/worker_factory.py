@@ -29,6 +29,7 @@ from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.policy_changes import describe_policy_changes
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 from waggle.workqueue.workers.delivery import DeliveryContext
 from waggle.workqueue.workers.reviewers import Reviewers
@@ -118,7 +119,7 @@ class WorkerFactory:
         if loaded_policy == self._loaded_policy and has_same_files:
             return None
         effective_policy = self._resolve_policy(loaded_policy)
-        if changes := policy.describe_policy_changes(self._effective_policy, effective_policy):
+        if changes := describe_policy_changes(self._effective_policy, effective_policy):
             message = f"{policy.POLICY_FILE} has changed: {changes}"
             self._listen(Event(event="policy", task="", message=message))
         announced = _list_network_warnings(self.test_env.sandbox)

@@ -7,10 +7,10 @@ import pytest
 from waggle.base.errors import WaggleError
 from waggle.workqueue.settings.policy import (
     WorkPolicy,
-    describe_policy_changes,
     parse_policy,
     tighten_policy,
 )
+from waggle.workqueue.settings.policy_changes import describe_policy_changes
 
 REQUIRED = {"kind": '"gitea"', "url": '"https://example.com/git"', "repository": '"acme/shop"'}
 
