@@ -35,7 +35,7 @@ from waggle.isolation.sandbox.base import ProgramStart
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.isolation.sandbox.process import ProcessEnd
-from waggle.isolation.sandbox.services.run import ServiceRun
+from waggle.isolation.sandbox.services.run import Role, ServiceRun
 from waggle.isolation.worktree import agent_home, run_dirs
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.runs import runner
@@ -101,6 +101,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     answer_template: str = "",
     attachments: Sequence[str] = (),
     find_mark: FindMark = find_no_mark,
+    role: Role = "reviewer",
     on_answer: Callable[[ClientAnswer], object] = lambda _answer: None,
     on_warning: Callable[[str], object] = lambda _message: None,
 ) -> ClientAnswer:
@@ -112,7 +113,8 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     if it fails or this call is cancelled, so that its cost is always counted. `on_warning` is told
     which of the client's settings do not apply, and which hosts it was denied. `attachments` are
     the files with long answers that `prompt` names, of which the agent gets copies. `find_mark`
-    recognizes the marker that `prompt` asks for. An endpoint gets no checkout.
+    recognizes the marker that `prompt` asks for. `role` decides how far the project's services are
+    confined. An endpoint gets no checkout.
     """
     command = command_lines.resolve_agent_spec(spec)
     if command.endpoint:
@@ -124,7 +126,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     logins = create_login_manager(test_env)
     ended, gateway = asyncio.Event(), NetworkGateway()
     login_task = asyncio.create_task(logins.sync_periodically(ended))
-    services = ServiceRun("reviewer", test_env.warn)
+    services = ServiceRun(role, test_env.warn)
     stdout_path = _get_stdout_path(log_path)
     try:
         remove_if_present(log_path)

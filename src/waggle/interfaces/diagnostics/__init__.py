@@ -20,5 +20,8 @@ settings       whether the project's settings can judge a change, by running the
 baseline       the findings of that run
 ci_steps       the state of every step of the project's CI
 presets        how the services' presets differ from the project's servers
-drafts         returns the findings about a draft to its agent, until one passes
+trial_history  the results, setups and logs that one draft leaves for the next
+draft_feedback  what an agent is told about the steps of CI and about its draft
+draft_rounds   whether it gets another round
+drafts         checks a draft, and writes each round's prompt
 """

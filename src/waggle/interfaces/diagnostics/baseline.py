@@ -29,6 +29,7 @@ CODE = "sandbox-tests"
 ORDINARY_FAILURES_MAX = 3
 """More unexcused failures than this in one command suggest a wrong set-up."""
 NAMES_MAX = 3
+WORKER_WARNINGS_TITLE = "a worker would warn:"
 _FIX_HINT = "Correct the settings or the code, then run `waggle doctor` again."
 
 
@@ -53,7 +54,7 @@ def report_baseline(tests: QueueTests, problem: WaggleError | None) -> Diagnoses
         message = "a worker would start no agent, because a command starts no test"
         yield make_error(CODE, message, "If a task is the fix: waggle work --allow-failing-target")
     elif warnings := tests.list_baseline_warnings():
-        yield make_warning(CODE, "a worker would warn:", "\n".join(warnings))
+        yield make_warning(CODE, WORKER_WARNINGS_TITLE, "\n".join(warnings))
 
 
 def check_any_test_ran(tests: QueueTests, commit: str) -> Diagnoses:

@@ -1,24 +1,36 @@
-"""Verify an agent's drafts of `.waggle.toml`, and give it the findings until one passes."""
+"""Check an agent's drafts of `.waggle.toml`, and write the prompt for each round."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
 
 from waggle.agents.runs.query import ClientAnswer
 from waggle.base.errors import WaggleError
+from waggle.base.git.lookups import list_submodules
+from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import decode_text, read_file
-from waggle.interfaces.diagnostics.findings import Diagnosis, format_diagnoses, make_error
-from waggle.interfaces.diagnostics.settings import verify_settings
-from waggle.isolation.onboarding.draft_prompt import FEEDBACK, PROMPT, REFERENCE_PATH
+from waggle.base.utils.text import format_truncated_list, truncate_text
+from waggle.interfaces.diagnostics import draft_feedback, draft_rounds
+from waggle.interfaces.diagnostics.draft_rounds import DraftRound
+from waggle.interfaces.diagnostics.findings import Diagnoses, make_error, make_note, make_warning
+from waggle.interfaces.diagnostics.settings import BaselineTrial, verify_settings
+from waggle.interfaces.diagnostics.trial_history import TrialRecord
+from waggle.isolation.onboarding import draft_prompt
+from waggle.isolation.sandbox.mounts import list_provisionable_paths
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.project import draft_rules
 from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.project.detection import build_proposal
 from waggle.workqueue.project.settings_file import edit_settings
-from waggle.workqueue.settings.policy import POLICY_FILE
+from waggle.workqueue.settings.policy import WorkPolicy, parse_policy
 from waggle.workqueue.settings.suite_config import TestOptions
 
-DRAFT_ROUNDS_MAX = 3
-"""The number of drafts that an agent may write."""
+NOTES_CHARS_MAX = 3000
+"""The most characters of an agent's last message that later rounds get."""
+IGNORED_NAMES_MAX = 10
 _CODE_BLOCK = re.compile(r"^```(\w*)\s*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
@@ -32,62 +44,113 @@ def extract_draft(answer: ClientAnswer) -> str:
 
 
 def build_draft_prompt(
-    checkout: Checkout,
-    options: TestOptions,
-    current: bytes,
-    proposal: bytes,
-    detected: tuple[str, ...],
+    checkout: Checkout, current: bytes, proposal: bytes, detected: tuple[str, ...]
 ) -> str:
     """Ask for a better `proposal`, which gets the `detected` tests if it names none."""
     proposal = edit_settings(proposal, lambda table: table.setdefault("tests", detected))
-    steps = verify_settings(checkout, proposal, options)
-    return PROMPT.format(
+    # A draft may run less than the proposal, so the agent needs the key of every step.
+    runs_nothing = WorkPolicy(tests=("",))
+    checks = build_proposal(checkout, runs_nothing).checks
+    return draft_prompt.PROMPT.format(
         draftable=", ".join(draft_rules.DRAFTABLE_SETTINGS),
         current=decode_text(current),
         proposal=decode_text(proposal),
-        steps="\n".join(format_diagnoses(steps)),
-        reference=read_file(REFERENCE_PATH).decode(),
+        steps=draft_feedback.format_steps(item for item in checks if item.state != "no check"),
+        reference=read_file(draft_prompt.REFERENCE_PATH).decode(),
     )
 
 
-def find_verified_draft(
-    checkout: Checkout,
-    current: bytes,
-    prompt: str,
-    request_draft: Callable[[str, str], str],
-    verify: Callable[[bytes], list[Diagnosis]],
-) -> tuple[bytes, list[Diagnosis]]:
-    """Return the last draft that passed verification, and its findings. Raise `failed`.
+def build_round_prompt(rounds: Sequence[DraftRound], test_env: TestEnvironment | None) -> str:
+    """Return what the prompt says after `rounds`. `test_env` is the last draft's, if it applies."""
+    text = draft_prompt.ROUND.format(
+        number=len(rounds) + 1,
+        total=draft_rounds.ROUNDS_MAX,
+        idle_max=draft_rounds.IDLE_ROUNDS_MAX,
+        idle_left=draft_rounds.IDLE_ROUNDS_MAX - draft_rounds.count_idle_rounds(rounds),
+    )
+    if not rounds:
+        return text
+    latest = rounds[-1]
+    return text + draft_prompt.FEEDBACK.format(
+        environment=_describe_environment(test_env),
+        history="\n".join(_summarize_rounds(rounds)),
+        draft=latest.draft,
+        result=draft_feedback.format_result(latest.findings, latest.trial.test_runs, latest.unrun),
+        logs="\n".join(latest.trial.logs) or "Nothing was run.",
+    )
 
-    `current` is the user's file. `request_draft` takes a prompt and the previous draft.
-    """
-    draft = decode_text(current)
-    feedback = ""
-    verified = None
-    for number in range(1, DRAFT_ROUNDS_MAX + 1):
-        checkout.report("planning", f"asking for draft {number} of at most {DRAFT_ROUNDS_MAX}")
-        draft = request_draft(prompt + feedback, draft)
-        try:
-            content = draft_rules.admit_draft(current, draft.encode())
-            findings = verify(content)
-        except WaggleError as error:
-            findings = [make_error("settings", error.message, error.next_step)]
-        errors = [finding for finding in findings if finding.severity == "error"]
-        unsettled = [finding for finding in findings if finding.code == "unrun-checks"]
-        if not errors:
-            verified = content, findings
-            if not unsettled:
-                break
-        for line in format_diagnoses(errors or unsettled):
-            checkout.warn(f"draft {number}: {line}")
-        feedback = FEEDBACK.format(draft=draft, result="\n".join(format_diagnoses(findings)))
-    if verified is None:
-        reason = errors[0].what.partition("\n")[0]
-        raise WaggleError(
-            "failed",
-            f"none of {DRAFT_ROUNDS_MAX} drafts passed verification: {reason}",
-            f"Read and correct the draft, save it as {POLICY_FILE} and run `waggle doctor`.",
+
+def _describe_environment(test_env: TestEnvironment | None) -> str:
+    if test_env is None:
+        return draft_prompt.HAS_NOTHING
+    sentences = []
+    if test_env.sandbox.policy.services:
+        sentences.append(draft_prompt.HAS_SERVICES)
+    if test_env.prepared:
+        sentences.append(draft_prompt.HAS_SETUP)
+    return " ".join(sentences)
+
+
+def _summarize_rounds(rounds: Sequence[DraftRound]) -> Iterator[str]:
+    for number, item in enumerate(rounds, 1):
+        yield f"Round {number}: {describe_outcome(item)}"
+        for line in truncate_text(item.notes.strip(), NOTES_CHARS_MAX).splitlines():
+            yield f"    you wrote: {line}"
+
+
+def describe_outcome(item: DraftRound) -> str:
+    """Return one line about how the draft of a round did."""
+    if item.errors:
+        return item.errors[0].what.partition("\n")[0]
+    if keys := [check.keys[-1] for check in item.open_checks]:
+        return f"it passed, but does not settle {format_truncated_list(keys, 3)}"
+    return "it passed"
+
+
+def check_draft(
+    checkout: Checkout, current: bytes, draft: str, options: TestOptions, trial: BaselineTrial
+) -> DraftRound:
+    """Run `draft` if it may replace the user's file `current`, and return what that showed."""
+    history = trial.history
+    assert history is not None  # noqa: S101 - only `doctor` has none
+    try:
+        content = draft_rules.admit_draft(current, draft.encode())
+        checks = build_proposal(checkout, parse_policy(content).policy).checks
+        content = draft_rules.pin_replaced_steps(content, checks)
+    except WaggleError as error:
+        finding = make_error(draft_feedback.DRAFT_CODE, error.message, error.next_step)
+        return DraftRound(draft=draft, findings=(finding,))
+    history.latest = TrialRecord()
+    findings = verify_settings(checkout, content, options, trial)
+    checked = DraftRound(
+        draft=draft,
+        content=content,
+        findings=tuple(findings),
+        unrun=tuple(check for check in checks if check.state == "not run"),
+        trial=history.latest,
+    )
+    if checked.errors:
+        return checked
+    findings += _check_ignored_files(checkout, checked.trial)
+    return replace(checked, findings=tuple(findings))
+
+
+def _check_ignored_files(checkout: Checkout, trial: TrialRecord) -> Diagnoses:
+    """Name the user's uncommitted files without which the draft may fail in another clone."""
+    repository = checkout.repository
+    submodules = list_submodules(Git(repository.git_dir, repository.work_tree))
+    own = {*list_provisionable_paths(repository)} - {*submodules}
+    uses = [test_run.ignored_use for test_run in trial.test_runs if test_run.ignored_use]
+    read = own & {path for use in uses for path in use.read}
+    unobserved = own & {path for use in uses for path in use.unobserved} - read
+    next_step = "Other clones lack that. Have `setup` create it, or put its values into [env]."
+    if read:
+        names = format_truncated_list(sorted(read), IGNORED_NAMES_MAX)
+        yield make_warning("ignored-files", f"the tests read {names}, which git ignores", next_step)
+    if unobserved:
+        names = format_truncated_list(sorted(unobserved), IGNORED_NAMES_MAX)
+        yield make_note(
+            "ignored-files",
+            f"the draft also had your uncommitted {names}, and may rely on that",
+            "To find out, run `waggle doctor` in a new clone after you have committed the file.",
         )
-    if errors:
-        checkout.warn("the last draft failed, so waggle uses the latest one that passed")
-    return verified

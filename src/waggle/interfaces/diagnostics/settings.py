@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.base.git import lookups
 from waggle.base.git.revisions import resolve_head_commit
-from waggle.base.utils.text import sanitize_line
+from waggle.base.utils.text import format_count, sanitize_line
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces.diagnostics import baseline
@@ -26,6 +26,7 @@ from waggle.interfaces.diagnostics.baseline import CODE
 from waggle.interfaces.diagnostics.ci_steps import check_ci_steps
 from waggle.interfaces.diagnostics.findings import Diagnoses, Diagnosis, make_error, make_warning
 from waggle.interfaces.diagnostics.presets import check_presets
+from waggle.interfaces.diagnostics.trial_history import TrialHistory
 from waggle.isolation.sandbox.services.checks import require_usable_services
 from waggle.isolation.worktree import commits, run_dirs
 from waggle.testrunner.changes.checkout import write_tree
@@ -54,6 +55,8 @@ class BaselineTrial(Struct, frozen=True):
     """Called only if there are tests, because a project without them may have no store."""
     run_async: Callable[[Coroutine[Any, Any, object]], object]
     """Runs a coroutine in a way that lets the user stop it."""
+    history: TrialHistory | None = None
+    """The earlier trials of `init --draft`. Without it, everything runs anew."""
 
 
 def verify_settings(
@@ -159,8 +162,11 @@ def _check_tests(
     if committed_hosts is not None:  # an uncommitted file cannot widen the allow-list
         test_env = test_env.with_allowed_hosts(committed_hosts)
     require_usable_services(test_env.sandbox)
-    checkout.report("testing", "Running the tests on your last commit...")
-    with _open_tests(checkout, space, test_env, config) as tests:
+    history, log_dir = trial.history, space.get_run_path(LOGS)
+    with _open_directory(checkout, history) as parent:
+        tests = _build_tests(checkout, space, test_env, config, parent)
+        reused = history.offer_results(tests, commit, log_dir) if history else []
+        checkout.report("testing", _describe_start(len(tests.branch_commands), len(reused)))
         problem = None
         try:
             trial.run_async(tests.establish_baseline(commit))
@@ -168,24 +174,47 @@ def _check_tests(
             if error.code == "interrupted":
                 raise
             problem = error
+        if history:
+            history.record(tests, commit, log_dir, problem)
         yield from baseline.report_baseline(tests, problem)
         if problem is None:
             yield from baseline.check_any_test_ran(tests, commit)
 
 
+def _describe_start(command_count: int, reused_count: int) -> str:
+    if not reused_count:
+        return "Running the tests on your last commit..."
+    reused = f"Reusing {format_count(reused_count, 'result')} that no changed setting affects"
+    if reused_count == command_count:
+        return f"{reused}."
+    return f"{reused}, and running the other tests..."
+
+
 @contextmanager
-def _open_tests(
-    checkout: Checkout, space: LocalSpace, test_env: TestEnvironment, config: TestConfig
-) -> Iterator[QueueTests]:
-    """Yield the queue's tests in a temporary directory, without any result of an earlier run."""
+def _open_directory(checkout: Checkout, history: TrialHistory | None) -> Iterator[str]:
+    """Yield the directory for the setups and checkouts, which only a `history` keeps."""
+    if history:
+        yield history.directory
+        return
     parent = tempfile.mkdtemp(prefix="doctor-", dir=create_worktrees_dir(checkout.environ))
-    directory = os.path.join(parent, LOGS)
-    on_setup = partial(checkout.report, "testing")
     try:
-        tests = build_queue_tests(space, test_env, config.settings, directory, on_setup)
-        for runner in tests.runners:
-            runner.race_task = LOGS
-            runner.runs_once = True
-        yield tests
+        yield parent
     finally:
         run_dirs.remove_run_dir(parent)
+
+
+def _build_tests(
+    checkout: Checkout,
+    space: LocalSpace,
+    test_env: TestEnvironment,
+    config: TestConfig,
+    parent: str,
+) -> QueueTests:
+    """Return the queue's tests below `parent`, without any result that the store has."""
+    directory = os.path.join(parent, LOGS)
+    on_setup = partial(checkout.report, "testing")
+    tests = build_queue_tests(space, test_env, config.settings, directory, on_setup)
+    for runner in tests.runners:
+        runner.race_task = LOGS
+        runner.runs_once = True
+    return tests

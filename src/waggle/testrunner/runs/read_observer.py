@@ -28,7 +28,7 @@ from waggle.testrunner.runs.ignored_code import (
     list_hidden_packages,
     may_be_generated,
 )
-from waggle.testrunner.runs.reads import FileReads, has_source_suffix
+from waggle.testrunner.runs.reads import FileReads, IgnoredFileUse, has_source_suffix
 
 UNREAD_TIME_NS = 10**18
 """The access time of an unread file. With `relatime`, a read replaces any time this old."""
@@ -50,6 +50,7 @@ class ReadObserver:
         self._records_reads = _records_reads(tree.run_dir)
         untracked = self._iter_files(omitted=self._tracked)
         self._initial_mtimes = {path: status.st_mtime_ns for path, status in untracked}
+        self._watched_ignored: frozenset[str] = frozenset()
 
     @functools.cached_property
     def _source_stems(self) -> set[str]:
@@ -62,6 +63,37 @@ class ReadObserver:
             with contextlib.suppress(OSError):  # it then counts as read, which proves nothing
                 times = (UNREAD_TIME_NS, status.st_mtime_ns)
                 os.utime(f"{root}/{path}", ns=times, follow_symlinks=False)
+
+    def watch_ignored_files(self) -> None:
+        """Forget the reads of the single files that were copied in, such as `.env`."""
+        root = self._tree.tree
+        watched = set()
+        for path in self._provisions.copied if self._records_reads else ():
+            with contextlib.suppress(OSError):  # an earlier command removed it
+                if self._is_own_file(path):
+                    times = (UNREAD_TIME_NS, os.lstat(f"{root}/{path}").st_mtime_ns)
+                    os.utime(f"{root}/{path}", ns=times, follow_symlinks=False)
+                    watched.add(path)
+        self._watched_ignored = frozenset(watched)
+
+    def collect_ignored_use(self) -> IgnoredFileUse:
+        """Return which untracked paths were read since `watch_ignored_files`, or may have been."""
+        provisions = self._provisions
+        read, unread = set(), set()
+        for path in filter(self._is_own_file, self._watched_ignored):
+            if os.lstat(f"{self._tree.tree}/{path}").st_atime_ns == UNREAD_TIME_NS:
+                unread.add(path)
+            elif not self._is_from_setup(path):
+                read.add(path)
+        unobserved = {*provisions.copied, *provisions.mounts, *provisions.links} - read
+        if provisions.prepared is None:
+            unobserved -= unread
+        return IgnoredFileUse(read=frozenset(read), unobserved=frozenset(unobserved))
+
+    def _is_own_file(self, path: str) -> bool:
+        """Return whether `path` is a regular file of the run, with no symlink on the way to it."""
+        full_path = os.path.join(os.path.realpath(self._tree.tree), path)
+        return os.path.realpath(full_path) == full_path and os.path.isfile(full_path)
 
     def collect_reads(self) -> FileReads | None:
         """Return what was read since `start_command`, or None in a layered checkout."""

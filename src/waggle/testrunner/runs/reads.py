@@ -54,6 +54,14 @@ class FileReads(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Whether reads were not recorded. Then `tracked` is empty, and all else counts as read."""
 
 
+class IgnoredFileUse(Struct, frozen=True, kw_only=True):
+    """The untracked paths that a run was given, and that one command needed or may have."""
+
+    read: frozenset[str] = frozenset()
+    unobserved: frozenset[str] = frozenset()
+    """Directories and mounts, and the files that the setup had. Their reads leave no trace."""
+
+
 def merge_reads(observations: Collection[FileReads | None]) -> FileReads | None:
     """Return what any of the `observations` read, or None if one of them is missing."""
     known = [reads for reads in observations if reads is not None]

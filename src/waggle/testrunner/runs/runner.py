@@ -48,7 +48,7 @@ from waggle.testrunner.runs.build_cache import BuildCache
 from waggle.testrunner.runs.environment_errors import find_blocker
 from waggle.testrunner.runs.output_parser import TestOutput, parse_summary
 from waggle.testrunner.runs.read_observer import ReadObserver
-from waggle.testrunner.runs.reads import FileReads
+from waggle.testrunner.runs.reads import FileReads, IgnoredFileUse
 from waggle.testrunner.runs.reporting import ReportingMode
 from waggle.testrunner.runs.reporting.junit import write_start_marker
 from waggle.testrunner.runs.results import TestResults
@@ -89,6 +89,8 @@ class TestPlan(Struct, frozen=True, kw_only=True):
     """The names of the tests to run. A runner that cannot select tests runs all of them."""
     records_artifacts: bool = False
     """Whether to record which ignored files the tests create. Those are not an agent's work."""
+    watches_ignored_files: bool = False
+    """Whether to record which of the user's ignored files the tests read."""
 
 
 class TestRun(Struct, frozen=True, kw_only=True):
@@ -110,6 +112,8 @@ class TestRun(Struct, frozen=True, kw_only=True):
     """Whether a runner that reports every test case was started."""
     reads: FileReads | None = None
     """The files that the command read, or None if that could not be observed."""
+    ignored_use: IgnoredFileUse | None = None
+    """The untracked paths that it relied on, if the plan asked for that."""
     failed_connections: int = 0
     """How many of its TCP connections failed. They are counted only in a private network."""
 
@@ -235,9 +239,14 @@ async def _run_tests_once(
             if plan.files:
                 await asyncio.to_thread(_overwrite_files, repository, tree, plan.files)
             on_command_start(test)
+            if plan.watches_ignored_files:
+                await asyncio.to_thread(observer.watch_ignored_files)
             test_run = await _run_test_command(
                 env, tree, plan, test, f"{logs}-test-{number}.log", files, observer
             )
+            if plan.watches_ignored_files:
+                ignored_use = await asyncio.to_thread(observer.collect_ignored_use)
+                test_run = msgspec.structs.replace(test_run, ignored_use=ignored_use)
             test_runs.append(msgspec.structs.replace(test_run, test_commit=test_commit))
         if plan.records_artifacts:
             await asyncio.to_thread(

@@ -218,6 +218,11 @@ class EnvironmentCache:
                 raise
         return msgspec.structs.replace(self.base_env, prepared=prepared)
 
+    def find_prepared(self, commit: str) -> TestEnvironment:
+        """Return the commit's environment, without a setup unless that has already succeeded."""
+        prepared = self._find_finished_setup(self.compute_key(commit))
+        return msgspec.structs.replace(self.base_env, prepared=prepared)
+
     @contextlib.asynccontextmanager
     async def prepare_layered(self, commit: str) -> AsyncIterator[TestEnvironment]:
         """Yield the commit's environment, with the shared checkout if it has the target's setup."""

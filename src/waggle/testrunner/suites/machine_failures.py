@@ -23,7 +23,8 @@ from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runs import environment_errors
 from waggle.testrunner.runs.runner import OUTPUT_LINES_MAX, TestEnvironment, TestRun
-from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree, list_rerun_commands
+from waggle.testrunner.suites.command_order import list_rerun_commands
+from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 
 CONNECT_TIMEOUT_S = 2.0
 MISSING_FILES_CHECKED_MAX = 20
@@ -50,7 +51,11 @@ async def find_machine_failure(
     if (sign or test_run.failed_connections) and set(names) < test_run.outcomes.keys():
         # Other tests may log errors and try connections on purpose, so these have to run alone.
         alone = await suite_runner.run_tests_with_modified_files(
-            commit, "diagnose", None, sorted(names), list_rerun_commands(baseline, test_run)
+            commit,
+            "diagnose",
+            None,
+            sorted(names),
+            list_rerun_commands(baseline.test_runs, test_run),
         )
         if alone.suite.failing.issuperset(names):
             test_run = alone.test_runs[-1]

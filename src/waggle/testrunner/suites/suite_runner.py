@@ -28,7 +28,6 @@ from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.mixed_trees import TreeMixer
-from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.results import TestResults
 from waggle.testrunner.runs.runner import TestEnvironment, TestPlan, TestRun
@@ -37,6 +36,7 @@ from waggle.testrunner.setup import service_failures
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.testrunner.suites import baselines, flaky, known_flaky
 from waggle.testrunner.suites.baselines import BaselineRun
+from waggle.testrunner.suites.command_order import list_rerun_commands
 from waggle.testrunner.suites.intended_failures import IntendedFailures, list_edited_tests
 from waggle.testrunner.suites.note_cache import TIMINGS, NoteLease
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
@@ -89,6 +89,8 @@ class SuiteRunner:
         """The race whose directory gets the logs, for `clean` to free. It stores no result."""
         self.runs_once = False
         """Whether it neither uses a stored result nor repeats a failing test."""
+        self.reused_runs: Mapping[str, TestRun] = {}
+        """The runs, by command, that the next baseline takes over instead of repeating them."""
         self.latest_baseline: TestedTree | None = None
         """The baseline that ran last, even if it has been forgotten as unusable."""
         self._hidden_dirs = (hidden_dir,) if hidden_dir else ()
@@ -218,26 +220,46 @@ class SuiteRunner:
         async with self._get_lock(commit):
             if not logs and (cached := self.find_cached_result(commit)):
                 return cached
-            test_env = await (
-                self._prepare_environment(commit)
-                if self._hidden_dirs
-                else self.environments.prepare_baseline(commit)
-            )
-            plan = replace(
-                self._build_test_plan(commit), reporting_modes={}, records_artifacts=True
-            )
-            directory, own_logs = self._reserve_checkout_and_log_paths(commit, "base")
-            test_runs = await service_failures.run_on_target(
-                lambda: baselines.run_baseline(
-                    test_env, plan, directory, logs or own_logs, on_command_start
-                )
-            )
-            self._record_timing(commit, "base", test_runs)
+            runs = dict(self.reused_runs)
+            self.reused_runs = {}  # whoever asks again wants a new observation
+            missing = tuple(command for command in self.commands if command not in runs)
+            if missing or not runs:
+                new_runs = await self._run_on_target(commit, missing, on_command_start, logs)
+                runs |= {test_run.command: test_run for test_run in new_runs}
+            test_runs = [runs[command] for command in dict.fromkeys(self.commands)]
             self._baseline = _summarize_runs(test_runs).suite.commands
             tested = await self.drop_flaky_failures(commit, _summarize_runs(test_runs))
             self._baseline = tested.suite.commands
             self.latest_baseline = tested
             return self._store_result(commit, tested)
+
+    async def _run_on_target(
+        self,
+        commit: str,
+        commands: tuple[str, ...],
+        on_command_start: Callable[[str], None],
+        logs: str,
+    ) -> list[TestRun]:
+        test_env = await (
+            self._prepare_environment(commit)
+            if self._hidden_dirs
+            else self.environments.prepare_baseline(commit)
+        )
+        plan = replace(
+            self._build_test_plan(commit),
+            tests=commands,
+            reporting_modes={},
+            records_artifacts=True,
+            watches_ignored_files=self.runs_once,
+        )
+        directory, own_logs = self._reserve_checkout_and_log_paths(commit, "base")
+        test_runs = await service_failures.run_on_target(
+            lambda: baselines.run_baseline(
+                test_env, plan, directory, logs or own_logs, on_command_start
+            )
+        )
+        self._record_timing(commit, "base", test_runs)
+        return test_runs
 
     async def test_commit(
         self,
@@ -330,7 +352,7 @@ class SuiteRunner:
         expectation = replace(expectation or flaky.Expectation(), known_flaky=known)
         test_runs = list(first.test_runs)
         for index, test_run in enumerate(test_runs):
-            commands = list_rerun_commands(first, test_run)
+            commands = list_rerun_commands(first.test_runs, test_run)
             test_runs[index] = await self._confirm(commit, test_run, commands, expectation, scope)
         tested = _summarize_runs(test_runs)
         known_flaky.remember_flaky_tests(self.space, tested.suite.flaky)
@@ -540,13 +562,6 @@ def clean_up_killed_runs(directory: str) -> None:
     for name in names:
         if name.startswith("test-"):
             remove_run_dir(os.path.join(directory, name))
-
-
-def list_rerun_commands(tested: TestedTree, test_run: TestRun) -> list[str]:
-    """Return the command of `test_run`, after the earlier ones that may build what it needs."""
-    earlier = tested.test_runs[: tested.test_runs.index(test_run)]
-    builds = [run.command for run in earlier if not (run.results or is_static_check(run.command))]
-    return [*builds, test_run.command]
 
 
 def _build_setup_failure(error: SetupError, commands: Sequence[str]) -> TestedTree:

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import decode_text
 from waggle.base.utils.parsing import parse_toml
+from waggle.base.utils.text import sanitize_line
+from waggle.testrunner.discovery.ci_coverage import ProjectCheck
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.runs.reads import claims_to_run_code
-from waggle.workqueue.project.settings_file import edit_settings
-from waggle.workqueue.settings.policy import parse_policy
+from waggle.testrunner.runs.settings import Excuses
+from waggle.workqueue.project.settings_file import SettingsTable, edit_settings
+from waggle.workqueue.settings.policy import WorkPolicy, parse_policy
 
 DRAFTABLE_SETTINGS = (
     "tests", "slow_tests", "setup", "test_timeout", "agent_timeout", "known_failures", "env",
@@ -43,13 +46,50 @@ def admit_draft(current: bytes, draft: bytes) -> bytes:
             f"a draft may not {' or '.join(forbidden)}",
             "Leave that as it is in the current file. Only the user can change it.",
         )
-    if not any(claims_to_run_code(test) or is_static_check(test) for test in after.tests):
+    if not any(map(_checks_code, after.tests)):
         raise WaggleError(
             "invalid",
             "the draft has no `tests` that check the code",
             "List the project's checks there.",
         )
+    _require_binding_commands(before, after)
     return edit_settings(draft, lambda table: table.update(reserved))
+
+
+def _checks_code(command: str) -> bool:
+    return claims_to_run_code(command) or is_static_check(command)
+
+
+def _require_binding_commands(before: WorkPolicy, after: WorkPolicy) -> None:
+    """Raise `invalid` if the draft `after` would pass with a command that cannot hold a change."""
+    for command in after.replaced_steps:
+        if not _checks_code(command):
+            raise WaggleError(
+                "invalid",
+                f"`{sanitize_line(command)}` checks nothing, so it replaces no step",
+                "Move its `replaces` to a real check, or add those steps to `[skipped]`.",
+            )
+    added = tuple(entry for entry in after.known_failures if entry not in before.known_failures)
+    for command in filter(claims_to_run_code, (*after.tests, *after.slow_tests)):
+        if Excuses(known_failures=added).is_listed(f"`{command}`"):
+            raise WaggleError(
+                "invalid",
+                f"a draft may not excuse the whole command `{sanitize_line(command)}`",
+                "Remove that entry of `known_failures`, and fix `setup`, `[env]` or the service.",
+            )
+
+
+def pin_replaced_steps(content: bytes, checks: Iterable[ProjectCheck]) -> bytes:
+    """Return `content` with the fingerprint of its step after each bare key in `replaces`."""
+    pinned_keys = {check.keys[-1]: check.pinned_key for check in checks}
+
+    def pin_keys(settings: SettingsTable) -> None:
+        for entry in (*settings.get("tests", ()), *settings.get("slow_tests", ())):
+            keys = entry.get("replaces", []) if isinstance(entry, dict) else []
+            for index, key in enumerate(keys):
+                keys[index] = pinned_keys.get(key, key)
+
+    return edit_settings(content, pin_keys)
 
 
 def _read_reserved_settings(content: bytes) -> dict[str, Any]:

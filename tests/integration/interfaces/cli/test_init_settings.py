@@ -89,16 +89,92 @@ def test_unsettled_step_is_returned_but_does_not_fail(workspace: Workspace, sett
     assert settings.read_text().startswith(GOOD)
 
 
+def count_suite_runs(workspace: Workspace) -> int:
+    return len(list((workspace.repo_root / ".git/waggle").glob("**/doctor/*/run-test-1.log")))
+
+
+@pytest.mark.usefixtures("settings")
+def test_right_draft_takes_one_round_and_one_run(workspace: Workspace) -> None:
+    workflow = WORKFLOW.format("{name: Test, run: 'tox -e ${{ matrix.python }}'}")
+    deployment = WORKFLOW.format("run: ./ship").replace("lint:", "deploy:")
+    workspace.commit(
+        {
+            ".github/workflows/ci.yml": workflow,
+            ".github/workflows/cd.yml": deployment,
+            ".gitignore": ".env\nnotes.txt\n__pycache__/\n",
+        }
+    )
+    workspace.write({".env": "MODE=test\n", "notes.txt": "unread\n"})
+    command = f"cat .env && {TEST}"
+    draft = f'tests = [{{ run = {json.dumps(command)}, replaces = ["ci.yml/lint/Test"] }}]\n'
+    script = "import sys\nassert '\"ci.yml/lint/Test\"' in sys.stdin.read()\n" + save_script(draft)
+    agent = workspace.write_agent("drafter", workspace.mark_script("round") + script)
+    outcome = workspace.waggle("init", "--draft", agent)
+    assert outcome.status == 0, outcome
+    assert (workspace.count_marks("round"), count_suite_runs(workspace)) == (1, 1)
+    assert "draft 1: asking the agent" in outcome.err
+    assert f"replaced by `{command}`: ci.yml/lint: Test" in outcome.out
+    assert "cd.yml/deploy" in outcome.out
+    assert "the tests read .env, which git ignores" in outcome.out
+    assert "notes.txt" not in outcome.out
+
+    def list_codes() -> set[str]:
+        return {item["code"] for item in workspace.json("doctor", "--quick")["diagnoses"]}
+
+    assert list_codes().isdisjoint({"changed-step", "unpinned-step"})
+    workspace.commit({".github/workflows/ci.yml": workflow.replace("tox", "tox -e lint")})
+    assert "changed-step" in list_codes()
+
+
+@pytest.mark.usefixtures("settings")
+def test_later_round_has_the_setup_and_logs_and_reuses_the_result(workspace: Workspace) -> None:
+    workspace.commit({".github/workflows/ci.yml": WORKFLOW.format("uses: acme/audit@v1")})
+    command = f"echo first line; seq 500; {TEST}"
+    draft = f'tests = [{json.dumps(command)}]\nsetup = "touch made"\n[env]\nMODE = "test"\n'
+    script = f"""\
+import glob, os, sys
+prompt = sys.stdin.read()
+draft = {draft!r}
+if "<result>" in prompt:
+    logs = prompt.partition("<full-logs>")[2].partition("</full-logs>")[0].split()
+    assert any("first line" in open(log).read() for log in logs)
+    assert os.path.exists("made") and os.environ["MODE"] == "test"
+    assert "the audit is an action" in prompt
+    draft += '[skipped]\\n"ci.yml" = "needs a token"\\n'
+open(".waggle.toml", "w").write(draft)
+print("the audit is an action")
+"""
+    outcome = workspace.waggle("init", "--draft", workspace.write_agent("drafter", script))
+    assert outcome.status == 0, outcome
+    assert "left out: ci.yml/lint: acme/audit: needs a token" in outcome.out
+    assert (outcome.err.count("running touch made"), count_suite_runs(workspace)) == (1, 1)
+
+
+@pytest.mark.usefixtures("settings")
+def test_feedback_offers_only_what_a_draft_can_do(workspace: Workspace) -> None:
+    script = (
+        "import sys\n"
+        "result = sys.stdin.read().partition('<result>')[2]\n"
+        "for advice in ('known_failures', '--test', '--setup', 'waggle doctor', 'waggle work'):\n"
+        "    assert advice not in result, result\n"
+    )
+    agent = workspace.write_agent("drafter", script + save_script(BROKEN))
+    _, error = workspace.expect_error("init", "--draft", agent)
+    assert "none of 3 drafts passed" in error["message"]
+    assert count_suite_runs(workspace) == 1
+
+
 @pytest.mark.parametrize(
     ("draft", "ending", "reason"),
     [
         ("tests = 3\n", "", "line 1"),
         ("", "", "no `tests`"),
         ('tests = ["true", "echo ok"]\n', "", "no `tests`"),
+        (f'{BROKEN}known_failures = ["*"]\n', "", "the whole command"),
         (GOOD, "raise SystemExit(3)", "status 3"),
         (f'{GOOD}[services.db]\nstart = "true"\nstop = "true"\nport = 7001\n', "", "not allowed"),
     ],
-    ids=["invalid", "no tests", "placeholders", "crash", "no consent"],
+    ids=["invalid", "no tests", "placeholders", "excused", "crash", "no consent"],
 )
 def test_failed_draft_is_kept_aside(
     workspace: Workspace, settings: Path, draft: str, ending: str, reason: str

@@ -7,25 +7,28 @@ import os
 import shutil
 import tempfile
 from contextlib import closing
-from functools import partial
 
 from msgspec.structs import replace
 
 from waggle.agents.command_lines import refuse_endpoints
 from waggle.agents.races.run_planning import anchor_command_paths
+from waggle.agents.runs.answer_copies import refer_to_copies
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.base.errors import WaggleError
 from waggle.base.git.revisions import resolve_head_commit
-from waggle.base.utils.files import write_private_file
+from waggle.base.utils.files import decode_text, translate_write_errors, write_private_file
+from waggle.base.utils.text import format_count
+from waggle.core.events import Event
 from waggle.core.log.space import Draft
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.init_result import DraftedSettings, Initialised
-from waggle.interfaces.diagnostics.drafts import (
-    build_draft_prompt,
-    extract_draft,
-    find_verified_draft,
-)
-from waggle.interfaces.diagnostics.settings import BaselineTrial, verify_settings
+from waggle.interfaces.diagnostics import draft_feedback, draft_rounds, drafts
+from waggle.interfaces.diagnostics.draft_rounds import DraftRound
+from waggle.interfaces.diagnostics.settings import BaselineTrial
+from waggle.interfaces.diagnostics.trial_history import TrialHistory
+from waggle.isolation.sandbox.service_spec import ServiceError
+from waggle.isolation.worktree.run_dirs import remove_run_dir
+from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.project import draft_rules
 from waggle.workqueue.project.allow_list import announce_allow_list
 from waggle.workqueue.project.precedence import (
@@ -39,13 +42,18 @@ from waggle.workqueue.settings.suite_config import TestOptions
 
 
 class SettingsDrafter:
-    """The rounds of one `init --draft`. No draft affects the sandbox of the agent itself."""
+    """The rounds of one `init --draft`.
+
+    The agent gets the services and the setup of its previous draft. `draft_rules` keeps a draft
+    from widening the sandbox.
+    """
 
     def __init__(
         self, context: Context, file: LocalPolicyFile, agent: str, request: object
     ) -> None:
         refuse_endpoints([agent], "inspect the repository")
         self.context = context
+        self.checkout = replace(context.checkout, on_event=self._announce)
         self.file = file
         self.base = resolve_head_commit(context.repository)
         self.agent = anchor_command_paths(agent, context.repository, self.base, context.cwd)
@@ -66,17 +74,12 @@ class SettingsDrafter:
 
     def write_verified_draft(self, proposal: bytes, result: Initialised) -> Initialised:
         """Have the agent improve on `proposal`, and return `result` with the outcome."""
-        checkout = self.context.checkout
-        options = self.config.options
         current = self.file.content
         detected = result.proposal.tests if result.proposal else ()
-        prompt = build_draft_prompt(checkout, options, current, proposal, detected)
-        trial = BaselineTrial(lambda: self.context.space, self.context.run_async)
-        verify = partial(verify_settings, checkout, options=options, trial=trial)
+        prompt = drafts.build_draft_prompt(self.checkout, current, proposal, detected)
         try:
-            content, findings = find_verified_draft(
-                checkout, current, prompt, self._request_draft, verify
-            )
+            best = self._choose_round(self._run_rounds(prompt))
+            content = best.content
             is_written = self.file.write(content)
         except (KeyboardInterrupt, asyncio.CancelledError) as error:
             raise self._build_error("interrupted", "interrupted", "Run it again.") from error
@@ -87,7 +90,7 @@ class SettingsDrafter:
             settings=draft_rules.list_settings(content),
             removed=draft_rules.list_removals(current, content),
             known_failures=parse_policy(content).policy.known_failures,
-            diagnoses=findings,
+            diagnoses=list(best.findings),
         )
         return replace(result, written=is_written, draft=draft)
 
@@ -96,20 +99,90 @@ class SettingsDrafter:
             next_step += f" The last draft is in {self.draft_path}"
         return WaggleError(code, f"{POLICY_FILE} was not written: {reason}", next_step)
 
-    def _request_draft(self, prompt: str, previous: str) -> str:
-        """Run the agent in a copy whose file is `previous`, and return its draft."""
+    def _announce(self, event: Event) -> None:
+        """Show progress even without a terminal, because a round can take many minutes."""
+        if event.event in {"planning", "testing"}:
+            event = replace(event, event="notice")
+        self.context.checkout.on_event(event)
+
+    def _run_rounds(self, prompt: str) -> list[DraftRound]:
+        history = TrialHistory(tempfile.mkdtemp(prefix="doctor-", dir=self.context.worktrees_dir))
+        trial = BaselineTrial(lambda: self.context.space, self.context.run_async, history)
+        options = self.config.options
+        rounds: list[DraftRound] = []
+        try:
+            while draft_rounds.wants_another_round(rounds):
+                label = f"draft {len(rounds) + 1}"
+                self.checkout.report("planning", f"{label}: asking the agent; see {self.log_path}")
+                answer = self._request_draft(prompt, rounds)
+                draft = drafts.extract_draft(answer)
+                checked = drafts.check_draft(
+                    self.checkout, self.file.content, draft, options, trial
+                )
+                notes = answer.final_message if answer.is_from_file else ""
+                rounds.append(replace(checked, notes=notes))
+                for line in draft_feedback.format_findings(checked.errors):
+                    self.checkout.warn(f"{label}: {line}")
+                if not checked.errors:
+                    self.checkout.report("planning", f"{label}: {drafts.describe_outcome(checked)}")
+        finally:
+            remove_run_dir(history.directory)
+        return rounds
+
+    def _choose_round(self, rounds: list[DraftRound]) -> DraftRound:
+        """Return the round whose draft is written. Raise `failed` if none passed."""
+        best = draft_rounds.find_best_round(rounds)
+        if best is None:
+            count = format_count(len(rounds), "draft")
+            raise WaggleError(
+                "failed",
+                f"none of {count} passed verification: {drafts.describe_outcome(rounds[-1])}",
+                f"Read and correct the draft, save it as {POLICY_FILE} and run `waggle doctor`.",
+            )
+        if best is not rounds[-1]:
+            number = rounds.index(best) + 1
+            self.checkout.warn(f"waggle uses draft {number}, because the later ones did worse")
+        return best
+
+    def _request_draft(self, prompt: str, rounds: list[DraftRound]) -> ClientAnswer:
+        """Run the agent with what its previous draft provides, or else in the user's sandbox."""
+        draft_env = rounds[-1].trial.test_env if rounds else None
+        if draft_env is not None:
+            try:
+                return self._query_agent(prompt, rounds, draft_env)
+            except ServiceError as error:  # that is what the agent has to repair
+                self.checkout.warn(f"the agent runs without its services: {error.message}")
+        return self._query_agent(prompt, rounds, None)
+
+    def _copy_logs(self, logs: tuple[str, ...]) -> dict[str, str]:
+        """Return a copy of each of `logs` with a name of its own, by the original's path."""
+        copies = {}
+        for number, log in enumerate(logs, 1):
+            copy = os.path.join(self.directory, f"{number}-{os.path.basename(log)}")
+            with translate_write_errors(copy):
+                copies[log] = shutil.copyfile(log, copy)
+        return copies
+
+    def _query_agent(
+        self, prompt: str, rounds: list[DraftRound], draft_env: TestEnvironment | None
+    ) -> ClientAnswer:
+        """Run the agent in a copy that has its previous draft, and return its answer."""
+        copies = self._copy_logs(rounds[-1].trial.logs if rounds else ())
+        feedback = refer_to_copies(drafts.build_round_prompt(rounds, draft_env), copies)
         answer = self.context.run_async(
             query_agent(
-                self.test_env,
+                draft_env or self.test_env,
                 self.base,
                 self.agent,
-                prompt,
+                prompt + feedback,
                 tempfile.mkdtemp(prefix="draft-", dir=self.context.worktrees_dir),
                 self.log_path,
                 timeout_s=self.config.agent_timeout_s,
                 run_label="draft",
                 answer_file=POLICY_FILE,
-                answer_template=previous,
+                answer_template=rounds[-1].draft if rounds else decode_text(self.file.content),
+                attachments=list(copies.values()),
+                role="agent",
                 on_answer=self._record_answer,
                 on_warning=self.context.checkout.warn,
             )
@@ -122,12 +195,12 @@ class SettingsDrafter:
                 f"{answer.command.name} {problem}: {answer.summary.last_message or 'no output'}",
                 f"Its output is in {self.log_path}.",
             )
-        return extract_draft(answer)
+        return answer
 
     def _record_answer(self, answer: ClientAnswer) -> None:
         """Save the draft and the cost, even of an agent that crashed or was interrupted."""
         if answer.is_from_file or not answer.process_end.exit:
-            write_private_file(self.draft_path, extract_draft(answer))
+            write_private_file(self.draft_path, drafts.extract_draft(answer))
         # After a write to the context's own space, an error would say that the command took effect.
         with closing(self.context.open_space()) as space:
             space.append(Draft(body=answer.build_cost_entry("draft")), self.context.agent)

@@ -1,0 +1,114 @@
+"""What the trials of earlier drafts leave for the next one: results, setups and logs."""
+
+from __future__ import annotations
+
+import glob
+import os
+import re
+from collections.abc import Iterator
+
+import msgspec
+from msgspec import Struct
+
+from waggle.base.errors import WaggleError
+from waggle.testrunner.runs.runner import TestEnvironment, TestRun, parse_run_output
+from waggle.testrunner.suites.command_order import select_reusable_runs
+from waggle.workqueue.integration.branch_tests import QueueTests
+from waggle.workqueue.settings.policy import POLICY_FILE
+
+_VARYING_TEXT = re.compile(r"0x[0-9a-f]+|\d+\.\d+|\d{4,}")
+"""Addresses, durations, ports and process ids, which differ between runs of the same error."""
+
+
+class TrialRecord(Struct, frozen=True, kw_only=True):
+    """What running one draft produced."""
+
+    test_env: TestEnvironment | None = None
+    """The sandbox with its services, and with the files of its setup if that succeeded."""
+    test_runs: tuple[TestRun, ...] = ()
+    logs: tuple[str, ...] = ()
+    """The paths of the output of its setup, services and test commands."""
+    failures: frozenset[str] = frozenset()
+    """What went wrong, in a form that is equal if the same goes wrong again."""
+
+
+class TrialHistory:
+    """The trials of the drafts for one commit, whose trees differ only in `.waggle.toml`."""
+
+    def __init__(self, directory: str) -> None:
+        """Keep the setups below `directory`, which the caller removes."""
+        self.directory = directory
+        self.latest = TrialRecord()
+        self._suites: dict[bytes, list[tuple[TestRun, ...]]] = {}
+        self._environments: dict[bytes, TestEnvironment] = {}
+        self._seen_logs: dict[str, int] = {}
+
+    def offer_results(self, tests: QueueTests, commit: str, log_dir: str) -> list[str]:
+        """Give `tests` the results that its settings cannot change, and return their commands."""
+        self._seen_logs = _list_logs(log_dir)
+        suites = self._suites.get(_compute_key(tests), [])
+        timeout_s = tests.runner.settings.timeout_s
+        outdated = [run for runs in suites for run in runs if _is_outdated(run, timeout_s)]
+        reused: list[str] = []
+        for runner in tests.runners:
+            runner.reused_runs = select_reusable_runs(runner.commands, suites, outdated)
+            reused += runner.reused_runs
+        if {*reused} == {*tests.branch_commands}:  # the same services started for those runs
+            tests.runner.environments.checked_targets.add(commit)
+        return reused
+
+    def record(
+        self, tests: QueueTests, commit: str, log_dir: str, problem: WaggleError | None
+    ) -> None:
+        """Remember the baseline that `tests` ran on `commit`, which `problem` may have ended."""
+        key = _compute_key(tests)
+        baselines = [runner.latest_baseline for runner in tests.runners]
+        suites = [tested.test_runs for tested in baselines if tested]
+        self._suites.setdefault(key, []).extend(suites)
+        test_env = tests.runner.environments.find_prepared(commit)
+        if test_env.prepared or key not in self._environments:
+            self._environments[key] = test_env
+        test_runs = tuple(test_run for suite in suites for test_run in suite)
+        written = _list_logs(log_dir).items() - self._seen_logs.items()
+        logs = [*(test_run.log for test_run in test_runs), *sorted(path for path, _ in written)]
+        self.latest = TrialRecord(
+            test_env=self._environments[key],
+            test_runs=test_runs,
+            logs=tuple(dict.fromkeys(logs)),
+            failures=frozenset(_describe_failures(test_runs, problem)),
+        )
+
+
+def _compute_key(tests: QueueTests) -> bytes:
+    """Return the settings, apart from the commands, that can change what a command does."""
+    policy = tests.test_env.sandbox.policy
+    services = policy.services.declared if policy.services else {}
+    parts = (tests.runner.settings.setup, policy.env, policy.ports, services)
+    return msgspec.json.encode(parts, order="deterministic")
+
+
+def _is_outdated(test_run: TestRun, timeout_s: float | None) -> bool:
+    """Return whether the time limit, or the text of the settings, may change `test_run`."""
+    ended = test_run.ended
+    if ended.timed_out or (timeout_s and ended.duration_ms > timeout_s * 1000):
+        return True
+    # A formatter or a spell checker may check that file too.
+    return test_run.reads is not None and POLICY_FILE in test_run.reads.tracked
+
+
+def _list_logs(log_dir: str) -> dict[str, int]:
+    """Return the time of the last change to each log below `log_dir`."""
+    paths = glob.glob(os.path.join(glob.escape(log_dir), "**", "*.log"), recursive=True)
+    return {path: os.stat(path).st_mtime_ns for path in paths}
+
+
+def _describe_failures(
+    test_runs: tuple[TestRun, ...], problem: WaggleError | None
+) -> Iterator[str]:
+    failed = [test_run for test_run in test_runs if test_run.ended.exit]
+    for test_run in failed:
+        yield _VARYING_TEXT.sub("", parse_run_output(test_run).error_line)
+        if test_run.results:
+            yield from test_run.results.failing
+    if problem and not failed:  # the output of the setup or the service comes last
+        yield _VARYING_TEXT.sub("", problem.message.rpartition("\n")[2])
