@@ -23,11 +23,13 @@ SOURCE = Path(__file__).parents[2] / "src" / "waggle"
 _REGISTRY_TEMPLATE = '''\
 """Written by `make generate` from the command declarations. Only the order may be changed by hand.
 
-Maps commands to their modules and MCP tools to their commands, for lazy loading.
+Maps commands to their modules and summaries, and MCP tools to their commands, for lazy loading.
 """
 
 OPERATIONS = {{
 {operations}}}
+SUMMARIES = {{
+{summaries}}}
 TOOLS = {{
 {tools}}}
 LONG = {{{long}}}
@@ -88,6 +90,7 @@ def generate_command_registry() -> str:
     tools = [commands[name].tool for name in order]
     return _REGISTRY_TEMPLATE.format(
         operations="".join(f'    "{name}": "{locations[name]}",\n' for name in order),
+        summaries="".join(f"    {name!r}: {commands[name].summary!r},\n" for name in order),
         tools="".join(f'    "{tool.name}": "{tool.operation}",\n' for tool in tools if tool),
         long=", ".join(
             f'"{tool.name}"'

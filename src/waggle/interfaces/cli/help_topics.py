@@ -8,7 +8,7 @@ import click
 from msgspec import Struct
 
 from waggle.base.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
-from waggle.interfaces.commands.operation import load_command
+from waggle.interfaces.commands.registry import SUMMARIES
 
 ABOUT = """\
 Run several AI coding agents on one git repository, on any number of devices, and keep the best
@@ -105,7 +105,7 @@ FOOTER = f"More: waggle help {' | '.join(TOPIC_NAMES)}"
 
 def get_command_summary(name: str) -> str:
     """Return the one-line summary of the command or group called `name`."""
-    return GROUP_SUMMARIES.get(name) or load_command(name).summary
+    return GROUP_SUMMARIES.get(name) or SUMMARIES[name]
 
 
 def write_command_sections(

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import subprocess
+import sys
 
 import pytest
 from click.shell_completion import ShellComplete
@@ -127,3 +129,20 @@ def test_completion_offers_every_command_topic_and_alias() -> None:
     assert complete("race", "--hidden") == ["--hidden-test", "--hidden-test-dir"]
     assert complete("race", "--exam") == ["--exam", "--exam-files"]
     assert "--verbose" in complete("--ver")
+
+
+def test_lists_of_commands_import_no_more_of_waggle_than_the_version() -> None:
+    program = """
+import sys
+from waggle.interfaces.cli.main import run_command_line
+run_command_line(["--version"])
+loaded = set(sys.modules)
+for line in sys.argv[1:]:
+    assert run_command_line(line.split()) == 0
+sys.stderr.write(" ".join(name for name in sys.modules.keys() - loaded if "waggle" in name))
+"""
+    lines = ["", "--help", "-h", "help", *(f"help {topic}" for topic in TOPIC_NAMES)]
+    process = subprocess.run(
+        [sys.executable, "-c", program, *lines], capture_output=True, text=True, check=False
+    )
+    assert (process.returncode, process.stderr) == (0, "")
