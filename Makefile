@@ -15,6 +15,9 @@ test-slow soak: WORKERS ?= $(shell echo $$(($(CORES) * 3 / 2)))
 # Otherwise pytest loads the plugins of all dependencies, and rewrites the assertions in their packages.
 PLUGINS := --disable-plugin-autoload -p xdist -p timeout -p hypothesispytest
 PYTEST = $(BIN)/python -m pytest $(PLUGINS) -n $(WORKERS) --dist worksteal $(PYTEST_OPTIONS)
+LOCK = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
+	--no-emit-find-links --custom-compile-command "make lock"
+PIP_INSTALL = $(BIN)/python -m pip install --quiet --disable-pip-version-check
 
 # Tests and the demo start thousands of processes, which must not compile waggle each time.
 export PYTHONDONTWRITEBYTECODE =
@@ -28,7 +31,7 @@ help: ## Show this list
 
 install: .venv/installed ## Install waggle and the development tools into .venv
 
-demo: .venv/installed ## Race agents on real bugs, then vote and deploy on three clones; needs no account
+demo: .venv/runnable ## Show a voted chain, three clones and a race, in seconds; needs no account
 	@$(BIN)/waggle demo
 
 test: bytecode ## Run the quick unit and property tests
@@ -59,20 +62,27 @@ generate: .venv/installed ## Regenerate registries, stubs, reference pages and t
 soak: bytecode install-npm describe-gitlab download-model ## Run the tests with thousands of examples and every crash point
 	WAGGLE_TESTS=soak FLEET_LIVES=400 $(PYTEST)
 
-lock: .venv/installed ## Resolve the dependencies again into requirements.lock
-	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
-		--no-emit-find-links --all-extras --group dev --custom-compile-command "make lock" pyproject.toml -o requirements.lock
+# The second file is a subset of the first, which constrains it to the same versions.
+lock: .venv/installed ## Resolve the dependencies again into requirements.lock and requirements-run.lock
+	$(LOCK) --all-extras --group dev pyproject.toml -o requirements.lock
+	$(LOCK) --no-annotate --group build --constraints requirements.lock pyproject.toml -o requirements-run.lock
 
 clean: ## Remove everything that was installed or built
 	rm -rf .venv $(NODE)/node_modules $(DESCRIPTIONS)/node_modules $(GITLAB_DESCRIPTION) $(LINTERS)/node_modules $(INSPECTOR)/node_modules .models build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis
 
-# While the stamp file is up to date, nothing is installed and no network is needed.
-.venv/installed: requirements.lock pyproject.toml
+# While the stamp files are up to date, nothing is installed and no network is needed.
+.venv/runnable: requirements-run.lock pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "waggle needs Python 3.11 or newer; set PYTHON=..."; exit 1; }
-	@echo "Installing waggle and its development tools into .venv..."
+	@echo "Installing waggle into .venv..."
 	@test -x $(BIN)/python || $(PYTHON) -m venv .venv
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
+	@$(PIP_INSTALL) --require-hashes -r requirements-run.lock
+	@$(PIP_INSTALL) --no-deps --no-build-isolation --editable .
+	@touch $@
+
+# pip skips the packages that are already there, which have the same versions in both files.
+.venv/installed: .venv/runnable requirements.lock
+	@echo "Installing the development tools into .venv..."
+	@$(PIP_INSTALL) --require-hashes -r requirements.lock
 	@touch $@
 
 # A process in a sandbox cannot write bytecode, and would compile its modules at every start.
