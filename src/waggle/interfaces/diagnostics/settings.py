@@ -82,6 +82,8 @@ def verify_settings(
         elif trial is not None:
             findings += check_presets(checkout, settings)
             head = resolve_head_commit(checkout.cwd_repository)
+            if trial.history:
+                trial.history.start_trial(head)
             commit = _commit_settings(checkout, head, content)
             config = resolve_test_config(
                 checkout, trial.get_space(), replace(options, tests=settings.tests), commit

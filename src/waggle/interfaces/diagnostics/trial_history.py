@@ -42,6 +42,14 @@ class TrialHistory:
         self._suites: dict[bytes, list[tuple[TestRun, ...]]] = {}
         self._environments: dict[bytes, TestEnvironment] = {}
         self._seen_logs: dict[str, int] = {}
+        self._head = ""
+
+    def start_trial(self, head: str) -> None:
+        """Note that a draft is tried on `head`. The user may have committed since the last one."""
+        if head != self._head:
+            self._suites.clear()
+            self._environments.clear()
+        self._head = head
 
     def offer_results(self, tests: QueueTests, commit: str, log_dir: str) -> list[str]:
         """Give `tests` the results that its settings cannot change, and return their commands."""
