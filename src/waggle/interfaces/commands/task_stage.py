@@ -21,7 +21,9 @@ TaskStage = Literal[
 ]  # fmt: skip
 """Each value is the text that is printed. They are in the order of the task board."""
 STAGES: tuple[TaskStage, ...] = get_args(TaskStage)
-IN_PROGRESS_STAGES: tuple[TaskStage, ...] = ("running", "claimed", "unjudged", "ready", "waiting")
+IN_PROGRESS_STAGES: tuple[TaskStage, ...] = (
+    "running", "claimed", "unjudged", "ready", "waiting", "held", "stopped",
+)  # fmt: skip
 FINISHED_STAGES: tuple[TaskStage, ...] = ("accepted", "landed", "answered", "done")
 _PROBLEM_STAGES = frozenset({"failed", "refused", "in doubt", "conflict", "contested"})
 _QUIET_STAGES = frozenset({"waiting", "ready", "unjudged", "held", "dropped", "removed"})

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec import Struct
@@ -107,8 +107,10 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
                 if task.result
             },
             "titles": listed,
-            "in_progress": {stage: groups[stage] for stage in IN_PROGRESS_STAGES if groups[stage]},
-            "finished": _select_cards(groups, FINISHED_STAGES, recent_tasks),
+            "in_progress": _select_cards(
+                groups, IN_PROGRESS_STAGES, lambda task: task not in listed
+            ),
+            "finished": _select_cards(groups, FINISHED_STAGES, lambda task: task in recent_tasks),
             "activities": summarize_activity(ended, begin_ms, now_ms),
             "begin": format_local_time(begin_ms),
             "end": format_local_time(now_ms),
@@ -119,10 +121,10 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
 
 
 def _select_cards(
-    groups: Mapping[str, Sequence[TaskCard]], stages: Sequence[str], tasks: Collection[str]
+    groups: Mapping[str, Sequence[TaskCard]], stages: Sequence[str], is_shown: Callable[[str], bool]
 ) -> dict[str, list[TaskCard]]:
-    """Return the cards of `tasks` in each of `stages` that has any."""
-    selected = {stage: [card for card in groups[stage] if card.task in tasks] for stage in stages}
+    """Return the cards whose task `is_shown`, for each of `stages` that has any."""
+    selected = {stage: [card for card in groups[stage] if is_shown(card.task)] for stage in stages}
     return {stage: cards for stage, cards in selected.items() if cards}
 
 
