@@ -2,6 +2,7 @@
 
 BENCHMARKS = {
     "speed": ("speed", "the cost of commands, appends and a large log"),
+    "first-run": ("first_run", "the cost of the demo and of --help, and what `make demo` installs"),
     "pace": ("pace", "what waggle adds to a task, beside a plain script"),
     "workers": ("workers", "how fast workers react on several devices, and what they cost"),
     "decide": ("decide", "the cost and the accuracy of steps that are decided by counting"),

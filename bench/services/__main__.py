@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import ctypes
 import json
 import os
-import platform
 import statistics
 import struct
 import subprocess
@@ -23,6 +21,7 @@ from bench.clients.install import PACKAGES, install
 from bench.clients.model import ScriptedModel
 from bench.clients.script import Conversation, Reply, build_shell_call
 from bench.clients.settings import configure_clients
+from bench.cpu_counter import open_cpu_counter
 from bench.services import shop
 from bench.speed import fixtures
 from bench.speed.commands import WAGGLE
@@ -49,21 +48,6 @@ init_for_tests = false
 """
 CHANGE_AND_TEST = "sh agent.sh && python manage.py test"
 START_TIME = "select pg_postmaster_start_time()"
-_PERF_EVENT_OPEN = {"x86_64": 298, "aarch64": 241}
-
-
-def open_cpu_counter() -> int:
-    """Return a descriptor that counts the CPU time of this thread and all that it starts.
-
-    getrusage would miss the processes that end with a sandbox's PID namespace.
-    """
-    software, task_clock, inherit = 1, 1, 2
-    attributes = struct.pack("IIQ24xQ16x", software, 64, task_clock, inherit)
-    libc = ctypes.CDLL(None, use_errno=True)
-    fd: int = libc.syscall(_PERF_EVENT_OPEN[platform.machine()], attributes, 0, -1, -1, 0)
-    if fd < 0:
-        raise OSError(ctypes.get_errno(), "perf_event_open failed")
-    return fd
 
 
 def time_run(env: runner.TestEnvironment, commit: str, command: str) -> tuple[float, float]:

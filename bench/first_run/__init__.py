@@ -1,0 +1,1 @@
+"""What a newcomer waits for: the demo, its installation and `--help`."""
