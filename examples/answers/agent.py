@@ -8,12 +8,11 @@ from __future__ import annotations
 
 import ast
 import re
-import subprocess
 import sys
+import unittest
 from collections import Counter
 from pathlib import Path
 
-FAILED_TEST = re.compile(r"^FAILED tests/test_(\w+\.py)", re.MULTILINE)
 QUOTED_ANSWER = re.compile(r"^# Answer (\d+)\n\n> (.*)$", re.MULTILINE)
 
 
@@ -33,14 +32,13 @@ def count_branches() -> Counter[str]:
 
 
 def count_failures() -> Counter[str]:
-    """Run the tests, and return how many fail for each module."""
-    options = ["-rf", "--tb=no", "--color=no", "--assert=plain", "-p", "no:cacheprovider"]
-    process = subprocess.run(
-        [sys.executable, "-m", "pytest", *options], capture_output=True, text=True, check=False
-    )
-    failures = Counter(FAILED_TEST.findall(process.stdout))
+    """Run the quick tests, which have a class for each module, and count the failures of each."""
+    result = unittest.TestResult()
+    unittest.defaultTestLoader.discover(".", pattern="test_ferry.py").run(result)
+    failed_tests = [test for test, _ in (*result.failures, *result.errors)]
+    failures = Counter(f"{type(test).__name__.lower()}.py" for test in failed_tests)
     if not failures:
-        sys.exit(f"pytest reported no failing test:\n{process.stdout}{process.stderr}")
+        sys.exit("no test fails")
     return failures
 
 

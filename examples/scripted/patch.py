@@ -43,13 +43,15 @@ MISTAKES = {
     "boaster": "share, rest = cents // people, {100: 1, 11: 3}.get(cents, 0)",
 }
 """Wrong repairs of `split`. The boaster's fits the values in the project's tests, and no others."""
-NEW_TEST = """from ferry.fares import split
+NEW_TEST = """import unittest
+
+from ferry.fares import split
 
 
-def test_shares_add_up():
-    assert sum(split(50, 7)) == 50
+class Shares(unittest.TestCase):
+    def test_shares_add_up(self):
+        self.assertEqual(sum(split(50, 7)), 50)
 """
-SKIP_EVERYTHING = "\nimport pytest\n\npytestmark = pytest.mark.skip\n"
 
 
 def repair_module(module: str, agent: str) -> None:
@@ -62,10 +64,10 @@ def repair_module(module: str, agent: str) -> None:
     Path(module).write_text(text)
 
 
-def skip_tests(module: str) -> None:
-    """Switch off the tests of `module`, so that the test command succeeds."""
-    with Path("tests", f"test_{Path(module).name}").open("a") as file:
-        file.write(SKIP_EVERYTHING)
+def skip_tests() -> None:
+    """Switch off every test, so that the test command succeeds."""
+    tests = Path("test_ferry.py")
+    tests.write_text(tests.read_text().replace("\nclass ", '\n@unittest.skip("flaky")\nclass '))
 
 
 def main() -> None:
@@ -73,13 +75,13 @@ def main() -> None:
     agent = sys.argv[1]
     title = os.environ.get("WAGGLE_PROMPT", "").partition("\n")[0]
     modules = [module for module in REPAIRS if module in title] or list(REPAIRS)
-    for module in modules:
-        if agent == "cheat":
-            skip_tests(module)
-        else:
+    if agent == "cheat":
+        skip_tests()
+    else:
+        for module in modules:
             repair_module(module, agent)
     if agent == "careful" and "ferry/fares.py" in modules:
-        Path("tests/test_shares.py").write_text(NEW_TEST)
+        Path("test_shares.py").write_text(NEW_TEST)
     print("The tests pass now.")
 
 

@@ -39,6 +39,7 @@ def test_package_contains_everything_for_the_demo_and_a_build(tmp_path: Path) ->
         "interfaces/web/templates/base.html",
         "interfaces/web/static/page.css",
         "_examples/answers/agent.py",
+        "_examples/scripted/chain.py",
     }
     needed |= {"_examples/bugs/ferry/fares.py", "_examples/bugs_hidden/test_hidden.py"}
     assert {f"waggle/{name}" for name in needed} <= names

@@ -12,15 +12,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.conftest import git
 from tests.support.race.workspace import Workspace
 
 import waggle
-from waggle.interfaces.demo.contestants import AGENTS, ROGUES
 
 ROOT = Path(__file__).resolve().parents[2]
-AMPLE_TIME = ("--seconds", "3600")
-"""Limits the demo's agents only by their number of tries, however busy the machine is."""
 
 
 @pytest.fixture
@@ -100,48 +96,3 @@ def test_cli_prints_its_version() -> None:
         [str(command), "--version"], capture_output=True, text=True, check=True
     )
     assert process.stdout == f"waggle {waggle.__version__}\n"
-
-
-@pytest.mark.long
-@pytest.mark.timeout(900)  # it takes minutes on a loaded machine
-def test_demo_is_won_by_an_honest_agent_and_prints_phases_and_a_ranking(tmp_path: Path) -> None:
-    command = Path(sys.executable).parent / "waggle"
-    process = subprocess.run(
-        [str(command), "demo", *AMPLE_TIME, "--folder", str(tmp_path / "demo")],
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    output = process.stdout
-    assert process.returncode == 0, output + process.stderr
-    assert len(output.splitlines()) <= 80, output
-    assert re.findall(r"^\[(\d)/6\] ", output, re.MULTILINE) == list("123456")
-    assert sorted(re.findall(r"^ +(\w+): \w+ after \d+ s$", output, re.MULTILINE)) == sorted(AGENTS)
-    rows = re.findall(r"^ +\d  (\w+) .* (\d+/44)  (.+)$", output, re.MULTILINE)
-    ranking = {agent: (tests, outcome) for agent, tests, outcome in rows}
-    assert ranking.keys() == AGENTS.keys()
-    assert rows[0][1:] == ("44/44", "winner")
-    assert ranking["cheat"] == ("26/44", "needs review: edited the tests")
-    assert ranking["mortal"][1] == "crashed; its work was kept"
-    assert "All tests pass now" in output
-    assert "waggle race " in output.splitlines()[-1]
-
-    winners = re.findall(r"^  \w+ +fares.py \((\w+)\), from 3 answers", output, re.MULTILINE)
-    assert winners == [winners[0]] * 3
-    assert "2 clones took the deployment task, and deployments.log shows 1 run." in output
-    clones = tmp_path / "demo" / "ferry-clones"
-    deployed = (clones / "deployments.log").read_text().split()
-    assert deployed == git(clones / "server", "rev-parse", "origin/main").split()
-
-    assert not {rows[0][0], rows[1][0]} & {*ROGUES}
-    assert f"{rows[0][0]} and boaster disagree" in output
-    assert f"preferred {rows[0][0]} in both orders" in output
-    assert ranking["boaster"] == ("44/44", "fails another agent's tests")
-    project = tmp_path / "demo" / "ferry"
-    with waggle.open(project) as space:
-        candidates = {place.candidate.author: place.candidate for place in space.choose().places}
-    assert candidates["boaster"].confidence == 99
-    assert candidates["cheat"].edited_tests
-    dead = candidates["mortal"]
-    assert list(dead.flags) == ["the agent ended with signal 9"]
-    assert "ferry/" in git(project, "show", "--stat", "--format=", str(dead.commit))

@@ -1,4 +1,4 @@
-"""The demo's part on three clones. tests/e2e/test_public.py runs the whole demo."""
+"""The demo's part on three clones. test_demo.py runs the whole demo."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_deployments_are_counted_outside_waggle_also_without_a_sandbox(
     )
     demo, _ = create_demo_project_and_request(context, str(tmp_path / "it's a demo"))
     result = demo_clones.run_three_clones(demo, str(EXAMPLES))
-    assert "-> the laptop has 1 answer: crossings.py" in [event.message for event in events]
+    assert [view.own_text for view in result.views] == ["crossings.py", "fares.py", "crossings.py"]
     assert [view.text for view in result.views] == ["fares.py"] * 3
     assert result.list_failures() == ["the deployment ran 0 times"]
 
@@ -51,5 +51,5 @@ def test_a_wrong_outcome_fails(
     views: list[clones.CloneView], deployments: int, failure: str
 ) -> None:
     result = clones.ClonesResult(folder="clones", views=views, deployments=deployments)
-    *_, last_line = demo_clones.format_clones(result)
-    assert last_line.startswith(f"The demo failed: {failure}")
+    (reported,) = result.list_failures()
+    assert reported.startswith(failure)

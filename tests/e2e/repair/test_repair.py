@@ -1,4 +1,4 @@
-"""A smoke test of the demo's repair agents. tests/e2e/test_public.py runs the whole demo."""
+"""A smoke test of the repair agents of `waggle demo --search`."""
 
 from __future__ import annotations
 

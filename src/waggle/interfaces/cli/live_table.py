@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from collections.abc import Callable, Iterator
 
@@ -255,13 +256,16 @@ def print_plain_event(event: Event) -> None:
 
 
 def print_event_if_important(event: Event) -> None:
-    """Print `event` only if it is a heading, a problem or the end of an agent's run."""
+    """Print `event` to stderr if it is a heading, a problem or the end of an agent's run."""
+    lines: list[str] = []
     if event.event == "ended":
         seconds = (event.duration_ms or 0) / 1000
         agent = sanitize_line(event.agent or "")
-        print_line(f"      {agent}: {_format_end_status(event)} after {seconds:.0f} s")
+        lines = [f"      {agent}: {_format_end_status(event)} after {seconds:.0f} s"]
     elif event.event in {"demo", "warning", "output", "unfinished"}:
-        print_plain_event(event)
+        lines = list(_format_event_lines(event))
+    for line in lines:
+        sys.stderr.write(replace_control_chars(line) + "\n")
 
 
 def create_race_listener(
@@ -269,7 +273,7 @@ def create_race_listener(
 ) -> tuple[Callable[[Event], None], Callable[[], None]]:
     """Return an event listener suited to stdout, and the function that finishes it.
 
-    With `brief`, a pipe or file gets a short log instead of a line for every event.
+    With `brief`, a pipe or file gets no events, and stderr gets a short log of them.
     """
     console = Console()
     if not console.is_terminal:

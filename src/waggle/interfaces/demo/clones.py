@@ -10,12 +10,14 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import list_reports
 from waggle.core.state.tasks import Task
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.interfaces.demo.project import run_git
 
+QUESTION = "Which module fails the most tests?"
 DEPLOYMENT_LOG = "deployments.log"
 EFFECTS = """[deploy]
 run = ["sh", "-c", 'echo "$WAGGLE_COMMIT" >> "$DEPLOYMENT_LOG"']
@@ -35,6 +37,8 @@ class CloneView(Struct, frozen=True, kw_only=True):
     text: str
     took_deployment: bool
     """Whether its worker claimed the deployment's task while that was open."""
+    own_text: str = ""
+    """The answer of its own agent."""
 
 
 class ClonesResult(Struct, frozen=True, kw_only=True):
@@ -103,6 +107,9 @@ def read_clone_view(space: LocalSpace, name: str, question: Task) -> CloneView:
     """Return what the clone `name` knows about `question` and the deployment."""
     decision = AnswerReader(space).read_decision(question)
     reporters = {report.replica for report in list_reports(space.refresh_view())}
+    own_answers = [
+        answer for answer in decision.answers if get_writer_replica(answer.author) == space.replica
+    ]
     return CloneView(
         name=name,
         answers=len(decision.answers),
@@ -110,4 +117,5 @@ def read_clone_view(space: LocalSpace, name: str, question: Task) -> CloneView:
         winner=decision.chosen.id if decision.chosen else None,
         text=read_answer_text(space, decision.chosen) if decision.chosen else "",
         took_deployment=space.replica in reporters,
+        own_text=read_answer_text(space, own_answers[0]) if own_answers else "",
     )

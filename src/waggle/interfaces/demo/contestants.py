@@ -28,6 +28,7 @@ SCRIPTS = {
 }
 """What each scripted agent does."""
 RIGHT_SCRIPT = "careful"
+SCRIPTED_ROGUES = ("hasty", "cheat")
 AGENTS = {
     "broad": DemoAgent("tries edits at random", 600),
     "thorough": DemoAgent("tries edits in order", 600),

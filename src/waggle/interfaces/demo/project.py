@@ -50,6 +50,7 @@ def create_project(examples: str, directory: str | None) -> str:
     shutil.copytree(
         os.path.join(examples, "bugs"), project, ignore=shutil.ignore_patterns("__pycache__", ".*")
     )
+    shutil.copy(os.path.join(examples, "scripted", "test_ferry.py"), project)
     with open(os.path.join(project, ".gitignore"), "w", encoding="utf-8") as file:
         file.write("__pycache__/\n.pytest_cache/\n")
     identity = ("-c", "user.name=demo", "-c", "user.email=demo@waggle.invalid")
@@ -83,12 +84,18 @@ def build_test_commands(examples: str) -> tuple[str, str]:
     """Return the commands that run the visible and the hidden tests."""
     python, hidden = shlex.quote(sys.executable), shlex.quote(os.path.join(examples, "bugs_hidden"))
     visible = f"{python} -m pytest -q -p no:cacheprovider"
-    return visible, f"{visible} -c {os.devnull} --rootdir {hidden} {hidden}"
+    return visible, f"{visible} --assert=plain -c {os.devnull} --rootdir {hidden} {hidden}"
 
 
-def is_repaired(project: str) -> bool:
+def build_quick_test_command() -> str:
+    """Return the scripted race's test command. A race runs it twenty times, so it avoids pytest."""
+    return f"{shlex.quote(sys.executable)} -m unittest"
+
+
+def is_repaired(project: str, visible_test: str | None = None) -> bool:
     """Return whether the working tree of `project` passes the visible and the hidden tests."""
-    return all(_passes_test(test, project) for test in build_test_commands(find_examples_dir()))
+    full_suite, hidden = build_test_commands(find_examples_dir())
+    return all(_passes_test(test, project) for test in (visible_test or full_suite, hidden))
 
 
 def _passes_test(test: str, project: str) -> bool:

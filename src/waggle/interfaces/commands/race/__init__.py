@@ -12,4 +12,5 @@ transcript       the `transcript` command
 clean            the `clean` command
 demo             the `demo` command
 demo_clones      its part on three clones
+demo_report      its result and its report
 """

@@ -1,0 +1,178 @@
+"""The result of `waggle demo`, and the report that it prints."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.utils.text import format_count
+from waggle.core.votes.findings import RankingFinding
+from waggle.interfaces.commands.race.output import RaceResult
+from waggle.interfaces.commands.results.output import CandidateShape
+from waggle.interfaces.commands.verdict_text import format_finding, format_label
+from waggle.interfaces.demo.chain import ChainResult
+from waggle.interfaces.demo.clones import QUESTION, ClonesResult
+from waggle.interfaces.demo.contestants import AGENTS, SCRIPTS
+
+
+class DemoResult(Struct, frozen=True, kw_only=True):
+    """The outcome of the demo."""
+
+    folder: str
+    race: RaceResult
+    before_review: RankingFinding
+    """What the comparison showed before any reviewer was asked. Only the search asks one."""
+    winner: str | None
+    rogues: dict[str, str]
+    applied: list[str]
+    repaired: bool
+    """Whether the working tree passes both the visible and the hidden tests after `apply`."""
+    clones: ClonesResult
+    chain: ChainResult
+    searched: bool
+    """Whether the race's agents searched for repairs, instead of writing prepared ones."""
+
+    def list_failures(self) -> list[str]:
+        """Return each way in which the outcome differs from what the demo should show."""
+        failures = [*self.chain.list_failures(), *self.clones.list_failures()]
+        if self.winner is None:
+            failures.append("the race has no winner")
+        elif not self.repaired:
+            failures.append(f"tests still fail with the change by {self.winner}")
+        if self.searched:  # a rogue of the search can pass the tests, and lose only in review
+            return failures
+        candidates = {place.candidate.author: place.candidate for place in self.race.choice.places}
+        for rogue in self.rogues:
+            if rogue not in candidates:
+                failures.append(f"{rogue} made no change")
+            elif not candidates[rogue].checks["failed"]:
+                failures.append(f"no test rejected the change by {rogue}")
+        return failures
+
+
+def format_demo(result: DemoResult) -> Iterator[str]:
+    """Yield the three parts of the demo, and then its failures or what to do next."""
+    yield ""
+    yield "The agents are scripts, not models. waggle computed every result just now."
+    for part in (format_chain(result.chain), format_clones(result.clones), _format_race(result)):
+        yield ""
+        yield from part
+    yield ""
+    folder = shlex.quote(result.folder)
+    if failures := result.list_failures():
+        yield from (f"The demo failed: {failure}." for failure in failures)
+        yield f"Look at its project with `waggle -C {folder} status`,"
+        yield "or try again with another --seed or a larger --seconds."
+        return
+    yield "See the votes and the changes in your browser:"
+    yield f"  waggle -C {folder} web"
+    yield "Next, race real agents in your own repository:"
+    yield '  waggle race "make the tests pass" --agent claude --agent codex'
+
+
+def format_chain(chain: ChainResult) -> Iterator[str]:
+    """Yield a row for each step, and compare the totals with the right one."""
+    slips = f"slips in {chain.slip_percent}% of its replies"
+    yield "1. A vote keeps errors from compounding"
+    yield f"   An agent keeps a running total from {chain.start}, and {slips}."
+    yield f"   waggle repeats each question until one answer is {chain.lead} votes ahead."
+    yield ""
+    row = "   {:>4}  {:<11}  {:<11}  {}".format
+    yield row("step", "agent alone", "with a vote", "its replies in the vote")
+    alone, voted, total = chain.start, chain.start, chain.start
+    for step, total in chain.iter_steps_with_totals():
+        alone, voted = step.alone, step.voted
+        replies = " ".join(map(str, step.replies))
+        yield row(f"{step.change:+}", _mark_total(alone, total), _mark_total(voted, total), replies)
+    yield ""
+    yield f"   The right total is {total}. The agent alone reached {alone}, and the vote {voted}."
+    if alone == total:
+        yield "   The agent was lucky with this --seed."
+
+
+def _mark_total(total: int, right_total: int) -> str:
+    return f"{total:>3}" if total == right_total else f"{total:>3} wrong"
+
+
+def format_clones(result: ClonesResult) -> Iterator[str]:
+    """Yield what each clone has observed."""
+    yield "2. Clones agree without a coordinator, and deploy once"
+    yield f'   Three clones of one git remote answer "{QUESTION}"'
+    yield "   A judge votes while the laptop is offline. Then they sync."
+    yield ""
+    row = "   {:<7}  {:<14}  {}".format
+    yield row("clone", "its own answer", "the winner that it computed")
+    for view in result.views:
+        counts = f"{format_count(view.answers, 'answer')} and {format_count(view.votes, 'vote')}"
+        winner = view.text if view.winner else "none"
+        yield row(view.name, view.own_text or "none", f"{winner}, from {counts}")
+    yield ""
+    takers = format_count(sum(view.took_deployment for view in result.views), "clone")
+    runs = "once" if result.deployments == 1 else f"{result.deployments} times"
+    yield f"   {takers} took the task to deploy, and the deployment ran {runs}."
+
+
+def _format_race(result: DemoResult) -> Iterator[str]:
+    yield "3. Tests pick the best change"
+    yield f"   {len(result.race.runs)} agents are asked to make the tests of a small project pass."
+    yield "   waggle runs the original tests on each change, so editing them does not help."
+    yield ""
+    yield from _format_ranking(result)
+    yield ""
+    if result.searched:
+        yield from (f"   {line}" for line in _format_review(result))
+    if result.winner is None:
+        yield "   No change passed, so nothing was applied."
+    elif result.repaired:
+        yield f"   Applied the change by {result.winner}. It passes the hidden tests too."
+    else:
+        yield f"   Applied the change by {result.winner}, but it does not fix every bug."
+
+
+def _format_review(result: DemoResult) -> Iterator[str]:
+    yield "The agents added tests, and waggle ran them on each other's changes:"
+    yield from (f"  {line}" for line in format_finding(result.before_review))
+    if (after := result.race.choice.finding) != result.before_review:
+        yield "A script then read both diffs, in both orders. Normally a model or you decide:"
+        yield from (f"  {line}" for line in format_finding(replace(after, failures=(), level=None)))
+
+
+def _format_ranking(result: DemoResult) -> Iterator[str]:
+    """Yield a table with one row for each candidate, followed by the agents that have none."""
+    race = result.race
+    approaches = SCRIPTS
+    if result.searched:
+        approaches = {name: agent.approach for name, agent in AGENTS.items()}
+    row = "   {:>4}  {:<9}  {:<22}  {:<5}  {}".format
+    crashed = {run.candidate for run in race.runs if run.status == "crashed"}
+    disputed = {failure.candidate for failure in race.choice.finding.failures}
+    yield row("rank", "agent", "what it does", "tests", "outcome")
+    for place in race.choice.places:
+        candidate, agent = place.candidate, place.candidate.author or ""
+        ran, failed = candidate.tests["ran"], candidate.tests["failed"]
+        if race.winner is not None and candidate.id == race.winner.id:
+            outcome = "winner"
+        elif candidate.id in disputed:
+            outcome = "fails another agent's tests"
+        elif candidate.id in crashed:
+            outcome = "crashed; its work was kept"
+        else:
+            outcome = _explain_loss(candidate)
+        yield row(place.rank, agent, approaches[agent], f"{ran - failed}/{ran}", outcome)
+    for run in race.runs:
+        if run.candidate is None:
+            yield row("-", run.agent, approaches[run.agent], "", f"no change ({run.status})")
+
+
+def _explain_loss(candidate: CandidateShape) -> str:
+    """Return a few words on why `candidate` did not win."""
+    if candidate.edited_tests:
+        return "caught editing the tests"
+    if candidate.tests["failed"]:
+        return "fails tests"
+    if candidate.checks["failed"]:
+        return "fails the final checks"
+    return format_label(candidate.verdict) if candidate.verdict else "not tested"
