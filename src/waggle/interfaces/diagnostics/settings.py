@@ -31,6 +31,7 @@ from waggle.isolation.sandbox.services.checks import require_usable_services
 from waggle.isolation.worktree import commits, run_dirs
 from waggle.testrunner.changes.checkout import write_tree
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.environments import SetupError
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
@@ -176,6 +177,8 @@ def _check_tests(
             if error.code == "interrupted":
                 raise
             problem = error
+            if history and isinstance(error.__cause__, SetupError):
+                problem = error.__cause__  # the queue's version says that no agent was started
         if history:
             history.record(tests, commit, log_dir, problem)
         yield from baseline.report_baseline(tests, problem)
