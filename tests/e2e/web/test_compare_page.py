@@ -28,7 +28,7 @@ PATH = HOSTILE.replace("/", "")
 AGENTS = ("zebulon", "quentin")
 SHOWN = (*AGENTS, "bob", "smells of", "73 %")
 """The authors, a voter, the voter's reason and a stated confidence."""
-HIDDEN = (*SHOWN, "opus-99", "brilliant", "leads", "has a leader", "ranking rule")
+HIDDEN = (*SHOWN, "opus-99", "brilliant", "leads", "Winner", "has a leader", "ranking rule")
 """The same, plus the voter's model, an author's summary and the ranking."""
 
 
@@ -141,6 +141,12 @@ def test_page_fits_small_screens_and_a_comment_refers_to_the_clicked_line(
     for width in (390, 1000, 1440):
         page.set_viewport_size({"width": width, "height": 800})
         assert page.locator("html").evaluate("page => page.scrollWidth") <= width
+    page.set_viewport_size({"width": 390, "height": 800})
+    expect(page.locator(".headline h2")).to_contain_text("Winner: zebulon")
+    for row in page.locator(".scores tbody tr").all():
+        expect(row).to_be_in_viewport()
+    expect(page.locator(".verdicts .evidence").first).to_be_hidden()
+    page.set_viewport_size({"width": 1440, "height": 800})
     page.locator(".code .l a").first.click()
     expect(page.locator("#remark p").first).to_have_text("zebulon, calc.py:2")
     expect(page.locator("#remark textarea")).to_be_visible()
@@ -187,7 +193,7 @@ def test_task_without_candidates_shows_failed_attempts(web_project: WebProject) 
     web_project.start_web_ui()
     html = web_project.get(f"task/{task}").text
     assert "make the test pass" in html
-    assert "<b>ant</b> crashed" in html
+    assert html.index("No winner") < html.index("<b>ant</b> crashed")
     assert "removed" in web_project.submit_form("task remove", task=task)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.web.fixtures import WebProject, expect_action_result
@@ -16,8 +17,9 @@ CHECK = "grep -qv 41 # <b id=injected>"
 CHAIN = """
 import asyncio, waggle
 
-def agree(prompt):
-    return "7"
+def agree(prompt, sample):
+    is_close_call = "sum 1" in prompt and "sum 2" not in prompt and sample in (1, 3)
+    return "8" if is_close_call else "7"
 
 def differ(prompt, sample):
     return str(sample)
@@ -80,6 +82,11 @@ def test_terms_are_corrected_in_the_form_and_decide_the_question(
     page.goto(f"{url}task/{task['id']}")
     cells = page.locator(".count tbody").locator("th, td")
     expect(cells).to_have_text(["42", "2", "passed", "chosen", "41", "1", "failed", "failed check"])
+    expect(page.locator(".headline h2")).to_have_text("Answer: 42")
+    bars = page.locator(".count rect")
+    first, second = bars.evaluate_all("bars => bars.map(bar => bar.getBBox().width)")
+    assert first == pytest.approx(2 * second, abs=1)
+    assert second > 50
     expect(page.locator(".terms")).to_contain_text(CHECK)
     page.get_by_text("1 more answer reaches this conclusion").click()
     expect(page.locator(".reply").get_by_text("I counted.")).to_be_visible()
@@ -90,7 +97,9 @@ def test_terms_are_corrected_in_the_form_and_decide_the_question(
     assert Axe().run(page).violations_count == 0
 
 
-def test_a_chain_is_one_row_and_only_a_step_on_hold_is_listed(web_project: WebProject) -> None:
+def test_a_chain_is_one_row_whose_page_shows_the_margins(
+    web_project: WebProject, page: Page
+) -> None:
     subprocess.run(
         [sys.executable, "-c", CHAIN], cwd=web_project.repo_root, env=web_project.env, check=True
     )
@@ -107,6 +116,22 @@ def test_a_chain_is_one_row_and_only_a_step_on_hold_is_listed(web_project: WebPr
         assert response.status == 200
         assert COUNTER_NAME not in response.text
         assert FENCE_NAME not in response.text
+
+    page.set_viewport_size({"width": 390, "height": 800})
+    page.goto(web_project.url)
+    page.get_by_role("link", name="View steps").click()
+    expect(page.locator(".headline h2")).to_have_text("3 of 4 steps decided, 1 close call")
+    expect(page.locator("#steps .margin")).to_have_text(["2 to 0", "4 to 2", "2 to 0", "1 to 1"])
+    expect(page.locator("#steps .chosen")).to_have_text(["7", "7", "7", "not decided"])
+    expect(page.locator(".margins .close")).to_have_count(1)
+    assert page.evaluate("document.documentElement.scrollWidth") <= 390
+    assert Axe().run(page).violations_count == 0
+    page.locator("#close-calls").get_by_role("link", name="sum 1").click()
+    page.get_by_role("link", name="this chain").click()
+    page.goto(f"{page.url}?to=2")
+    expect(page.locator("#steps .margin")).to_have_text(["2 to 0", "4 to 2"])
+    page.get_by_role("link", name="Later steps").click()
+    expect(page.locator("#steps .margin")).to_have_count(4)
 
 
 def test_a_check_that_cannot_start_is_explained(web_project: WebProject) -> None:

@@ -75,9 +75,24 @@ def test_a_disagreement_in_the_queue_is_decided_on_the_page(
     expect(page.get_by_role("checkbox")).to_have_count(0)
     assert Axe().run(page).violations_count == 0
 
+    page.goto(f"{web_project.url}task/{task['task']}")
+    expect(page.locator(".headline h2")).to_have_text("No winner yet: this needs your decision")
+    expect(page.locator(".headline .answers summary")).to_have_count(2)
+    expect(page.locator(".scores .pill")).to_have_text(["fails another's test"] * 2)
+    parts = page.locator(".headline, .scores, .assertions, .verdicts, .changes")
+    order = parts.evaluate_all("parts => parts.map(part => part.classList[1] ?? part.className)")
+    assert order == ["headline", "scores", "assertions", "verdicts", "changes"]
+
+    page.goto(web_project.url)
     runner_up = page.locator("#review .answers details").last
     runner_up.locator("summary").click()
     runner_up.get_by_label("Your passphrase").fill(PASSPHRASE)
     runner_up.get_by_role("button").click()
     expect_action_result(page, f"approved {task['finding']['candidates'][1][:8]}")
     expect(page.get_by_role("heading", level=1)).to_contain_text("1 change is ")
+    # The decision ends the dispute, but the approved change still fails the other's test.
+    for path in ("", "next", f"race/{task['task']}", f"task/{task['task']}"):
+        page.goto(web_project.url + path)
+        expect(page.locator(".pill.warn").filter(has_text="another's test").first).to_be_visible()
+        expect(page.locator(".pill.done:not(#stage), .headline.good")).to_have_count(0)
+    expect(page.locator(".headline h2")).to_contain_text("Winner: ")

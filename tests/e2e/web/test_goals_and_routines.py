@@ -39,3 +39,10 @@ def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
     )
     assert page.evaluate("document.documentElement.scrollWidth") <= 390
     assert Axe().run(page).violations_count == 0
+
+    page.locator("#goals").get_by_role("link").click()
+    expect(page.locator(".headline h2").first).to_have_text("The goal has stopped")
+    expect(page.locator("#goal")).to_contain_text(f"Missing: Name {MARKUP} pears")
+    expect(page.locator(".rounds li")).to_contain_text(["Which fruit?", "Is the goal met?"])
+    assert page.evaluate("document.documentElement.scrollWidth") <= 390
+    assert Axe().run(page).violations_count == 0

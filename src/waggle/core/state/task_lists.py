@@ -387,6 +387,13 @@ def list_open_steps_with_key(db: sqlite3.Connection, chain: str, key: str) -> li
     return [row_to_task(db, row) for row in rows.fetchall()]
 
 
+def list_tasks_of_chain(view: ViewSnapshot, chain: str) -> list[Task]:
+    """Return the tasks that trusted devices have added to `chain`, oldest first."""
+    query = f"SELECT {COLUMNS} FROM task WHERE {_WANTED_STEP} AND {CHAIN} = ? ORDER BY +at, +id"
+    tasks = [row_to_task(view.db, row) for row in view.db.execute(query, (chain,)).fetchall()]
+    return [task for task in tasks if view.trusts(task.by)]
+
+
 def list_repeated_steps(db: sqlite3.Connection) -> list[str]:
     """Return the steps that have several tasks."""
     query = f"SELECT {STEP} FROM task INDEXED BY task_step WHERE {IS_STEP} GROUP BY 1"

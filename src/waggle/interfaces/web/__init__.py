@@ -8,6 +8,9 @@
   pages           turns command results into template values
   activity_chart  when each agent worked
   compare_page    compares a task's candidates
+  race_headline   who won a race, or why nobody has
+  chain_page      the margin of each step of a chain
+  log_page        the log, a page at a time
   answer_count    the count of a question's answers
   briefing_cards  the review, the report and the follow-ups of each candidate
   standing_cards  goals and routines on the overview

@@ -19,7 +19,15 @@ from starlette.staticfiles import StaticFiles
 from waggle.base.errors import WaggleError, wrap_unexpected_error
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.named_output import use_cached_names
-from waggle.interfaces.web import compare_page, live_updates, pages, race_page, running_page
+from waggle.interfaces.web import (
+    chain_page,
+    compare_page,
+    live_updates,
+    log_page,
+    pages,
+    race_page,
+    running_page,
+)
 from waggle.interfaces.web.auth import AuthMiddleware
 from waggle.interfaces.web.site import WEB_DIR, PageRequest, PageView, Site
 
@@ -33,12 +41,13 @@ PAGES: dict[str, Page] = {
     "/tasks": pages.build_task_board_page,
     "/task/{task}": partial(running_page.add_running_agents, compare_page.build_task_page),
     "/race/{task}": partial(running_page.add_running_agents, race_page.build_race_page),
+    "/chain/{task}": chain_page.build_chain_page,
     "/follow/{task}/{slot}": running_page.build_news_page,
     "/transcript/{task}/{slot}": race_page.build_transcript_page,
     "/changes/{task}/{slot}": race_page.build_checkpoint_diff_page,
     "/agents": pages.build_agents_page,
     "/facts": pages.build_facts_page,
-    "/log": pages.build_log_page,
+    "/log": log_page.build_log_page,
 }
 FORM_BYTES_MAX = 1 << 20
 _HTTP_STATUS_BY_CODE = {

@@ -30,15 +30,18 @@ from waggle.interfaces import system
 from waggle.interfaces.commands.answers import build_task_answers, list_untrusted_devices
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.results import lookup, show
-from waggle.interfaces.commands.stage_reader import read_stage
+from waggle.interfaces.commands.stage_reader import read_stage, read_stages
 from waggle.interfaces.commands.status.attention import Need
 from waggle.interfaces.commands.tasks.listing import task_show
 from waggle.interfaces.web import diff_view, result_matrix
 from waggle.interfaces.web.answer_count import read_answer_count
 from waggle.interfaces.web.briefing_cards import build_briefing_cards, list_opinions
 from waggle.interfaces.web.diff_view import SideBySide
+from waggle.interfaces.web.race_headline import build_headline, fails_other_tests
+from waggle.interfaces.web.race_page import is_task_running
 from waggle.interfaces.web.result_matrix import Column, CommandOutcomes
 from waggle.interfaces.web.site import PageRequest, PageView
+from waggle.interfaces.web.standing_cards import find_goal_page
 from waggle.isolation.sandbox.network.hosts import filter_valid_entries
 from waggle.isolation.worktree import undo_log
 from waggle.isolation.worktree.commits import to_display_path
@@ -87,6 +90,7 @@ class CandidateRow(Struct, frozen=True, kw_only=True):
     """The slot of its agent's run on this device, which locates the transcript."""
     verdict: Verdict | None = None
     approved: bool = False
+    fails_other_tests: bool = False
 
 
 class PassCount(Struct, frozen=True):
@@ -141,6 +145,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
         values={
             "task": task,
             "outcome": None if names_hidden else outcome,
+            "headline": build_headline(outcome, is_running=is_task_running(context, task)),
             "names_hidden": names_hidden,
             "rows": rows,
             "cards": cards,
@@ -231,6 +236,7 @@ def _build_candidate_rows(
                 slot=local_slots.get(run.candidate) if run else None,
                 verdict=first.verdict,
                 approved=first.is_chosen_by_operator,
+                fails_other_tests=any(fails_other_tests(place.candidate) for place in group),
             )
         )
     return rows
@@ -575,7 +581,9 @@ def _build_details_page(
             "terms": read_terms(task.body),
             "is_step": bool(task.body.step),
             "count": count,
+            "goal": find_goal_page(context.space, task),
             "titles": {item.id: item.body.title for item in dependencies},
+            "stages": read_stages(context.space, dependencies),
             "attempts": attempts,
             "agent_question": question,
             "has_runs": bool(attempts),

@@ -28,7 +28,6 @@ from waggle.interfaces.commands.facts.search import fact_search
 from waggle.interfaces.commands.forge_links import LinkedTask, list_active_linked_tasks
 from waggle.interfaces.commands.landing.land import next_
 from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfinished_tasks
-from waggle.interfaces.commands.log.log import format_entry_fields, hide_pseudo_agents, log
 from waggle.interfaces.commands.members.trust import describe_name, members
 from waggle.interfaces.commands.status.attention import Need, Needs
 from waggle.interfaces.commands.task_stage import FINISHED_STAGES, IN_PROGRESS_STAGES, STAGES
@@ -338,7 +337,7 @@ def _find_runner_up_author(context: Context, entry: QueuedTaskState) -> str:
     return next((place.name for place in others), "")
 
 
-# --- agents, facts and log -----------------------------------------------------------------------
+# --- agents and facts ----------------------------------------------------------------------------
 
 
 RELIABLE_SAMPLE_MIN = 20
@@ -402,24 +401,5 @@ def build_facts_page(context: Context, request: PageRequest) -> PageView:
             "find": request.get_query_param("find"),
             "found": found,
             "conflicts": fact_conflicts(context),
-        },
-    )
-
-
-def build_log_page(context: Context, request: PageRequest) -> PageView:
-    """Build the page of the newest log entries, filtered by the search text."""
-    query = request.get_query_param("find").casefold()
-    newest = log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
-    entries = map(hide_pseudo_agents, newest)
-    shown = [
-        entry for entry in entries if query in f"{entry.by} {entry.kind} {entry.line}".casefold()
-    ]
-    return PageView(
-        template="log.html",
-        title="Log",
-        nav="log",
-        values={
-            "find": request.get_query_param("find"),
-            "entries": [(entry, format_entry_fields(entry)) for entry in shown[:ROWS_MAX]],
         },
     )

@@ -19,6 +19,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import NUMBER_MAX
 from waggle.interfaces.commands.race.transcript import format_run_stats, transcript
 from waggle.interfaces.web import diff_view, timeline_chart
+from waggle.interfaces.web.race_headline import build_headline
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.testrunner.suites import baselines
 
@@ -31,6 +32,9 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
     timeline, running = _load_timeline(context, task)
     local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
     outcome = None if running else leaderboard.rank_candidates(context.space, task.id)
+    headline = None
+    if outcome and outcome.places and not task.body.wants_answer:
+        headline = build_headline(outcome, is_running=is_task_running(context, task))
     local_slots = {run.slot for run in local_runs}
     values = {} if timeline is None else _build_live_values(timeline, running=running)
     return PageView(
@@ -54,11 +58,19 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
             ],
             "cost_microusd": sum(run.cost_microusd or 0 for run in local_runs) or None,
             "outcome": outcome,
+            "headline": headline,
             "legend": "" if timeline is None else timeline_chart.format_legend(timeline),
             "has_estimates": any(name.endswith("-later") and path for name, path in values.items()),
             "tick_count": timeline_chart.TICK_COUNT,
         },
     )
+
+
+def is_task_running(context: Context, task: Task) -> bool:
+    """Return whether a race or an agent on any device is working on `task`."""
+    if race_status.is_race_running(context.space, task.id):
+        return True
+    return bool(list_running_agents(context.space, task.id))
 
 
 def collect_live_values(context: Context, task: str) -> Mapping[str, str]:

@@ -14,9 +14,17 @@ from markupsafe import Markup
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import escape_invisible, format_test_name, shorten_id, truncate_at_word
+from waggle.base.utils.text import (
+    escape_invisible,
+    format_count,
+    format_test_name,
+    shorten_id,
+    truncate_at_word,
+)
 from waggle.core.log.format.device_labels import format_device, label_agent, label_writer
 from waggle.core.votes import briefing_text, finding_text
+from waggle.core.votes.ballot import read_ballot
+from waggle.core.votes.evidence import format_test_summary
 from waggle.core.votes.verdicts import iter_warning_lines
 from waggle.interfaces import system
 from waggle.interfaces.api.space import Space
@@ -35,6 +43,7 @@ from waggle.interfaces.commands.status.attention import (
 )
 from waggle.interfaces.commands.task_stage import get_stage_tone
 from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
+from waggle.interfaces.web.race_headline import fails_other_tests
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.workqueue.scheduling import status_cache
 
@@ -131,6 +140,9 @@ class Site:
             get_lead=briefing_text.get_lead,
             format_line_counts=briefing_text.format_line_counts,
             list_choices=finding_text.list_choices,
+            format_count=format_count,
+            format_test_summary=format_test_summary,
+            fails_other_tests=self._fails_other_tests,
         )
 
     def close(self) -> None:
@@ -140,6 +152,12 @@ class Site:
 
     def _format_writer_name(self, writer: str) -> str:
         return label_writer(writer, self.replica)
+
+    def _fails_other_tests(self, task: str, candidate: str) -> bool:
+        """Look it up in the log, because a finding lists no failures once a person has decided."""
+        with self.space.stored() as local_space:
+            ballot = read_ballot(local_space.read_snapshot(), task, with_track_records=False)
+        return any(item.id == candidate and fails_other_tests(item) for item in ballot.candidates)
 
     def _generate_idempotency_key(self) -> str:
         """Return a new idempotency key, so that a form that is submitted twice runs once."""

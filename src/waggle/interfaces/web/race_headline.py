@@ -1,0 +1,72 @@
+"""What a race's pages say first: who won, or why nobody has. This module is pure."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.evidence import is_untrusted
+from waggle.core.votes.outcome import ON_BRANCH, Outcome
+
+Tone = Literal["good", "warn", "bad", "plain"]
+
+
+class Headline(Struct, frozen=True):
+    """The result of a race in a few words. `Outcome.said` gives the reason."""
+
+    title: str
+    tone: Tone
+    has_winner: bool = False
+
+
+def fails_other_tests(candidate: BallotCandidate) -> bool:
+    """Return whether `candidate` fails a test of another candidate, and so is never green."""
+    has_failed_side = any(side.failed for side in candidate.comparisons)
+    return has_failed_side or bool(candidate.checks.failed_peer_test)
+
+
+def build_headline(outcome: Outcome, *, is_running: bool) -> Headline:
+    """Return the headline for `outcome`, which must have a candidate."""
+    if outcome.status == "contested":
+        return Headline("No clear winner: the decisions conflict", "warn")
+    if is_running and outcome.status != "decided":
+        return Headline("Still running: the ranking can change", "plain")
+    if outcome.finding.needs_person:
+        return Headline("No winner yet: this needs your decision", "warn")
+    if outcome.winner is None:
+        return _explain_missing_winner(outcome)
+    if outcome.status != "decided" and (doubt := _describe_doubt(outcome, outcome.winner)):
+        return Headline(doubt, "warn")
+    return _announce_winner(outcome.winner)
+
+
+def _explain_missing_winner(outcome: Outcome) -> Headline:
+    best = outcome.places[0].candidate
+    if outcome.status == "failing" and best.verdict and best.verdict.awaits_review:
+        return Headline(f"No winner yet: {best.name}'s change needs review", "warn")
+    return Headline("No winner", "bad")
+
+
+def _describe_doubt(outcome: Outcome, first: BallotCandidate) -> str:
+    """Return why `first` has not won although it ranks first, or "" if it has."""
+    if first.is_outdated:
+        return "No winner: the task has changed"
+    if is_untrusted(first):
+        return f"{first.name} ranks first, but its device is not trusted"
+    if first.verdict and first.verdict.awaits_review:
+        return f"{first.name} ranks first, but needs review"
+    if not first.checks.passed and not first.checks.failed:
+        return f"{first.name} ranks first, but no tests have run on it"
+    is_accepted = outcome.places[0].by == ON_BRANCH
+    if outcome.equals and outcome.finding.kind == "tie" and not is_accepted:
+        return f"Tie: {len(outcome.equals)} candidates pass the same tests"
+    return ""
+
+
+def _announce_winner(winner: BallotCandidate) -> Headline:
+    # A person can choose a candidate that fails, and that choice must not look like a pass.
+    is_verified = winner.verdict is not None and winner.verdict.kind == "verified"
+    is_clean = is_verified and not winner.checks.failed and not fails_other_tests(winner)
+    return Headline(f"Winner: {winner.name}", "good" if is_clean else "plain", has_winner=True)
