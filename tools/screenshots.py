@@ -2,13 +2,13 @@
 
     python -m tools.screenshots [DIRECTORY]
 
-The summary shows the queue tutorial, and the candidates are those of `waggle web --demo`, which
-takes a few minutes.
+The summary shows the queue tutorial, and the candidates are those of sample_race.py.
 """
 
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 import signal
 import subprocess
@@ -20,17 +20,18 @@ from pathlib import Path
 
 from playwright.sync_api import FloatRect, Page, ViewportSize, sync_playwright
 from tests.support.docs.console_examples import ShellSession, run_until_command
+from tools import sample_race
 
 VIEWPORT: ViewportSize = {"width": 1100, "height": 740}
-MARGIN_PX = 10
-DEMO_TIMEOUT_MS = 30 * 60 * 1000
+MARGIN_PX = 12
+BROWSERS = ("chromium-headless-shell", "chromium", "google-chrome")
 PAGE_TIMEOUT_MS = 2 * 60 * 1000
 
 
 @contextmanager
-def serve_web_ui(directory: Path, *options: str) -> Iterator[str]:
-    """Run `waggle web` with `options` in `directory`, and yield its link."""
-    argv = [sys.executable, "-m", "waggle", "web", "--json", *options]
+def serve_web_ui(directory: Path) -> Iterator[str]:
+    """Run `waggle web` in `directory`, and yield its link."""
+    argv = [sys.executable, "-m", "waggle", "web", "--json"]
     with subprocess.Popen(argv, cwd=directory, stdout=subprocess.PIPE, text=True) as server:
         events = map(json.loads, server.stdout or ())
         try:
@@ -52,25 +53,33 @@ def capture_summary(page: Page, path: Path) -> None:
 
 
 def capture_candidates(page: Page, path: Path) -> None:
-    """Save the finding and the ranking of the demo's race to `path`."""
-    with serve_web_ui(Path.cwd(), "--demo") as link:
-        page.goto(link)
-        page.locator("[data-action]", has_text="Finished").wait_for(timeout=DEMO_TIMEOUT_MS)
-        page.get_by_role("link", name="make the tests pass", exact=True).first.click()
-        finding = page.get_by_text("disagree:").first.bounding_box()
-        last_line = page.get_by_text("How the candidates are ranked").bounding_box()
-        if finding is None or last_line is None:
-            raise SystemExit(f"{path} was not saved: the page hides the finding or the ranking")
-        top = finding["y"] - MARGIN_PX
-        height = last_line["y"] + last_line["height"] + 2 * MARGIN_PX - top
-        area: FloatRect = {"x": 0, "y": top, "width": VIEWPORT["width"], "height": height}
-        page.screenshot(path=path, full_page=True, clip=area)
+    """Save the winner and the ranking of the sample race to `path`."""
+    with tempfile.TemporaryDirectory() as directory:
+        project = Path(directory, "bills")
+        sample_race.create_project(project)
+        session = ShellSession(project)
+        arguments = sample_race.build_race_arguments(sample_race.PROMPT, sample_race.CHANGES)
+        output = session.run(f"waggle init && waggle {shlex.join(arguments)}")
+        if session.status:
+            raise SystemExit(
+                "\n".join([f"{path} was not saved, because the race failed:", *output])
+            )
+        with serve_web_ui(project) as link:
+            page.goto(link)
+            page.get_by_role("link", name=sample_race.PROMPT).first.click()
+            page.locator("#live.on").wait_for()
+            ranking = page.locator(".scores").bounding_box()
+            if ranking is None:
+                raise SystemExit(f"{path} was not saved: the page hides the ranking")
+            height = ranking["y"] + ranking["height"] + MARGIN_PX
+            area: FloatRect = {"x": 0, "y": 0, "width": VIEWPORT["width"], "height": height}
+            page.screenshot(path=path, clip=area)
 
 
 def main() -> None:
     """Start a browser and take both screenshots."""
     directory = Path(sys.argv[1] if len(sys.argv) > 1 else "docs/images")
-    browser_path = shutil.which("chromium") or shutil.which("google-chrome")
+    browser_path = next(filter(None, map(shutil.which, BROWSERS)), None)
     if browser_path is None:
         raise SystemExit("screenshots need chromium: install it with your system's package manager")
     with sync_playwright() as playwright:
