@@ -83,6 +83,7 @@ def test_one_agent_and_then_the_race_are_stopped(web_project: WebProject, page: 
     page.reload()
     expect(page.locator("[data-number=state]")).to_have_text("stopped")
     expect(find_lane(page, "ben").locator(".state")).to_have_text("unfinished")
+    expect(page.locator(".headline h2")).to_contain_text("stopped before it finished")
     expect(page.get_by_text(f"waggle race --resume --task {task[:8]}", exact=True)).to_be_visible()
     page.goto(web_project.start_web_ui())
     expect(page.locator("main")).to_contain_text("race stopped")

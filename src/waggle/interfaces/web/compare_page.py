@@ -37,8 +37,8 @@ from waggle.interfaces.web import diff_view, result_matrix
 from waggle.interfaces.web.answer_count import read_answer_count
 from waggle.interfaces.web.briefing_cards import build_briefing_cards, list_opinions
 from waggle.interfaces.web.diff_view import SideBySide
-from waggle.interfaces.web.race_headline import build_headline, fails_other_tests
-from waggle.interfaces.web.race_page import is_task_running
+from waggle.interfaces.web.race_headline import fails_other_tests
+from waggle.interfaces.web.race_page import read_headline
 from waggle.interfaces.web.result_matrix import Column, CommandOutcomes
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.standing_cards import find_goal_page
@@ -145,7 +145,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
         values={
             "task": task,
             "outcome": None if names_hidden else outcome,
-            "headline": build_headline(outcome, is_running=is_task_running(context, task)),
+            "headline": read_headline(context, outcome),
             "names_hidden": names_hidden,
             "rows": rows,
             "cards": cards,

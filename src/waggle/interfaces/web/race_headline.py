@@ -11,6 +11,7 @@ from waggle.core.votes.evidence import is_untrusted
 from waggle.core.votes.outcome import ON_BRANCH, Outcome
 
 Tone = Literal["good", "warn", "bad", "plain"]
+Progress = Literal["running", "stopped", "finished"]
 
 
 class Headline(Struct, frozen=True):
@@ -21,18 +22,24 @@ class Headline(Struct, frozen=True):
     has_winner: bool = False
 
 
+_UNFINISHED = {
+    "running": Headline("Still running: the ranking can change", "plain"),
+    "stopped": Headline("The race was stopped before it finished", "warn"),
+}
+
+
 def fails_other_tests(candidate: BallotCandidate) -> bool:
     """Return whether `candidate` fails a test of another candidate, and so is never green."""
     has_failed_side = any(side.failed for side in candidate.comparisons)
     return has_failed_side or bool(candidate.checks.failed_peer_test)
 
 
-def build_headline(outcome: Outcome, *, is_running: bool) -> Headline:
+def build_headline(outcome: Outcome, progress: Progress) -> Headline:
     """Return the headline for `outcome`, which must have a candidate."""
     if outcome.status == "contested":
         return Headline("No clear winner: the decisions conflict", "warn")
-    if is_running and outcome.status != "decided":
-        return Headline("Still running: the ranking can change", "plain")
+    if progress != "finished" and outcome.status != "decided":
+        return _UNFINISHED[progress]
     if outcome.finding.needs_person:
         return Headline("No winner yet: this needs your decision", "warn")
     if outcome.winner is None:

@@ -14,12 +14,13 @@ from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.runs.checkpointer import find_unfinished_work
 from waggle.base.errors import WaggleError
 from waggle.core.state.tasks import Task
+from waggle.core.votes.outcome import Outcome
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import NUMBER_MAX
 from waggle.interfaces.commands.race.transcript import format_run_stats, transcript
 from waggle.interfaces.web import diff_view, timeline_chart
-from waggle.interfaces.web.race_headline import build_headline
+from waggle.interfaces.web.race_headline import Headline, build_headline
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.testrunner.suites import baselines
 
@@ -34,7 +35,7 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
     outcome = None if running else leaderboard.rank_candidates(context.space, task.id)
     headline = None
     if outcome and outcome.places and not task.body.wants_answer:
-        headline = build_headline(outcome, is_running=is_task_running(context, task))
+        headline = read_headline(context, outcome)
     local_slots = {run.slot for run in local_runs}
     values = {} if timeline is None else _build_live_values(timeline, running=running)
     return PageView(
@@ -66,11 +67,14 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
     )
 
 
-def is_task_running(context: Context, task: Task) -> bool:
-    """Return whether a race or an agent on any device is working on `task`."""
-    if race_status.is_race_running(context.space, task.id):
-        return True
-    return bool(list_running_agents(context.space, task.id))
+def read_headline(context: Context, outcome: Outcome) -> Headline:
+    """Return the headline for `outcome`, given who is still working on its task."""
+    space, task = context.space, outcome.task
+    if race_status.is_race_running(space, task) or list_running_agents(space, task):
+        return build_headline(outcome, "running")
+    if race_status.was_race_interrupted(space, task):
+        return build_headline(outcome, "stopped")
+    return build_headline(outcome, "finished")
 
 
 def collect_live_values(context: Context, task: str) -> Mapping[str, str]:

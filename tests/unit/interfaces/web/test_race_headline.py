@@ -35,10 +35,11 @@ CASES: list[tuple[list[Comparison], Changes, str, str]] = [
 def test_the_headline_of_a_finished_race(
     pairs: list[Comparison], changes: Changes, title: str, tone: str
 ) -> None:
-    headline = build_headline(rank(pairs, changes), is_running=False)
+    headline = build_headline(rank(pairs, changes), "finished")
     assert (headline.title, headline.tone) == (title, tone)
 
 
-def test_a_running_race_has_a_winner_only_by_a_decision() -> None:
-    assert build_headline(rank([], {"a": VERIFIED}), is_running=True).title.startswith("Still run")
-    assert build_headline(rank([], {"a": CHOSEN}), is_running=True).title == "Winner: a"
+def test_an_unfinished_race_has_a_winner_only_by_a_decision() -> None:
+    assert "running" in build_headline(rank([], {"a": VERIFIED}), "running").title
+    assert "stopped" in build_headline(rank([], {"a": VERIFIED}), "stopped").title
+    assert build_headline(rank([], {"a": CHOSEN}), "running").title == "Winner: a"
