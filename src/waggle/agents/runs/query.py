@@ -155,10 +155,17 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
         logins.sync_and_untrack_home(tree.home)
         await asyncio.to_thread(run_dirs.remove_run_dir, directory)
         await login_task
+    return replace(answer, denied_hosts=await _report_refusals(gateway, log_path, on_warning))
+
+
+async def _report_refusals(
+    gateway: NetworkGateway, log_path: str, on_warning: Callable[[str], object]
+) -> tuple[str, ...]:
+    """Report the ports and hosts that the agent could not reach, and return the hosts."""
     await asyncio.to_thread(gateway.record_refused_ports, log_path)
     if gateway.denied_hosts:
         on_warning(describe_denied_hosts(gateway.denied_hosts))
-    return replace(answer, denied_hosts=tuple(gateway.denied_hosts))
+    return tuple(gateway.denied_hosts)
 
 
 def _remove_unused_directory(directory: str) -> None:

@@ -353,9 +353,9 @@ def _read_gitlab_job(document: dict[str, Any], name: str) -> CiJob:
         variables=variables,
         condition=ci_conditions.explain_gitlab_job(job, rules),
     )
-    environment = _get_environment(job)
+    deployment = _get_environment(job)
     return CiJob(
-        file=_GITLAB_FILE, name=name, steps=(step,), services=services, environment=environment
+        file=_GITLAB_FILE, name=name, steps=(step,), services=services, environment=deployment
     )
 
 
