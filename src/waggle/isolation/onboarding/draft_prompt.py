@@ -15,7 +15,9 @@ the project's CI catches. Read the workflows, scripts and contributor guide to l
 is installed, built and tested. You are in a disposable copy of its last commit, and may try
 commands. Only .waggle.toml is kept, so it cannot rely on any other file that you change or install.
 
-- Set `tests`, with one entry for each check. It replaces the commands that waggle detects.
+- Set `tests`, with one entry for each check. It replaces the commands that waggle detects. Every
+  change waits for them, so run each suite once: one version of CI's matrix is enough.
+- `setup` gets the same programs and network as you do. What you cannot download, it cannot either.
 - Settle every step in <ci-steps>, in one of two ways:
   - If your settings check what the step checks, put its key into `replaces` of that test command:
     {{ run = "COMMAND", replaces = ["KEY", "KEY"] }}. Do so whether or not the text is the same,
@@ -28,7 +30,7 @@ commands. Only .waggle.toml is kept, so it cannot rely on any other file that yo
 - Keep the settings and comments that the file has, unless they are wrong. Write no real secret.
 - You may change only these settings: {draftable}.
   You may remove `ports`, but add none. A service with `start` needs the user's consent, so use
-  `kind` or `run`.
+  `kind` or `run`. `[try]` is optional, and waggle does not verify it.
 
 Save .waggle.toml, even if it needs no change. If you cannot write files, answer with the whole file
 in one fenced code block. Do not run waggle or ask questions. waggle will run your draft with its
@@ -48,8 +50,8 @@ This is waggle's proposal. It is a guess that has not been run.
 {proposal}
 </proposal>
 
-These are the steps of CI, except those that only check out, cache or install. Each has its key in
-quotes.
+These are the steps of CI, except those that only check out, cache, install or upload. Each has its
+key in quotes.
 
 <ci-steps>
 {steps}
