@@ -28,7 +28,7 @@ PATH = HOSTILE.replace("/", "")
 AGENTS = ("zebulon", "quentin")
 SHOWN = (*AGENTS, "bob", "smells of", "73 %")
 """The authors, a voter, the voter's reason and a stated confidence."""
-HIDDEN = (*SHOWN, "opus-99", "brilliant", "leads", "Winner", "has a leader", "ranking rule")
+HIDDEN = (*SHOWN, "opus-99", "brilliant", "leads", "Winner", "has a winner", "ranking rule")
 """The same, plus the voter's model, an author's summary and the ranking."""
 
 

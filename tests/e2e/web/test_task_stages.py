@@ -78,11 +78,11 @@ def test_a_race_has_one_state(web_project: WebProject) -> None:
     assert_stage(project, task, "running", summary=f"running  task {task[:8]}")
     project.unblock("go")
     race.finish()
-    assert_stage(project, task, "has a leader", summary="[has a leader] slow")
+    assert_stage(project, task, "has a winner", summary="[has a winner] slow")
     project.json("apply", task)
     assert_stage(project, task, "done", summary="[done] slow")
     project.json("apply", "--undo")
-    assert_stage(project, task, "has a leader")
+    assert_stage(project, task, "has a winner")
 
     swapped = project.write_script("calc.py", FIX.replace("a + b", "b + a"))
     agents = ("--agent", slow, "--agent", project.write_agent("swapped", swapped))

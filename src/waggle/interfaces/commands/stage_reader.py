@@ -313,4 +313,4 @@ def _name_ranking(outcome: Outcome) -> TaskStage | None:
     # Identical candidates do not compete, so the last of the leader's copies says why it leads.
     copies = [place for place in outcome.places if place.candidate.result == best.result]
     is_random = copies[-1].by == "lot"
-    return "tied" if is_random else "has a leader"
+    return "tied" if is_random else "has a winner"

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 TaskStage = Literal[
     "waiting", "ready", "claimed", "running", "unjudged", "held",
-    "has a leader", "tied", "disputed", "decided", "contested",
+    "has a winner", "tied", "disputed", "decided", "contested",
     "in review", "needs input", "needs approval", "on hold", "stopped",
     "failed", "refused", "in doubt", "conflict",
     "accepted", "landed", "answered", "done", "dropped", "removed",

@@ -14,8 +14,8 @@ IN_REVIEW = QueueFacts(state="review", has_candidate=True)
     ("facts", "expected"),
     [
         (StageFacts(is_claimed=True), "claimed"),
-        (StageFacts(is_claimed=True, is_running=True, candidates="has a leader"), "running"),
-        (StageFacts(is_claimed=True, candidates="has a leader"), "has a leader"),
+        (StageFacts(is_claimed=True, is_running=True, candidates="has a winner"), "running"),
+        (StageFacts(is_claimed=True, candidates="has a winner"), "has a winner"),
         (StageFacts(is_claimed=True, is_interrupted=True, candidates="tied"), "stopped"),
         (StageFacts(has_race_question=True, candidates="failed"), "needs input"),
         (StageFacts(candidates="failed"), "failed"),
