@@ -49,6 +49,8 @@ def _describe_step(check: ProjectCheck) -> Iterator[str]:
         yield f"note: {step.condition}"
     if step.action:
         yield f"uses: {sanitize_line(step.action)}"
+    for name, value in step.inputs.items():
+        yield f"with: {sanitize_line(f'{name}={value}')}"
     if not step.script:
         return
     if step.directory:
