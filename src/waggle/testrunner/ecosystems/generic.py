@@ -85,6 +85,7 @@ class _Generic(Ecosystem):
         Linter("markdownlint", (".markdownlint*",)),
         Linter("yamllint", (".yamllint*",)),
         Linter("shellcheck", (".shellcheckrc",)),
+        Linter("zizmor", ("zizmor.yml",)),
     )
     install_sources = (("bats", "from https://bats-core.readthedocs.io"),)
     summaries = (
