@@ -21,7 +21,8 @@ commands. Only .waggle.toml is kept, so it cannot rely on any other file that yo
 - Settle every step in <ci-steps>, in one of two ways:
   - If your settings check what the step checks, put its key into `replaces` of that test command:
     {{ run = "COMMAND", replaces = ["KEY", "KEY"] }}. Do so whether or not the text is the same,
-    and also for a step that only prepares the tests, if `setup` or a service does that now.
+    and also for a step that only prepares the tests, if `setup` or a service does that now. If
+    several commands share the work of a step, put its key on the main one.
   - Otherwise add `"KEY" = "the real reason"` below `[skipped]`. There, FILE/JOB or FILE stands for
     the rest of a job or file. Never run a step that deploys or publishes.
 - If a check fails, fix `setup`, `[env]` or the service. Do not drop it, narrow it or hide its exit

@@ -76,9 +76,8 @@ Do this only on request.
 1. `waggle init --write` adds waggle's guess to `.waggle.toml`, and prints the path of the settings
    reference. Read that and the project's CI.
 2. `waggle doctor` runs the uncommitted file and lists the steps of CI. Correct the file until it
-   reports no error, and each step is run, is in the `replaces` of a command that checks the same,
-   or is in `[skipped]` with its real reason. Never drop or weaken a check to pass. Stop after three
-   rounds without progress.
+   reports no error, and each step is run, replaced, or skipped with its real reason. Never drop or
+   weaken a check to pass. Stop after three fruitless rounds.
 3. Tell the user what is run, skipped, removed or in `known_failures`, and why. Only the user
    commits the file, allows a service outside the sandbox, or changes `ports`, `network`, `review`,
    `agents`, `budget` or `forge`.

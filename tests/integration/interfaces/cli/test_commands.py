@@ -59,6 +59,7 @@ def test_full_manual_workflow(subprocess_workspace: Workspace) -> None:
         "lead",
         "check",
         "schema",
+        "stage",
     }
 
     subprocess_workspace.write({"calc.py": FIX})
