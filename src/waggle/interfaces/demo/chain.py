@@ -7,10 +7,10 @@ import subprocess
 import sys
 from collections.abc import Iterator, Mapping
 
-import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.parsing import decode_json
 
 
 class ChainStep(Struct, frozen=True, kw_only=True):
@@ -66,4 +66,4 @@ def run_chain(project: str, examples: str, environ: Mapping[str, str], seed: int
             f"the demo stopped, because its chain did not finish: {cause.removesuffix('.')}",
             f"Its steps so far are in {project}. Run the demo again with another --seed.",
         )
-    return msgspec.json.decode(process.stdout, type=ChainResult)
+    return decode_json(process.stdout, ChainResult)
