@@ -33,6 +33,7 @@ install: .venv/installed ## Install waggle and the development tools into .venv
 
 demo: .venv/runnable ## Show a voted chain, three clones and a race, in seconds; needs no account
 	@$(BIN)/waggle demo
+	@echo "Until you install waggle, run it as $(CURDIR)/$(BIN)/waggle."
 
 test: bytecode ## Run the quick unit and property tests
 	$(PYTEST) -m "not slow" tests/unit tests/property
