@@ -184,7 +184,9 @@ def run_gitea(program: str) -> Iterator[GiteaServer]:
             status = subprocess.run([*gitea, *step], check=False, **options).returncode
             assert status == 0, log.read_text()
         # Socket activation: no other process can take the port, and requests wait for the start.
-        activate = ["sh", "-c", 'LISTEN_FDS=1 exec "$@" 3<&0 </dev/null', "sh", *gitea, "web"]
+        # Gitea then takes its parent for an older instance and terminates it, so a shell stands in.
+        script = 'trap : TERM; LISTEN_FDS=1 "$@" 3<&0 </dev/null'
+        activate = ["sh", "-c", script, "sh", *gitea, "web"]
         process = subprocess.Popen(
             activate, stdin=listener.fileno(), start_new_session=True, **options
         )
