@@ -136,7 +136,7 @@ import glob, os, sys
 prompt = sys.stdin.read()
 draft = {draft!r}
 if "<result>" in prompt:
-    logs = prompt.partition("<full-logs>")[2].partition("</full-logs>")[0].split()
+    logs = prompt.rpartition("<full-logs>")[2].partition("</full-logs>")[0].split()
     assert any("first line" in open(log).read() for log in logs)
     assert os.path.exists("made") and os.environ["MODE"] == "test"
     assert "the audit is an action" in prompt
