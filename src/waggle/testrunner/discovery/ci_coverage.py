@@ -59,7 +59,7 @@ class ProjectCheck(Struct, frozen=True, kw_only=True):
     keys: tuple[str, ...]
     """The `[skipped]` keys that match it: its file's, its job's and lastly its own."""
     step: CiStep
-    fingerprint: str
+    fingerprint: str = ""
     """Identifies the text of the step, as CI's file has it."""
     state: StepState = "not run"
     reason: str = ""
