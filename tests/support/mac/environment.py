@@ -1,4 +1,4 @@
-"""A user's shell on something like a Mac. docs/development/testing.md lists the differences."""
+"""A user's shell on something like a Mac. docs/development/testing.md says what it lacks."""
 
 from __future__ import annotations
 
