@@ -455,7 +455,7 @@ ALIASES: Mapping[str, str] = {"calibrated": "voices"}
 DEFAULT_RULE = (
     "checks > support > trust > warnings > rival_tests > similarity > verified > record > untrusted"
 )
-"""The rule for tasks that name none. docs/concepts/ranking.md gives the reasons for this order."""
+"""The rule for tasks that name none. docs/reference/ranking-rules.md explains each criterion."""
 
 
 def count_effective_voters(candidate: BallotCandidate) -> int:
