@@ -19,6 +19,7 @@ from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.runs.settings import TestSettings as Settings
 from waggle.testrunner.suites import visibility
 from waggle.testrunner.suites.baseline_check import check_baseline
+from waggle.workqueue.settings.policy import parse_policy
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 CONNECT = "socket.socket().connect_ex(('127.0.0.1', 9))"
@@ -84,8 +85,21 @@ def test_tests_that_cover_no_source_yet_only_get_a_warning(project: Project) -> 
 
 def test_tests_that_import_an_installed_copy_start_no_agent(project: Project) -> None:
     stand_in = "import sys, types\nsys.modules['cart'] = types.SimpleNamespace(TOTAL=5)\n"
-    with pytest.raises(WaggleError, match="does not test the code in waggle's checkout"):
-        project.check(project.open_runner({"test_cart.py": stand_in + write_tests()}))
+    settings = replace(UNITTEST, non_source_commands=UNITTEST.commands)
+    with pytest.raises(WaggleError, match="does not test the code in waggle's checkout") as raised:
+        project.check(project.open_runner({"test_cart.py": stand_in + write_tests()}, settings))
+    assert "reads_source" not in raised.value.next_step
+
+
+def test_a_checker_of_other_files_is_accepted_once_it_is_declared(project: Project) -> None:
+    files = {"test_cart.py": write_tests(), "Dockerfile": "FROM scratch\n"}
+    settings = Settings(commands=(*UNITTEST.commands, 'cksum "Dockerfile"'))
+    with pytest.raises(WaggleError, match="does not test the code") as raised:
+        project.check(project.open_runner(files, settings))
+    (entry,) = re.findall("{ run = .*", raised.value.next_step)
+    declared = parse_policy(f"tests = [{entry}]".encode()).policy.non_source_commands
+    settings = replace(settings, non_source_commands=tuple(declared))
+    assert "does not test" not in project.check(project.open_runner({}, settings))
 
 
 def test_tests_may_read_only_what_the_setup_builds(project: Project) -> None:

@@ -69,7 +69,9 @@ def check_any_test_ran(tests: QueueTests, commit: str) -> Diagnoses:
             return
         runs += tested.test_runs
     has_idle_runner = any(parse_run_output(run).uses_test_runner for run in runs)
-    if not (has_idle_runner or all(is_static_check(run.command) for run in runs)):
+    declared = tests.runner.settings.non_source_commands
+    has_only_checkers = all(is_static_check(run.command) or run.command in declared for run in runs)
+    if not (has_idle_runner or has_only_checkers):
         return
     paths = CommitFiles(tests.test_env.repository, commit).entries
     test_files = sorted(

@@ -17,6 +17,9 @@ commands. Only .waggle.toml is kept, so it cannot rely on any other file that yo
 
 - Set `tests`, with one entry for each check. It replaces the commands that waggle detects. Every
   change waits for them, so run each suite once: one version of CI's matrix is enough.
+- waggle refuses a command that passes with all source files corrupted, because it may be testing an
+  installed copy. If a command checks only other files, such as workflows, a Dockerfile or prose,
+  say so: {{ run = "COMMAND", reads_source = false }}.
 - `setup` gets the same programs and network as you do. What you cannot download, it cannot either.
 - Settle every step in <ci-steps>, in one of two ways:
   - If your settings check what the step checks, put its key into `replaces` of that test command:

@@ -39,3 +39,5 @@ class TestSettings(Struct, frozen=True, kw_only=True):
     excuses: Excuses = Excuses()
     allows_placeholder_tests: bool = False
     """Whether the commands may pass without reading any source file."""
+    non_source_commands: tuple[str, ...] = ()
+    """The commands that are declared to check only files other than source code."""

@@ -123,7 +123,8 @@ async def find_blind_command(
 ) -> Blocker | None:
     """Return a blocker if one of `commands` gives the same result with all sources corrupted.
 
-    It is not fatal if the command evidently was not written to run any of them.
+    It is not fatal if the command evidently was not written to run any of them. A command that is
+    declared to read no source is exempt, unless it was seen to run tests.
     """
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
     known = tree.confirmations.commands_using_sources
@@ -131,11 +132,13 @@ async def find_blind_command(
         command: drop_assumed_reads(merge_reads(baseline.commands[command].reads))
         for command in commands
     }
+    testless = {command for command in reads if not _has_run_tests(baseline.commands[command])}
+    exempt = testless.intersection(suite_runner.settings.non_source_commands)
     suspects = [
         command
         for command, observed in reads.items()
         if claims_to_run_code(command)
-        and command not in known
+        and command not in known | exempt
         and (observed is None or not any(map(tree.layout.is_source, observed.tracked)))
     ]
     if not suspects:
@@ -160,6 +163,8 @@ async def find_blind_command(
         if observed.compared_with and not outputs and has_other_tests:
             continue  # a check of changed files has nothing to read on the target
         advice = tree.suggest_rebuild(outputs) if outputs else _RUN_IN_CHECKOUT_HINT
+        if command in testless and has_other_tests and not outputs:
+            advice += f"\n{_suggest_non_source_entry(command)}"
         blocker = Blocker(
             message=f"`{command}` does not test the code in waggle's checkout: its result stayed "
             f"the same with {format_count(len(sources), 'source file')} corrupted",
@@ -395,6 +400,19 @@ class _ObservedTree:
 
     def _find_build_commands(self, output: str) -> tuple[str, str] | None:
         return find_build_commands(self._project, self.layout.find_package(output))
+
+
+def _has_run_tests(result: CommandResult) -> bool:
+    """Return whether a command reported a test, or was seen to load a test's code."""
+    return bool(result.results.tests) or has_loaded_tests(merge_reads(result.reads))
+
+
+def _suggest_non_source_entry(command: str) -> str:
+    entry = f"{{ run = {msgspec.json.encode(command).decode()}, reads_source = false }}"
+    return (
+        "If it checks only other files, such as workflows or a Dockerfile, commit it to "
+        f".waggle.toml as {entry}"
+    )
 
 
 def _get_reads(suite: SuiteRun) -> dict[str, Sequence[FileReads | None]]:

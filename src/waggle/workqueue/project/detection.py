@@ -153,6 +153,8 @@ def _format_test(command: str, settings: policy.WorkPolicy) -> str:
         "replaces": settings.replaced_steps.get(command),
     }
     extras = [f"{name} = {_format_toml(value)}" for name, value in fields.items() if value]
+    if command in settings.non_source_commands:
+        extras.append("reads_source = false")
     if extras:
         return f"{{ run = {_format_toml(command)}, {', '.join(extras)} }}"
     return _format_toml(command)

@@ -46,7 +46,7 @@ def admit_draft(current: bytes, draft: bytes) -> bytes:
             f"a draft may not {' or '.join(forbidden)}",
             "Leave that as it is in the current file. Only the user can change it.",
         )
-    if not any(map(_checks_code, after.tests)):
+    if not any(map(_checks_code, {*after.tests} - {*after.non_source_commands})):
         raise WaggleError(
             "invalid",
             "the draft has no `tests` that check the code",

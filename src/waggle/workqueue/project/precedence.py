@@ -71,6 +71,7 @@ def resolve_test_config(
         report_globs=options.results,
         excuses=Excuses(known_failures=project.known_failures, is_automatic=not space.is_enrolled),
         allows_placeholder_tests=project.placeholder_tests,
+        non_source_commands=tuple(map(checkout.make_command_portable, project.non_source_commands)),
     )
     return TestConfig(
         settings=settings,

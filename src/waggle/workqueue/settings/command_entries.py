@@ -20,6 +20,7 @@ _UNSUPPORTED_GLOB = re.compile(r"^!|^/$|(?:^|/)\.\.?(?:/|$)|\{.*,")
 class _SlowTestTable(Struct, frozen=True, forbid_unknown_fields=True):
     run: Line
     replaces: Annotated[tuple[Line, ...], Meta(max_length=REPLACED_STEPS_MAX)] = ()
+    reads_source: bool = True
 
 
 class _TestTable(_SlowTestTable, frozen=True, forbid_unknown_fields=True):
@@ -40,13 +41,17 @@ def read_test_entries(document: object) -> dict[str, Any]:
     ]
     _require_valid_paths(tests)
     replaced_steps: dict[str, list[str]] = {}
+    reads_source: dict[str, bool] = {}
     for table in (*tests, *slow_tests):
         if table.replaces:
             replaced_steps.setdefault(table.run, []).extend(table.replaces)
+        if not table.reads_source:
+            reads_source[table.run] = False
     return {
         "tests": [table.run for table in tests],
         "tests.paths": {table.run: table.paths for table in tests if table.paths},
         "tests.replaces": replaced_steps,
+        "tests.reads_source": reads_source,
         "slow_tests": [table.run for table in slow_tests],
     }
 

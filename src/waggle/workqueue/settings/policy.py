@@ -79,6 +79,8 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     """Commands that must pass only for the branch, and before a race's winner lands."""
     replaced_steps: dict[str, tuple[str, ...]] = msgspec.field(default={}, name="tests.replaces")
     """The steps of CI that an entry of `tests` or `slow_tests` `replaces`, by command."""
+    reads_source: dict[str, bool] = msgspec.field(default={}, name="tests.reads_source")
+    """False for each entry of `tests` or `slow_tests` that says so, by command."""
     setup: Line | None = None
     """A command that prepares the tests."""
     ports: Annotated[tuple[Port, ...], Meta(max_length=PORTS_MAX)] = ()
@@ -114,6 +116,11 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     """How to start the application for `waggle try`."""
     schedules: dict[str, Any] = {}
     """The routines, by name. A mistake in one stops only that routine."""
+
+    @property
+    def non_source_commands(self) -> list[str]:
+        """The test commands that are declared to check only files other than source code."""
+        return [command for command, reads in self.reads_source.items() if not reads]
 
     def explain_required_review(self, changed: Iterable[str]) -> str:
         """Return why a change to these paths needs a person's approval, or "" if it does not."""

@@ -30,6 +30,8 @@ def describe_test_settings_change(before: WorkPolicy, after: WorkPolicy) -> str:
     names = [f"`{name}`" for name in TEST_SETTINGS if getattr(before, name) != getattr(after, name)]
     if before.test_paths != after.test_paths:
         names.append("`paths`")
+    if before.reads_source != after.reads_source:
+        names.append("`reads_source`")
     return f"{', '.join(names)} in {POLICY_FILE}" if names else ""
 
 
@@ -39,6 +41,7 @@ def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
     settings["try"] = settings.pop("try_")
     settings["tests.paths"] = settings.pop("test_paths")
     settings["tests.replaces"] = settings.pop("replaced_steps")
+    settings["tests.reads_source"] = settings.pop("reads_source")
     for table in ("budget", "forge"):
         if (struct := settings.pop(table)) is not None:
             values = msgspec.structs.asdict(struct)

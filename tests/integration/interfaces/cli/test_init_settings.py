@@ -106,7 +106,9 @@ def test_right_draft_takes_one_round_and_one_run(workspace: Workspace) -> None:
     )
     workspace.write({".env": "MODE=test\n", "notes.txt": "unread\n"})
     command = f"cat .env && {TEST}"
-    draft = f'tests = [{{ run = {json.dumps(command)}, replaces = ["ci.yml/lint/Test"] }}]\n'
+    suite = f'{{ run = {json.dumps(command)}, replaces = ["ci.yml/lint/Test"] }}'
+    checker = '{ run = "cksum .gitignore", reads_source = false }'
+    draft = f"tests = [{suite}, {checker}]\n"
     script = "import sys\nassert '\"ci.yml/lint/Test\"' in sys.stdin.read()\n" + save_script(draft)
     agent = workspace.write_agent("drafter", workspace.mark_script("round") + script)
     outcome = workspace.waggle("init", "--draft", agent)

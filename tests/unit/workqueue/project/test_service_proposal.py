@@ -145,7 +145,7 @@ def test_unread_part_of_a_compose_file_is_named(
 
 
 def test_proposed_tests_keep_their_paths(tmp_path: Path) -> None:
-    entry = '{ run = "jest", paths = ["web/**"] }'
+    entry = '{ run = "jest", paths = ["web/**"], reads_source = false }'
     files = {".waggle.toml": f"tests = [{entry}]", ".gitlab-ci.yml": "types: {script: mypy .}"}
     proposal = propose_test_settings(make_checkout(tmp_path, files))
     assert proposal

@@ -94,3 +94,8 @@ def test_draft_cannot_drop_the_users_settings() -> None:
     assert tomllib.loads(admitted.decode())["network"] == []
     with pytest.raises(WaggleError, match="remove all services"):
         admit_draft(PROPOSAL.encode(), b'tests = ["x"]')
+
+
+def test_draft_needs_a_command_that_reads_source() -> None:
+    with pytest.raises(WaggleError, match="no `tests` that check the code"):
+        admit_draft(b"", b'tests = [{ run = "make e2e", reads_source = false }]')
