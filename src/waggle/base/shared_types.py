@@ -16,6 +16,8 @@ SandboxChoice = Literal["auto", "bubblewrap", "seatbelt", "container", "none"]
 
 SECONDS_MAX = 10_000_000
 """The longest allowed timeout: about four months."""
+DRAFT_ROUNDS_MAX = 8
+"""The most runs of the agent in one `init --draft`, even if each makes progress."""
 
 
 PullState = Literal["open", "merged", "closed"]

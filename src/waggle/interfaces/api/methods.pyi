@@ -543,6 +543,7 @@ class MethodGroup:
         remove: bool = ...,
         write: bool = ...,
         draft: str | None = ...,
+        rounds: int | None = ...,
         writable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
         readable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
         env: str | Sequence[str] = ...,

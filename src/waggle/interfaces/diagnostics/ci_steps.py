@@ -6,7 +6,13 @@ from collections.abc import Sequence
 from itertools import groupby
 
 from waggle.base.utils.text import sanitize_line
-from waggle.interfaces.diagnostics.findings import Diagnoses, make_ok, make_warning
+from waggle.interfaces.diagnostics.findings import (
+    Diagnoses,
+    Diagnosis,
+    make_note,
+    make_ok,
+    make_warning,
+)
 from waggle.testrunner.discovery.ci_coverage import ProjectCheck, strip_fingerprint
 from waggle.workqueue.project.checkout import Checkout
 from waggle.workqueue.project.detection import (
@@ -16,6 +22,7 @@ from waggle.workqueue.project.detection import (
 )
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 
+_SETTLED_CODE = "ci-steps"
 _HOW_TO_SETTLE = f"""\
 To run one, add its command to `tests`, `slow_tests` or `setup` in {POLICY_FILE}, with the same
 directory and variables. `waggle init --write` adds those without a remark in parentheses.
@@ -45,12 +52,25 @@ def check_ci_steps(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
         )
 
 
+def mark_steps_unverified(findings: Sequence[Diagnosis]) -> list[Diagnosis]:
+    """Return `findings` with its settled steps as one note, because their commands may not work."""
+    settled = [finding for finding in findings if finding.code == _SETTLED_CODE]
+    if not settled:
+        return list(findings)
+    lines = ["the settings declare the following, but did not pass verification:"]
+    lines += [finding.what for finding in settled]
+    note = make_note(_SETTLED_CODE, "\n".join(lines), "Fix the errors first.")
+    start = findings.index(settled[0])
+    rest = [finding for finding in findings[start:] if finding.code != _SETTLED_CODE]
+    return [*findings[:start], note, *rest]
+
+
 def _report_settled(checks: Sequence[ProjectCheck]) -> Diagnoses:
     """Yield one line for the steps of a job that have the same state for the same reason."""
     groups = groupby(checks, lambda check: (_label_state(check), check.job_key, check.reason))
     for (label, job, reason), group in groups:
         details = (job, ", ".join(check.name for check in group), sanitize_line(reason))
-        yield make_ok("ci-steps", f"CI, {label}: {': '.join(filter(None, details))}")
+        yield make_ok(_SETTLED_CODE, f"CI, {label}: {': '.join(filter(None, details))}")
 
 
 def _label_state(check: ProjectCheck) -> str:

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
+from waggle.base.shared_types import DRAFT_ROUNDS_MAX
 from waggle.interfaces.diagnostics.findings import Diagnosis
 from waggle.interfaces.diagnostics.trial_history import TrialRecord
 from waggle.testrunner.discovery.ci_coverage import ProjectCheck
 
 IDLE_ROUNDS_MAX = 3
 """The number of rounds without progress that an agent gets. The first round is one of them."""
-ROUNDS_MAX = 8
-"""The number of drafts that an agent may write, even if each makes progress."""
+ROUNDS_MAX = DRAFT_ROUNDS_MAX
 
 
 class DraftRound(Struct, frozen=True, kw_only=True):
@@ -63,8 +63,8 @@ def _has_progress(earlier: Sequence[DraftRound], latest: DraftRound) -> bool:
     )
 
 
-def wants_another_round(rounds: Sequence[DraftRound]) -> bool:
-    """Return whether the agent is asked for a draft after `rounds`."""
+def wants_another_round(rounds: Sequence[DraftRound], limit: int = ROUNDS_MAX) -> bool:
+    """Return whether the agent is asked for a draft after `rounds`, of at most `limit`."""
     if rounds and not (rounds[-1].errors or rounds[-1].open_checks):
         return False
-    return len(rounds) < ROUNDS_MAX and count_idle_rounds(rounds) < IDLE_ROUNDS_MAX
+    return len(rounds) < limit and count_idle_rounds(rounds) < IDLE_ROUNDS_MAX

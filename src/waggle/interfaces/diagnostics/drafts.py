@@ -60,11 +60,15 @@ def build_draft_prompt(
     )
 
 
-def build_round_prompt(rounds: Sequence[DraftRound], test_env: TestEnvironment | None) -> str:
+def build_round_prompt(
+    rounds: Sequence[DraftRound],
+    test_env: TestEnvironment | None,
+    limit: int = draft_rounds.ROUNDS_MAX,
+) -> str:
     """Return what the prompt says after `rounds`. `test_env` is the last draft's, if it applies."""
     text = draft_prompt.ROUND.format(
         number=len(rounds) + 1,
-        total=draft_rounds.ROUNDS_MAX,
+        total=limit,
         idle_max=draft_rounds.IDLE_ROUNDS_MAX,
         idle_left=draft_rounds.IDLE_ROUNDS_MAX - draft_rounds.count_idle_rounds(rounds),
     )

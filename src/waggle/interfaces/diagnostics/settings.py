@@ -23,7 +23,7 @@ from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces.diagnostics import baseline
 from waggle.interfaces.diagnostics.baseline import CODE
-from waggle.interfaces.diagnostics.ci_steps import check_ci_steps
+from waggle.interfaces.diagnostics.ci_steps import check_ci_steps, mark_steps_unverified
 from waggle.interfaces.diagnostics.findings import Diagnoses, Diagnosis, make_error, make_warning
 from waggle.interfaces.diagnostics.presets import check_presets
 from waggle.interfaces.diagnostics.trial_history import TrialHistory
@@ -32,6 +32,7 @@ from waggle.isolation.worktree import commits, run_dirs
 from waggle.testrunner.changes.checkout import write_tree
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import SetupError
+from waggle.testrunner.suites.baseline_check import BaselineProblemError
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
@@ -99,6 +100,8 @@ def verify_settings(
         findings.append(
             make_error("settings", message, "Fix that, then run `waggle doctor` again.")
         )
+    if trial is not None and any(finding.severity == "error" for finding in findings):
+        return mark_steps_unverified(findings)
     return findings
 
 
@@ -177,7 +180,7 @@ def _check_tests(
             if error.code == "interrupted":
                 raise
             problem = error
-            if history and isinstance(error.__cause__, SetupError):
+            if isinstance(error.__cause__, (SetupError, BaselineProblemError)):
                 problem = error.__cause__  # the queue's version says that no agent was started
         if history:
             history.record(tests, commit, log_dir, problem)

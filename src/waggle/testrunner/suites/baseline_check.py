@@ -10,7 +10,7 @@ from collections.abc import Set as AbstractSet
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import FailedError, WaggleError
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_count, format_test_names
 from waggle.testrunner.discovery.check_trace import explain_early_stop
@@ -30,6 +30,16 @@ from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 
 NAMES_MAX = 3
 """The most tests that a warning names."""
+
+
+class BaselineProblemError(FailedError):
+    """Why a baseline can judge no change. It is the cause of the error that stops a race or worker.
+
+    Its message says nothing about agents, so it also suits a command that only verifies settings.
+    """
+
+    def __init__(self, message: str, next_step: str) -> None:
+        super().__init__("failed", message, next_step)
 
 
 class CheckedBaseline(Struct, frozen=True, kw_only=True):
@@ -81,9 +91,10 @@ async def check_baseline(
             override = (
                 _suggest_known_failures(suite_runner, tested.suite) if excuses_failures else ""
             )
-            message = _describe_fatal_blocker(test_run, blocker)
-            raise WaggleError(
-                "environment", message, f"{hidden}\n{blocker.next_step}{override}".lstrip()
+            raise _refuse_unrunnable_tests(
+                "environment",
+                _describe_fatal_blocker(test_run, blocker),
+                f"{hidden}\n{blocker.next_step}{override}".lstrip(),
             )
         has_sign[test_run.command] = isinstance(blocker, machine_failures.FailedConnections)
         if blocker:
@@ -113,10 +124,14 @@ async def check_baseline(
 
 
 def _describe_fatal_blocker(test_run: TestRun, blocker: Blocker) -> str:
-    return (
-        f"the tests cannot run here, so no agent was started: {blocker.message}\n"
-        f"`{test_run.command}` printed:\n{read_last_lines(test_run.log)}"
-    )
+    return f"{blocker.message}\n`{test_run.command}` printed:\n{read_last_lines(test_run.log)}"
+
+
+def _refuse_unrunnable_tests(code: str, reason: str, next_step: str) -> WaggleError:
+    message = f"the tests cannot run here, so no agent was started: {reason}"
+    error = WaggleError(code, message, next_step)
+    error.__cause__ = BaselineProblemError(f"the tests cannot run here: {reason}", next_step)
+    return error
 
 
 async def _install_locked_dependencies(
@@ -127,13 +142,13 @@ async def _install_locked_dependencies(
         await suite_runner.environments.prepare(commit)
     except SetupError as error:
         hidden = describe_hidden_dependencies(suite_runner.environments.base_env.sandbox, commit)
-        raise WaggleError(
+        raise _refuse_unrunnable_tests(  # noqa: B904 - its cause quotes `error`
             "failed",
             f"{_describe_fatal_blocker(test_run, blocker)}\n"
             f"waggle then tried to install the locked dependencies, but {error.message}",
             f"{hidden}\n{blocker.next_step}\n"
             f"If the tests need that install: {error.next_step}".lstrip(),
-        ) from error
+        )
 
 
 def _describe_unstarted_commands(
@@ -214,7 +229,8 @@ async def _require_tests_of_checkout(
     if blind and blind.is_fatal:
         suite_runner.forget_result(commit)
         message = f"no agent was started, because {blind.message}"
-        raise WaggleError("environment", message, blind.next_step)
+        problem = BaselineProblemError(blind.message, blind.next_step)
+        raise WaggleError("environment", message, blind.next_step) from problem
     return [f"{blind.message}. {blind.next_step}"] if blind else []
 
 

@@ -166,6 +166,25 @@ def test_feedback_offers_only_what_a_draft_can_do(workspace: Workspace) -> None:
     assert count_suite_runs(workspace) == 1
 
 
+@pytest.mark.usefixtures("settings")
+def test_failed_setup_verifies_no_step_and_rounds_can_be_limited(workspace: Workspace) -> None:
+    workspace.commit({".github/workflows/ci.yml": WORKFLOW.format("{name: Test, run: tox}")})
+    entry = f'{{ run = {json.dumps(TEST)}, replaces = ["ci.yml/lint/Test"] }}'
+    script = (
+        "import sys\n"
+        "prompt = sys.stdin.read()\n"
+        "assert 'of at most 2' in prompt\n"
+        "result = prompt.partition('<result>')[2]\n"
+        "assert not result or 'did not pass verification' in result, result\n"
+        "assert not any(line.startswith('ok') for line in result.splitlines()), result\n"
+    )
+    script += save_script(f'tests = [{entry}]\nsetup = "exit 4"\n')
+    agent = workspace.write_agent("drafter", script)
+    _, error = workspace.expect_error("init", "--draft", agent, "--rounds", "2")
+    assert "none of 2 drafts passed" in error["message"]
+    assert "no agent was started" not in error["message"]
+
+
 @pytest.mark.parametrize(
     ("draft", "ending", "reason"),
     [
@@ -173,10 +192,11 @@ def test_feedback_offers_only_what_a_draft_can_do(workspace: Workspace) -> None:
         ("", "", "no `tests`"),
         ('tests = ["true", "echo ok"]\n', "", "no `tests`"),
         (f'{BROKEN}known_failures = ["*"]\n', "", "the whole command"),
+        ('tests = ["cksum .waggle.toml"]\n', "", "verification: `cksum .waggle.toml` does not"),
         (GOOD, "raise SystemExit(3)", "status 3"),
         (f'{GOOD}[services.db]\nstart = "true"\nstop = "true"\nport = 7001\n', "", "not allowed"),
     ],
-    ids=["invalid", "no tests", "placeholders", "excused", "crash", "no consent"],
+    ids=["invalid", "no tests", "placeholders", "excused", "blind", "crash", "no consent"],
 )
 def test_failed_draft_is_kept_aside(
     workspace: Workspace, settings: Path, draft: str, ending: str, reason: str

@@ -49,12 +49,18 @@ class SettingsDrafter:
     """
 
     def __init__(
-        self, context: Context, file: LocalPolicyFile, agent: str, request: object
+        self,
+        context: Context,
+        file: LocalPolicyFile,
+        agent: str,
+        request: object,
+        rounds_max: int | None = None,
     ) -> None:
         refuse_endpoints([agent], "inspect the repository")
         self.context = context
         self.checkout = replace(context.checkout, on_event=self._announce)
         self.file = file
+        self.rounds_max = rounds_max or draft_rounds.ROUNDS_MAX
         self.base = resolve_head_commit(context.repository)
         self.agent = anchor_command_paths(agent, context.repository, self.base, context.cwd)
         options = collect_test_options(context.cwd, request, TestOptions)
@@ -110,8 +116,10 @@ class SettingsDrafter:
         trial = BaselineTrial(lambda: self.context.space, self.context.run_async, history)
         options = self.config.options
         rounds: list[DraftRound] = []
+        limit = format_count(self.rounds_max, "time")
+        self.checkout.report("planning", f"the agent runs at most {limit}; --rounds N sets that")
         try:
-            while draft_rounds.wants_another_round(rounds):
+            while draft_rounds.wants_another_round(rounds, self.rounds_max):
                 label = f"draft {len(rounds) + 1}"
                 self.checkout.report("planning", f"{label}: asking the agent; see {self.log_path}")
                 answer = self._request_draft(prompt, rounds)
@@ -168,7 +176,8 @@ class SettingsDrafter:
     ) -> ClientAnswer:
         """Run the agent in a copy that has its previous draft, and return its answer."""
         copies = self._copy_logs(rounds[-1].trial.logs if rounds else ())
-        feedback = refer_to_copies(drafts.build_round_prompt(rounds, draft_env), copies)
+        round_prompt = drafts.build_round_prompt(rounds, draft_env, self.rounds_max)
+        feedback = refer_to_copies(round_prompt, copies)
         answer = self.context.run_async(
             query_agent(
                 draft_env or self.test_env,

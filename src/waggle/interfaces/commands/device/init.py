@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote import find_remotes
 from waggle.base.git.subprocess_git import Git
+from waggle.base.shared_types import DRAFT_ROUNDS_MAX
 from waggle.core.log.journal import config
 from waggle.core.log.view.trust import format_trust_command
 from waggle.core.state import device_names
@@ -61,6 +62,15 @@ class InitRequest(Struct, frozen=True, kw_only=True):
     draft: Annotated[
         str | None, opt("have a client or a command line draft .waggle.toml", "AGENT")
     ] = None
+    rounds: Annotated[
+        int | None,
+        opt(
+            f"with --draft: run the agent at most N times (default: {DRAFT_ROUNDS_MAX})",
+            "N",
+            minimum=1,
+            maximum=DRAFT_ROUNDS_MAX,
+        ),
+    ] = None
     writable: WritableOpt = ()
     readable: ReadableOpt = ()
     env: EnvOpt = ()
@@ -107,7 +117,7 @@ def _set_up_and_write_settings(context: Context, request: InitRequest) -> Initia
         return replace(result, written=file.write(proposal))
     from waggle.interfaces.commands.device.draft import SettingsDrafter  # slow to import
 
-    drafter = SettingsDrafter(context, file, request.draft, request)
+    drafter = SettingsDrafter(context, file, request.draft, request, request.rounds)
     return drafter.write_verified_draft(proposal, result)
 
 
@@ -126,6 +136,12 @@ def _require_valid_request(context: Context, request: InitRequest) -> None:
             "usage",
             "nothing was changed: the sandbox options apply only to --draft",
             "Omit them, or add --draft AGENT.",
+        )
+    if request.draft is None and request.rounds:
+        raise WaggleError(
+            "usage",
+            "nothing was changed: --rounds applies only to --draft",
+            "Omit it, or add --draft AGENT.",
         )
     if request.edits_settings and (context.in_race or not context.may_specify_programs):
         raise WaggleError(
