@@ -89,6 +89,16 @@ def test_unsettled_step_is_returned_but_does_not_fail(workspace: Workspace, sett
     assert settings.read_text().startswith(GOOD)
 
 
+def test_passing_draft_survives_a_later_crash(workspace: Workspace, settings: Path) -> None:
+    workspace.commit({".github/workflows/ci.yml": WORKFLOW.format("uses: acme/audit@v1")})
+    script = f"import sys\nassert '<result>' not in sys.stdin.read()\n{save_script(GOOD)}"
+    outcome = workspace.waggle("init", "--draft", workspace.write_agent("drafter", script))
+    assert outcome.status == 0, outcome
+    assert "draft 2 was not made" in outcome.err
+    assert "acme/audit" in outcome.out
+    assert settings.read_text().startswith(GOOD)
+
+
 def count_suite_runs(workspace: Workspace) -> int:
     return len(list((workspace.repo_root / ".git/waggle").glob("**/doctor/*/run-test-1.log")))
 

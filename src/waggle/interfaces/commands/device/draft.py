@@ -14,7 +14,7 @@ from waggle.agents.command_lines import refuse_endpoints
 from waggle.agents.races.run_planning import anchor_command_paths
 from waggle.agents.runs.answer_copies import refer_to_copies
 from waggle.agents.runs.query import ClientAnswer, query_agent
-from waggle.base.errors import WaggleError
+from waggle.base.errors import FailedError, WaggleError
 from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.files import decode_text, translate_write_errors, write_private_file
 from waggle.base.utils.text import format_count
@@ -122,7 +122,14 @@ class SettingsDrafter:
             while draft_rounds.wants_another_round(rounds, self.rounds_max):
                 label = f"draft {len(rounds) + 1}"
                 self.checkout.report("planning", f"{label}: asking the agent; see {self.log_path}")
-                answer = self._request_draft(prompt, rounds)
+                try:
+                    answer = self._request_draft(prompt, rounds)
+                except FailedError as error:
+                    if draft_rounds.find_best_round(rounds) is None:
+                        raise
+                    # The user has paid for a draft that passed, and this does not make it worse.
+                    self.checkout.warn(f"{label} was not made: {error.message}")
+                    break
                 draft = drafts.extract_draft(answer)
                 checked = drafts.check_draft(
                     self.checkout, self.file.content, draft, options, trial
