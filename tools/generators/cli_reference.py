@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 
 from waggle.interfaces.cli.help_topics import TOPICS, Topic
 from waggle.interfaces.commands.operation import COMMAND_NAMES, AnyOperation, load_command
@@ -22,8 +21,6 @@ _RUN_FLAGS = (
 """The options of `race` that other commands share, and that the page describes only once."""
 _QUESTION_FLAGS = ("--answer", "--lead", "--check", "--schema")
 """The same for the options that make a task a question."""
-_SHARING_COMMANDS_MIN = 3
-"""Any other option is described once if so many commands have it with the same description."""
 
 _PAGE = """\
 # Command line
@@ -45,7 +42,8 @@ accepts these options:
 With `--json`, the object has an `ok` field, and a race first prints one line per event. The log of
 `--verbose` omits the environment and redacts credentials.
 
-The remaining options apply to the commands that name them after "Shared".
+A command links to its further options after "Shared", if they are described below or under an
+earlier command.
 
 ### Options for writes
 
@@ -66,10 +64,6 @@ consistency consults the ledger instead, so it acts once across all devices.
 
 {question_options}
 
-### Other options
-
-{other_options}
-
 {topics}
 
 ## In a race
@@ -81,8 +75,12 @@ An agent in a race can see other candidates once it has published its own. It ca
 """
 
 
+def _format_anchor(command_name: str) -> str:
+    return f"waggle-{command_name.replace(' ', '-')}"
+
+
 def _link_commands(names: Iterable[str]) -> str:
-    return ", ".join(f"[`{name}`](#waggle-{name.replace(' ', '-')})" for name in names)
+    return ", ".join(f"[`{name}`](#{_format_anchor(name)})" for name in names)
 
 
 def _list_commands(topic: Topic) -> list[str]:
@@ -125,34 +123,25 @@ def _list_race_options(flags: Iterable[str]) -> list[Parameter]:
     return [by_flag[flag] for flag in flags]
 
 
-def _list_other_shared_items() -> list[str]:
-    """Return the list items of the further options that many commands share, one for each flag."""
-    uses = Counter(
-        (parameter.flag, _format_parameter(parameter))
-        for name in COMMAND_NAMES
-        for parameter in list_request_parameters(load_command(name))
-        if parameter.flag and parameter.flag not in _RUN_FLAGS + _QUESTION_FLAGS
-    )
-    items_by_flag: dict[str, str] = {}
-    for (flag, item), count in uses.most_common():
-        if count >= _SHARING_COMMANDS_MIN:
-            items_by_flag.setdefault(flag, item)
-    return sorted(items_by_flag.values())
-
-
 def _format_command_parameters(
-    operation: AnyOperation, shared_items: Collection[str]
+    operation: AnyOperation, anchors_by_item: dict[str, str]
 ) -> Iterator[str]:
-    """Yield a list of the parameters of `operation`, and a line that names its `shared_items`."""
+    """Yield a list of the parameters of `operation`, and a line that links to its shared options.
+
+    An option is shared if it is in `anchors_by_item`. The other options are added there.
+    """
     own_items = []
     shared_names = []
     for parameter in list_request_parameters(operation):
         item = _format_parameter(parameter)
         # Whole items are compared, because a flag such as --port has several meanings.
-        if item in shared_items:
-            shared_names.append(f"[`{parameter.flag}`](#{_get_section_anchor(parameter.flag)})")
-        else:
-            own_items.append(item)
+        if item in anchors_by_item:
+            shared_names.append(f"[`{parameter.flag}`](#{anchors_by_item[item]})")
+            continue
+        own_items.append(item)
+        # What a command cannot run without is always described in its own section.
+        if parameter.flag and not parameter.required:
+            anchors_by_item[item] = _format_anchor(operation.name)
     if operation.writes:
         shared_names.append("[writes](#options-for-writes)")
     elif operation.reads:
@@ -161,14 +150,6 @@ def _format_command_parameters(
         yield "\n".join(own_items)
     if shared_names:
         yield f"Shared: {', '.join(shared_names)}."
-
-
-def _get_section_anchor(shared_flag: str | None) -> str:
-    if shared_flag in _RUN_FLAGS:
-        return "options-for-agents-and-tests"
-    if shared_flag in _QUESTION_FLAGS:
-        return "options-for-questions"
-    return "other-options"
 
 
 def _get_implied_consistency(operation: AnyOperation) -> str:
@@ -180,20 +161,20 @@ def _get_implied_consistency(operation: AnyOperation) -> str:
     return "local"
 
 
-def _format_command(operation: AnyOperation, shared_items: Collection[str]) -> Iterator[str]:
-    """Yield the paragraphs of a command's section, which only names its `shared_items`."""
+def _format_command(operation: AnyOperation, anchors_by_item: dict[str, str]) -> Iterator[str]:
+    """Yield the paragraphs of a command's section, with links to options in `anchors_by_item`."""
     yield f"### waggle {operation.name}"
     yield from operation.help_paragraphs
-    yield from _format_command_parameters(operation, shared_items)
+    yield from _format_command_parameters(operation, anchors_by_item)
     if operation.consistency != _get_implied_consistency(operation):
         yield f"Consistency: {operation.consistency}."
 
 
-def _format_topics(shared_items: Collection[str]) -> Iterator[str]:
+def _format_topics(anchors_by_item: dict[str, str]) -> Iterator[str]:
     for topic in TOPICS.values():
         yield f"## {topic.title}"
         for name in _list_commands(topic):
-            yield from _format_command(load_command(name), shared_items)
+            yield from _format_command(load_command(name), anchors_by_item)
 
 
 def generate_cli_reference() -> str:
@@ -203,8 +184,16 @@ def generate_cli_reference() -> str:
     ]
     run_options = _list_race_options(_RUN_FLAGS)
     question_options = _list_race_options(_QUESTION_FLAGS)
-    other_items = _list_other_shared_items()
-    shared_items = {*map(_format_parameter, run_options + question_options), *other_items}
+    sections = {
+        "options-for-writes": WRITE_OPTIONS,
+        "options-for-agents-and-tests": run_options,
+        "options-for-questions": question_options,
+    }
+    anchors_by_item = {
+        _format_parameter(option): anchor
+        for anchor, options in sections.items()
+        for option in options
+    }
     return _PAGE.format(
         overview="\n".join(overview),
         common_options=_format_parameters(COMMON_OPTIONS),
@@ -212,7 +201,6 @@ def generate_cli_reference() -> str:
         read_options=_format_parameters(READ_OPTIONS),
         run_options=_format_parameters(run_options),
         question_options=_format_parameters(question_options),
-        other_options="\n".join(other_items),
-        topics="\n\n".join(_format_topics(shared_items)),
+        topics="\n\n".join(_format_topics(anchors_by_item)),
         race_commands=_link_commands(name for name in COMMAND_NAMES if load_command(name).in_race),
     )

@@ -110,7 +110,7 @@ def doctor(  # noqa: PLR0913 - one for each option
         tuple[str, ...], opt("the test command (default: the project's own)", "CMD")
     ] = (),
     setup: Annotated[
-        str | None, opt("command to run before the tests, with network access", "CMD")
+        str | None, opt("command to run once before the tests, with network access", "CMD")
     ] = None,
     timeout: _TimeoutOpt = DEFAULT_TIMEOUT_S,
     writable: WritableOpt = (),

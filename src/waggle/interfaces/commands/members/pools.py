@@ -151,7 +151,7 @@ def members_revoke(
     context: Context,
     pool: Annotated[str, arg("POOL", "the name of the pool")],
     *,
-    reason: Annotated[str, opt("why; other members can read it", "TEXT")] = "",
+    reason: Annotated[str, opt("the reason, which other members can read", "TEXT")] = "",
 ) -> Revoked:
     """Revoke a pool's invitations and stop its workers.
 

@@ -70,7 +70,7 @@ class TaskAddRequest(Struct, frozen=True, kw_only=True):
     rule: Annotated[str | None, opt("the ranking rule, such as 'checks > votes'", "RULE")] = None
     test: Annotated[tuple[str, ...], opt("a command that tests each candidate", "CMD")] = ()
     setup: Annotated[
-        str | None, opt("a command that prepares the worktree for the tests", "CMD")
+        str | None, opt("command to run once before the tests, with network access", "CMD")
     ] = None
     work: WorkOpt = ()
     protect: ProtectOpt = ()
