@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from tools.generators.cli_guides import list_linked_paragraphs
+
 from waggle.interfaces.cli.help_topics import TOPICS, Topic
 from waggle.interfaces.commands.operation import COMMAND_NAMES, AnyOperation, load_command
 from waggle.interfaces.commands.parameters import (
@@ -27,8 +29,9 @@ _PAGE = """\
 
 Written by `make generate` from the command declarations; do not edit.
 
-`waggle help COMMAND` shows one command with an example. See also the [exit statuses](errors.md),
-the [limits](limits.md), and the rules that [`--rule`](ranking-rules.md#custom-rules) takes.
+`waggle help COMMAND` shows a command's full description and an example. See also the
+[exit statuses](errors.md), the [limits](limits.md), and the rules that
+[`--rule`](ranking-rules.md#custom-rules) takes.
 
 {overview}
 
@@ -164,7 +167,7 @@ def _get_implied_consistency(operation: AnyOperation) -> str:
 def _format_command(operation: AnyOperation, anchors_by_item: dict[str, str]) -> Iterator[str]:
     """Yield the paragraphs of a command's section, with links to options in `anchors_by_item`."""
     yield f"### waggle {operation.name}"
-    yield from operation.help_paragraphs
+    yield from list_linked_paragraphs(operation)
     yield from _format_command_parameters(operation, anchors_by_item)
     if operation.consistency != _get_implied_consistency(operation):
         yield f"Consistency: {operation.consistency}."

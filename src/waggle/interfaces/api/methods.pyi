@@ -164,7 +164,7 @@ class _Effects:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Approved:
-        """Approve a requested effect. Only the operator can do this. The approval is signed with your key. If the effect gets answers, it covers exactly the texts that `waggle effects` shows."""
+        """Approve a requested effect. Only the operator can do this. The approval is signed with your key. If the effect gets answers, the approval covers exactly the texts that `waggle effects` shows."""
 
 class _Fact:
     def add(
@@ -632,7 +632,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Tried:
-        """Run candidates' applications and print their links. Each candidate runs the command in [try] of .waggle.toml in the sandbox, with its own services, until you press Ctrl-C. If one fails, the others keep running and the exit status is 10."""
+        """Run candidates' applications and print their links. Each candidate runs the command in [try] of .waggle.toml in the sandbox, with its own services, until you press Ctrl-C. If one application fails, the others keep running and the exit status is 10."""
     def checkpoint(
         self,
         task: TaskLike | None = ...,
@@ -805,7 +805,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> HeartbeatRecorded:
-        """Send a heartbeat to renew your membership. It can include what you are working on. Heartbeats leave no history."""
+        """Send a heartbeat to renew your membership. Heartbeats leave no history."""
     def leave(
         self,
         *,
@@ -942,7 +942,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Landed:
-        """Move your branch to the tested waggle/next, or push it. The branch moves to exactly what was tested, or not at all. If it is on a remote, this pushes to it and leaves your local branch as it is. The commits go through your commit hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one candidate or all of them are pushed to a new branch, and the text for a pull request is printed."""
+        """Move your branch to the tested waggle/next, or push it. The branch moves to exactly what was tested, or not at all. The commits go through your commit hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one candidate or all of them are pushed to a new branch, and the text for a pull request is printed. If the branch is on a remote, this pushes to it and leaves your local branch as it is."""
     def combine(
         self,
         first: CandidateLike,

@@ -93,7 +93,9 @@ def services(
     """List services, and allow those outside the sandbox.
 
     Shows every command and file that would run outside the sandbox. Consent ends when one of them
-    changes. Also stops such services if an earlier run left them running.
+    changes.
+
+    Also stops such services if an earlier run left them running.
     """
     if allow and context.in_race:
         raise WaggleError("not_allowed", f"nothing was allowed: {_RACE_REFUSAL}", "Ask the user.")

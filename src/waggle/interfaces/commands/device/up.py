@@ -53,8 +53,10 @@ def up(
     """Run the sync daemon in the foreground.
 
     New entries are sent to and received from other devices immediately. Git remotes are synced in
-    the background. A device that offers effects runs them for requests and tasks. The routines in
-    .waggle.toml get their tasks, which workers then do.
+    the background.
+
+    A device that offers effects runs them for requests and tasks. The routines in .waggle.toml get
+    their tasks, which workers then do.
     """
     return asyncio.run(_run_daemon(context, remotes, offline=offline, timeout_s=timeout))
 

@@ -359,8 +359,9 @@ def approve(
 ) -> Approved:
     """Approve a requested effect.
 
-    Only the operator can do this. The approval is signed with your key. If the effect gets answers,
-    it covers exactly the texts that `waggle effects` shows.
+    Only the operator can do this. The approval is signed with your key.
+
+    If the effect gets answers, the approval covers exactly the texts that `waggle effects` shows.
     """
     if context.earlier_write_with_same_key is not None:  # An approved request is no longer open.
         recorded = context.read_recorded_body(context.earlier_write_with_same_key, EffectApproval)

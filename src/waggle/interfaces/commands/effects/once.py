@@ -90,8 +90,9 @@ def once(
 
     Repeating the call prints the recorded output. The command gets WAGGLE_KEY and WAGGLE_ATTEMPT in
     its environment. Exit status 0 means that the action happened, 75 means that nothing happened,
-    and any other status leaves it in doubt. The command gets your standard input, and keeps running
-    if you exit.
+    and any other status leaves it in doubt.
+
+    The command gets your standard input, and keeps running if you exit.
     """
     if context.in_race:
         raise WaggleError(
@@ -224,9 +225,10 @@ def lock(
 ) -> Locked:
     """Run a command while holding a cross-device lock.
 
-    The lock is renewed while the command runs. If it is lost, the command is stopped. The command
-    gets WAGGLE_FENCE in its environment, a fencing token that increases with each holder. The
-    resource that you change should reject smaller tokens.
+    The lock is renewed while the command runs. If it is lost, the command is stopped.
+
+    The command gets WAGGLE_FENCE in its environment, a fencing token that increases with each
+    holder. The resource that you change should reject smaller tokens.
     """
     if not command_:
         raise WaggleError(

@@ -96,8 +96,10 @@ def forge_init(
 
     This detects the forge from the git remote, checks your token, creates waggle's labels and
     writes [forge] to .waggle.toml. The token comes from WAGGLE_FORGE_TOKEN, the forge's usual
-    variables, `gh` or `glab`, and is never stored. Running it again keeps the existing settings,
-    and updates the name of a repository that was renamed.
+    variables, `gh` or `glab`, and is never stored.
+
+    Running it again keeps the existing settings, and updates the name of a repository that was
+    renamed.
     """
     options = {"kind": kind, "url": url, "repository": repository, "label": label, "mode": mode}
     requested = {name: value for name, value in options.items() if value is not None}

@@ -60,8 +60,10 @@ def forge_sync(
 
     This polls the forge once and starts no agents; `waggle work` does the same periodically. It
     also records CI results, reviews, merges and answers. It is safe to interrupt, and to run on
-    several devices. A dry run uses the log as of the last sync, and can preview a [forge] table
-    that is only in your working tree.
+    several devices.
+
+    A dry run uses the log as of the last sync, and can preview a [forge] table that is only in your
+    working tree.
     """
     config = load_forge_config(context.repository, context.environ)
     settings = select_sync_settings(config, dry_run=dry_run)

@@ -246,10 +246,11 @@ def land(
 ) -> Landed:
     """Move your branch to the tested waggle/next, or push it.
 
-    The branch moves to exactly what was tested, or not at all. If it is on a remote, this pushes to
-    it and leaves your local branch as it is. The commits go through your commit hooks, and are
-    signed and signed off if git is configured for that. With `--as NAME`, one candidate or all of
-    them are pushed to a new branch, and the text for a pull request is printed.
+    The branch moves to exactly what was tested, or not at all. The commits go through your commit
+    hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one
+    candidate or all of them are pushed to a new branch, and the text for a pull request is printed.
+
+    If the branch is on a remote, this pushes to it and leaves your local branch as it is.
     """
     if as_ is not None:
         require_valid_branch_name(context.repository, as_)

@@ -163,7 +163,7 @@ def heartbeat(
 ) -> HeartbeatRecorded:
     """Send a heartbeat to renew your membership.
 
-    It can include what you are working on. Heartbeats leave no history.
+    Heartbeats leave no history.
     """
     note = None if note is None else _validate_note(context, note)
     doing = context.resolve_task(doing).id if doing else doing

@@ -61,7 +61,9 @@ def members_invite(
 
     `waggle work` in any clone with the secret in WAGGLE_INVITE, or in the file that
     WAGGLE_INVITE_FILE names, is trusted to claim, publish, vote and test. It cannot add tasks,
-    approve, trust or invite. The secret is shown only once. This command also syncs.
+    approve, trust or invite.
+
+    The secret is shown only once. This command also syncs.
     """
     _validate_pool_name(pool)
     lifetime_ms = _parse_lifetime(expires)

@@ -66,8 +66,9 @@ def demo(
     """Try waggle without an account.
 
     A vote keeps an unreliable agent on track, three clones agree and deploy once, and tests pick
-    the right one of three patches. The agents are scripts, and waggle computes every result. It
-    takes seconds, and exits with 1 if a result is wrong.
+    the right one of three patches. The agents are scripts, and waggle computes every result.
+
+    The demo takes seconds, and exits with 1 if a result is wrong.
     """
     demo_context, request = create_demo_project_and_request(
         context, folder, seed, seconds, search=search

@@ -160,8 +160,9 @@ def transcript(
     """Show an agent's transcript for a task.
 
     Includes the model's messages, its tool calls, the start of their results, and the run's
-    duration and cost. For a plain command, shows its output. Transcripts are available only on the
-    device where the agent ran.
+    duration and cost. For a plain command, shows its output.
+
+    Transcripts are available only on the device where the agent ran.
     """
     if follow and (from_ or context.in_race):
         reason = "with --from" if from_ else "by an agent in a race"

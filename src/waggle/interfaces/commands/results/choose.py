@@ -129,8 +129,9 @@ def choose(
 ) -> output.Choice:
     """Show the ranking of a task's candidates.
 
-    Explains why each candidate ranks where it does, and lists votes against the winner. For an
-    open task with several attempts, it first fetches the logs if you trust other devices.
+    Explains why each candidate ranks where it does, and lists votes against the winner.
+
+    For an open task with several attempts, it first fetches the logs if you trust other devices.
     """
     resolved_task = context.resolve_task(task, with_candidates=True)
     notes = fetch_attempts(context, resolved_task)

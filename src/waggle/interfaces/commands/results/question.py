@@ -95,7 +95,9 @@ def question(
     """Break a tie between changes by picking the right output.
 
     For candidates that pass the same tests, waggle finds the input on which they disagree most and
-    asks which output is correct. Your answer decides the ranking and is kept as a test.
+    asks which output is correct.
+
+    Your answer decides the ranking and is kept as a test.
     """
     if context.in_race:
         raise WaggleError(

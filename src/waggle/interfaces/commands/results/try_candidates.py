@@ -76,7 +76,9 @@ def try_(
     """Run candidates' applications and print their links.
 
     Each candidate runs the command in [try] of .waggle.toml in the sandbox, with its own services,
-    until you press Ctrl-C. If one fails, the others keep running and the exit status is 10.
+    until you press Ctrl-C.
+
+    If one application fails, the others keep running and the exit status is 10.
     """
     if not candidates:
         raise WaggleError("usage", "no candidate was named", "`waggle choose` lists them.")

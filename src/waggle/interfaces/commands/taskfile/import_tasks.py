@@ -140,11 +140,10 @@ def import_queue(  # noqa: PLR0913 - the command's options
 
     Reads Markdown lists, the tasks.md of spec-kit, Kiro and OpenSpec, Backlog.md tasks, Task
     Master's tasks.json, Ralph's prd.json, Beads' issues.jsonl, `gh issue list --json`, and CSV from
-    Jira or Linear.
+    Jira or Linear. Importing a file again applies its edits and adds no duplicates. A file that
+    waggle did not generate is left unchanged unless you pass --rewrite.
 
-    Importing a file again applies its edits and adds no duplicates. A file that waggle did not
-    generate is left unchanged unless you pass --rewrite. If you trust other devices, their logs are
-    fetched first.
+    If you trust other devices, their logs are fetched first.
     """
     options = ImportOptions(
         dry_run=dry_run,

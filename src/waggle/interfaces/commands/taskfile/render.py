@@ -121,8 +121,9 @@ def render(
 ) -> Rendered:
     """Write QUEUE.md, FACTS.md and MEMBERS.md.
 
-    These files are for agents that work with files rather than commands. Files that waggle did not
-    generate are left unchanged.
+    These files are for agents that work with files rather than commands.
+
+    Files that waggle did not generate are left unchanged.
     """
     folder = context.cwd if folder == os.curdir else os.path.join(context.cwd, folder)
     if os.path.isfile(folder) or (folder.endswith(".md") and not os.path.isdir(folder)):

@@ -49,7 +49,7 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
 
     agent: Annotated[
         tuple[str, ...],
-        opt(f"{AGENT_HELP} (repeatable)", "CMD"),
+        opt(f"{AGENT_HELP}; repeatable", "CMD"),
     ] = ()
     test: Annotated[tuple[str, ...], opt("a test command; default: the project's own", "CMD")] = ()
     setup: Annotated[
