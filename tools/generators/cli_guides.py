@@ -9,6 +9,7 @@ from waggle.interfaces.commands.operation import AnyOperation
 
 _REVIEW = "../how-to/review-candidates.md"
 _MACHINES = "../how-to/several-machines.md"
+_STATE = "../how-to/shared-state.md"
 _RUN_ONCE = "../how-to/run-once.md"
 _GUIDES: dict[str, tuple[str, dict[str, str]]] = {
     "race": (
@@ -25,14 +26,13 @@ _GUIDES: dict[str, tuple[str, dict[str, str]]] = {
         "Each candidate runs",
         {"Try candidates": f"{_REVIEW}#try-candidates-in-the-browser"},
     ),
-    "remark": ("An agent that is running", {"Review and steer": f"{_REVIEW}#request-changes"}),
     "plan": ("With --rounds", {"Goals": "../how-to/goals-and-routines.md"}),
     "task edit": (
         "Values that other agents wrote",
         {
             "Editing a task": "queue-rules.md#editing-a-task",
             "editing its terms": "task-rules.md#editing-the-terms",
-            "conflicts": "../how-to/shared-state.md#share-tasks-and-facts",
+            "conflicts": f"{_STATE}#share-tasks-and-facts",
         },
     ),
     "task done": (
@@ -65,22 +65,31 @@ _GUIDES: dict[str, tuple[str, dict[str, str]]] = {
         },
     ),
     "forge sync": ("This polls the forge", {"Rounds": "forges.md#rounds"}),
+    "sync": ("Sends this device's log", {"Logs and sync": "../concepts/logs-and-sync.md"}),
     "up": ("New entries are sent", {"Sync continuously": f"{_MACHINES}#sync-continuously"}),
     "members invite": (
         "`waggle work` in any clone",
         {"Invite workers": f"{_MACHINES}#invite-workers"},
     ),
     "members archive": ("Syncs, and then", {"The archive": "refs-and-files.md#the-archive"}),
-    "share": ("Edits are merged", {"Shared files": "../how-to/shared-state.md#shared-files"}),
+    "share": ("Edits are merged", {"Shared files": f"{_STATE}#shared-files"}),
+    "join": ("The membership lasts", {"Members": f"{_STATE}#members-and-heartbeats"}),
+    "task take": ("Other agents can see", {"Claims": f"{_STATE}#claims"}),
     "render": (
         "These files are for agents",
-        {"Keep tasks in Markdown": "../how-to/shared-state.md#keep-tasks-in-markdown"},
+        {"Keep tasks in Markdown": f"{_STATE}#keep-tasks-in-markdown"},
     ),
     "mcp": ("The server offers", {"MCP server": "mcp.md"}),
     "once": ("Repeating the call", {"Run once": _RUN_ONCE}),
     "lock": ("The command gets", {"its limits": f"{_RUN_ONCE}#limits"}),
     "effects approve": ("If the effect gets", {"Send an answer": f"{_RUN_ONCE}#send-an-answer"}),
-    "services": ("Shows every command", {"Outside the sandbox": "services.md#outside-the-sandbox"}),
+    "services": (
+        "Shows every command",
+        {
+            "the example": "../how-to/test-an-application.md#run-a-service-with-docker-compose",
+            "the rules": "services.md#outside-the-sandbox",
+        },
+    ),
 }
 """For each command, how the paragraph starts, and the pages that cover it by their link text."""
 _PREVIEWS = {

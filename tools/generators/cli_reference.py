@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from tools.generators.cli_guides import list_linked_paragraphs
+from tools.generators.markdown import format_command_anchor
 
 from waggle.interfaces.cli.help_topics import TOPICS, Topic
 from waggle.interfaces.commands.operation import COMMAND_NAMES, AnyOperation, load_command
@@ -78,12 +79,8 @@ An agent in a race can see other candidates once it has published its own. It ca
 """
 
 
-def _format_anchor(command_name: str) -> str:
-    return f"waggle-{command_name.replace(' ', '-')}"
-
-
 def _link_commands(names: Iterable[str]) -> str:
-    return ", ".join(f"[`{name}`](#{_format_anchor(name)})" for name in names)
+    return ", ".join(f"[`{name}`](#{format_command_anchor(name)})" for name in names)
 
 
 def _list_commands(topic: Topic) -> list[str]:
@@ -144,7 +141,7 @@ def _format_command_parameters(
         own_items.append(item)
         # What a command cannot run without is always described in its own section.
         if parameter.flag and not parameter.required:
-            anchors_by_item[item] = _format_anchor(operation.name)
+            anchors_by_item[item] = format_command_anchor(operation.name)
     if operation.writes:
         shared_names.append("[writes](#options-for-writes)")
     elif operation.reads:

@@ -302,7 +302,7 @@ class _Ledger:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> LedgerLocation:
-        """Create the project's ledger. Run this once for all devices; it is safe to repeat. Only effects, locks and `waggle choose --final` need a ledger. Without a remote, it is created automatically in this repository."""
+        """Create the project's ledger. Run this once for all devices; it is safe to repeat. Only effects, locks, `task take --exclusive` and `choose --final` need a ledger. Without a remote, it is created automatically in this repository."""
     def move(
         self,
         to: str,
@@ -568,7 +568,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Planned:
-        """Have an agent propose tasks for a goal. The agent inspects the repository in a sandbox, and its changes are discarded. You can add all, some or none of the tasks. Nothing is added without your confirmation. With --rounds or --goal-test, the plan ends in the question whether the goal is met. If it is not, workers add the answer's follow-ups as the next round, without asking you. --goal-test alone allows 3 rounds."""
+        """Have an agent propose tasks for a goal. The agent inspects the repository in a sandbox, and its changes are discarded. You then choose which of the tasks to add. With --rounds or --goal-test, the plan ends in the question whether the goal is met. If it is not, workers add the answer's follow-ups as the next round, without asking you. --goal-test alone allows 3 rounds."""
     def tasks(
         self,
         *,

@@ -125,8 +125,9 @@ def sync(
 ) -> Synced:
     """Exchange logs with git remotes.
 
-    Sends this device's log, fetches the others, and forwards what the remotes lack. It is safe to
-    repeat.
+    Sends this device's log, fetches the others, and forwards what the remotes lack.
+
+    It is safe to repeat.
     """
     if send and skip_refused:
         raise WaggleError(

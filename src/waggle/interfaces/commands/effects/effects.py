@@ -430,8 +430,9 @@ def ledger_init(
 ) -> LedgerLocation:
     """Create the project's ledger.
 
-    Run this once for all devices; it is safe to repeat. Only effects, locks and `waggle choose
-    --final` need a ledger. Without a remote, it is created automatically in this repository.
+    Run this once for all devices; it is safe to repeat. Only effects, locks, `task take
+    --exclusive` and `choose --final` need a ledger. Without a remote, it is created automatically
+    in this repository.
     """
     return LedgerLocation(at=factory.init_ledger(context.space, at).address, note="")
 

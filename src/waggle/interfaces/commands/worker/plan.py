@@ -179,8 +179,8 @@ def plan(  # noqa: PLR0913 - the command's options
 ) -> Planned:
     """Have an agent propose tasks for a goal.
 
-    The agent inspects the repository in a sandbox, and its changes are discarded. You can add all,
-    some or none of the tasks. Nothing is added without your confirmation.
+    The agent inspects the repository in a sandbox, and its changes are discarded. You then choose
+    which of the tasks to add.
 
     With --rounds or --goal-test, the plan ends in the question whether the goal is met. If it is
     not, workers add the answer's follow-ups as the next round, without asking you. --goal-test
