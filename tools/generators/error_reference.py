@@ -28,8 +28,7 @@ is one object on standard output:
 `next` is a next step, which is never a destructive command.
 
 If `happened` is `maybe`, a write that was given a `--key` is safe to repeat with the same key.
-[MCP tools](mcp.md#errors) return the same fields, and the [Python API](python.md) raises a subclass
-of `waggle.WaggleError` for each code.
+[MCP tools](mcp.md#errors) and the [Python API](python.md#errors) report the same fields.
 
 ## Error codes
 
