@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from tools.generators.markdown import format_command_anchor, format_table
+from tools.generators.markdown import format_table
 from tools.generators.mcp_schema import build_input_schema
 
 from waggle.interfaces.commands.operation import Tool
@@ -30,15 +30,16 @@ that directory. Its tools work once `waggle init` has run there.
 call, then from `WAGGLE_AGENT`, and finally from the client's own name. All sessions of a client
 share that name, so agents that work in parallel should pass `as`.
 
-**Retries:** give each write an [idempotency `key`](cli.md#options-for-writes), so that it is safe
-to repeat after a lost response.
+**Idempotency keys:** every write takes a `key`. A call that is repeated with the same key runs once
+and returns the first result, so it is safe to retry after a lost response.
 
 **Blind review:** `candidates`, `diff` and a task's resource hide authors, models and votes.
 `choose` shows them, so vote before you call it, and set `blind` on the vote to record that you did.
 
 **Questions:** `task_add` takes the [options for questions](cli.md#options-for-questions),
-but `schema` must be the JSON Schema itself, as a string. Each agent then
-[answers](task-rules.md#agents-that-you-start-yourself) with `task_take`, `publish` and `task_done`.
+but `schema` must be the JSON Schema itself, as a string. Each agent then calls `task_take`,
+`publish` with `text`, and `task_done`, which ends only its attempt and says what the question still
+needs. `choose` shows the chosen answer.
 
 **Commands:** `check` runs only the tests and checks of this device's tasks, unless you set
 [`mcp_commands`](configuration.md#device-settings).
@@ -46,11 +47,9 @@ but `schema` must be the JSON Schema itself, as a string. Each agent then
 ## Tools
 
 The list of {tool_count} tools takes at most {tokens:,} tokens (o200k_base).
-Each name links to the tool's command, and arguments in bold are required.
+Arguments in bold are required.
 
 {tools}
-
-After `task_take`, continue only if `claimed` is true in its result.
 
 A result is returned both as text and as structured content that follows the tool's output schema.
 Empty fields are omitted, and text beyond 20,000 characters is truncated with a notice.
@@ -93,20 +92,17 @@ def _format_arguments(tool: Tool) -> Iterator[str]:
         yield f"**`{name}`**" if name in schema.get("required", ()) else f"`{name}`"
 
 
-def _format_tool(tool: Tool) -> str:
-    item = f"- [`{tool.name}`](cli.md#{format_command_anchor(tool.operation)})"
-    arguments = ", ".join(_format_arguments(tool))
-    return f"{item}: {arguments}" if arguments else item
-
-
 def generate_mcp_reference() -> str:
     """Return docs/reference/mcp.md."""
-    tools = [_format_tool(tool) for tool in load_all_tools()]
+    tools = [
+        (f"`{tool.name}`", tool.description, ", ".join(_format_arguments(tool)))
+        for tool in load_all_tools()
+    ]
     resources = [(f"`{resource.uri}`", resource.description) for resource in RESOURCES]
     return _PAGE.format(
         tool_count=len(tools),
         tokens=TOOLS_TOKENS_MAX,
         long_tools=", ".join(f"`{name}`" for name in sorted(LONG)),
-        tools="\n".join(tools),
+        tools=format_table(("Tool", "Description", "Arguments"), tools),
         resources=format_table(("URI", "Description"), resources),
     )
