@@ -17,7 +17,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.core.log.format.device_labels import label_agent
+from waggle.core.log.format.device_labels import label_agent, label_sentence
 from waggle.core.log.view.trust import format_trust_command
 from waggle.interfaces.commands.task_stage import TaskStage, append_stage
 from waggle.interfaces.commands.verdict_text import quote_lines
@@ -124,7 +124,7 @@ def format_answers(result: TaskAnswers, limits: AnswerLimits = SUMMARY) -> Itera
     if not result.ranked:
         yield "no answers yet"
     if result.why:
-        yield sanitize_line(result.why, 1000)
+        yield label_sentence(sanitize_line(result.why, 1000))
     shown = result.ranked[: limits.answers]
     for answer in shown:
         lines_max = limits.first_lines if answer is shown[0] else limits.other_lines

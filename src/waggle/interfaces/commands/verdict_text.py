@@ -14,6 +14,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.core.log.format.device_labels import label_agent, label_sentence
 from waggle.core.votes import finding_text
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.verdicts import (
@@ -151,7 +152,8 @@ def format_heading_with_reason(heading: str, reason: str) -> Iterator[str]:
         yield f"{heading}:"
         yield from quote_lines(reason)
     else:
-        yield f"{heading}: {sanitize_line(reason, len(reason))}" if reason else heading
+        line = label_sentence(sanitize_line(reason, len(reason)))
+        yield f"{heading}: {line}" if line else heading
 
 
 def format_question(task: str, question: str) -> Iterator[str]:
@@ -165,7 +167,7 @@ def format_finding(
 ) -> Iterator[str]:
     """Yield the line of `finding` unless the text `above` has it, the level and the assertions."""
     if finding.line not in above:
-        yield sanitize_line(finding.line, len(finding.line))
+        yield label_sentence(sanitize_line(finding.line, len(finding.line)))
     if agreement := finding_text.format_agreement(finding):
         yield agreement
     if finding.question:
@@ -181,7 +183,8 @@ def format_finding(
         shown = failures[:1] if brief else failures
         more = f" and {len(failures) - 1} more" if len(shown) < len(failures) else ""
         for failure in shown:
-            yield f"{sanitize_line(finding_text.format_failure(failure), 400)}{more}"
+            sentence = sanitize_line(finding_text.format_failure(failure), 400)
+            yield f"{label_sentence(sentence)}{more}"
             lines = list(quote_lines(failure.assertion))
             is_cut = brief and len(lines) > ASSERTION_LINES_SHOWN
             yield from [*lines[:ASSERTION_LINES_SHOWN], "  | …"] if is_cut else lines
@@ -191,7 +194,8 @@ def format_choices(finding: RankingFinding, *, queued: bool) -> Iterator[str]:
     """Yield the command that makes each possible decision, in the queue or else in a race."""
     command = "approve" if queued else "apply"
     for candidate, agent in finding_text.list_choices(finding).items():
-        yield f"if {sanitize_line(agent, 40)} is right: `waggle {command} {shorten_id(candidate)}`"
+        author = label_agent(sanitize_line(agent, 40))
+        yield f"if {author} is right: `waggle {command} {shorten_id(candidate)}`"
     if finding.kind == "outdated_test" and finding.needs_person:
         name = shorten_id(finding.candidates[0])
         yield f"if the test is outdated: `waggle diff {name}`, then `waggle {command} {name}`"

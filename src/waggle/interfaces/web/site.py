@@ -21,7 +21,12 @@ from waggle.base.utils.text import (
     shorten_id,
     truncate_at_word,
 )
-from waggle.core.log.format.device_labels import format_device, label_agent, label_writer
+from waggle.core.log.format.device_labels import (
+    format_device,
+    label_agent,
+    label_sentence,
+    label_writer,
+)
 from waggle.core.votes import briefing_text, finding_text
 from waggle.core.votes.ballot import read_ballot
 from waggle.core.votes.evidence import format_test_summary
@@ -112,6 +117,7 @@ class Site:
             short=shorten_id,
             device=format_device,
             with_device_name=label_agent,
+            with_device_names=label_sentence,
             writer_name=self._format_writer_name,
             truncate_at_word=truncate_at_word,
             riskiest_first=briefing_text.sort_riskiest_first,

@@ -8,6 +8,7 @@ from tests.conftest import ANN, World
 from waggle.core.log.format.device_labels import (
     format_device,
     label_agent,
+    label_sentence,
     label_writer,
     show_device_names,
 )
@@ -47,6 +48,22 @@ def test_a_name_follows_the_id_only_where_an_interface_supplies_it() -> None:
 def test_an_agent_cannot_take_another_devices_label(agent: str) -> None:
     with show_device_names(lambda: NAMES):
         assert label_writer(f"{LAPTOP}/{agent}", LAPTOP) == f"{agent}@a1a1a1a1 [laptop]"
+
+
+@pytest.mark.parametrize(
+    ("sentence", "expected"),
+    [
+        ("a@b2b2b2b2's beats b@c3c3c3c3", "a@b2b2b2b2 [server]'s beats b@c3c3c3c3"),
+        ("a@b2b2b2b2: `waggle diff a@b2b2b2b2`", "a@b2b2b2b2 [server]: `waggle diff a@b2b2b2b2`"),
+        ("a@b2b2b2b2 [server] leads", "a@b2b2b2b2 [server] leads"),
+        ("x@b2b2b2b2@c3c3c3c3 leads", "x@b2b2b2b2@c3c3c3c3 leads"),
+        ("commit b2b2b2b2 of lib@b2b2b2b2ff", "commit b2b2b2b2 of lib@b2b2b2b2ff"),
+    ],
+)
+def test_a_sentence_names_the_devices_of_its_agents(sentence: str, expected: str) -> None:
+    assert label_sentence(sentence) == sentence
+    with show_device_names(lambda: NAMES):
+        assert label_sentence(sentence) == expected
 
 
 def test_a_short_id_that_two_devices_share_has_no_name(world: World) -> None:

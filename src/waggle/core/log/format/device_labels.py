@@ -20,6 +20,8 @@ NameLoader = Callable[[], Mapping[str, str]]
 
 _name_loader: ContextVar[NameLoader] = ContextVar("name_loader", default=dict)
 _AGENT_ON_DEVICE_PATTERN = rf"(?s)(.*)@([0-9a-f]{{{DEVICE_CHARS}}})"
+_DEVICE_IN_SENTENCE_PATTERN = rf"`[^`]*`|@([0-9a-f]{{{DEVICE_CHARS}}})(?![\w@]| \[)"
+"""Matches a quoted command, or the device at the end of an agent that has no label yet."""
 
 
 @contextmanager
@@ -57,3 +59,18 @@ def label_agent(agent: str) -> str:
     if found := re.fullmatch(_AGENT_ON_DEVICE_PATTERN, agent):
         return f"{found[1]}@{format_device(found[2])}"
     return agent
+
+
+def label_sentence(sentence: str) -> str:
+    """Add the device's name to each agent in `sentence`, except in commands between backticks.
+
+    The ranking's sentences are also cached, published and compared, so they are built with bare
+    ids and get their names only here, when they are shown.
+    """
+
+    def label_match(found: re.Match[str]) -> str:
+        if found[1] is None:
+            return found[0]
+        return f"@{format_device(found[1])}"
+
+    return re.sub(_DEVICE_IN_SENTENCE_PATTERN, label_match, sentence)

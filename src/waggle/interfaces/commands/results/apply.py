@@ -21,6 +21,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate
@@ -231,7 +232,7 @@ class AppliedShape(Model, frozen=True, kw_only=True):
 
 
 def _format_applied(result: AppliedShape) -> Iterator[str]:
-    description = f"{sanitize_line(result.author, 60)}'s changes"
+    description = f"{label_agent(sanitize_line(result.author, 60))}'s changes"
     if result.undone:
         yield (
             f"reverted {description}: "

@@ -24,7 +24,7 @@ from waggle.base.utils.text import (
     shorten_id,
     shorten_prose,
 )
-from waggle.core.log.format.device_labels import label_agent
+from waggle.core.log.format.device_labels import label_agent, label_sentence
 from waggle.core.state.voters import ANSWER_RULE
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.briefings import Briefing
@@ -288,7 +288,7 @@ def format_denied_hosts(candidate: CandidateShape) -> Iterator[str]:
 
 def format_headline(choice: Choice, *, brief: bool) -> Iterator[str]:
     """Yield which candidate ranks first and why, and what the candidates show about each other."""
-    yield sanitize_line(choice.said, 1000)
+    yield label_sentence(sanitize_line(choice.said, 1000))
     yield from format_finding(choice.finding, above=choice.said, brief=brief)
 
 
@@ -352,7 +352,7 @@ def _format_ranked_changes(choice: Choice) -> Iterator[str]:
         yield from (f"       {line}" for line in format_denied_hosts(candidate))
         if place.rank == 1:
             yield from (f"       {line}" for line in format_sensitive_files(choice.obeyed))
-        yield from (f"       {line}" for line in _format_place_reason(place))
+        yield from (f"       {label_sentence(line)}" for line in _format_place_reason(place))
     for line in choice.disagreed:
         yield f"voted against the winner: {line}"
     yield from format_untrusted_devices(choice.untrusted)

@@ -18,7 +18,7 @@ from waggle.base.utils.text import (
     shorten_prose,
 )
 from waggle.core.events import RunStatus, format_run_status
-from waggle.core.log.format.device_labels import label_agent
+from waggle.core.log.format.device_labels import label_agent, label_sentence
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
@@ -201,7 +201,7 @@ def _format_task_details(result: Shown) -> Iterator[str]:
     yield from (f"  {sanitize_line(line)}" for line in description.splitlines()[:20])
     reasons = {candidate.verdict.reason for candidate in result.candidates if candidate.verdict}
     if result.review_reason and result.review_reason not in reasons:
-        yield f"in review: {sanitize_line(result.review_reason, 2000)}"
+        yield f"in review: {label_sentence(sanitize_line(result.review_reason, 2000))}"
     yield from format_finding(result.finding, above=result.review_reason, brief=False)
     if result.answers:
         yield from format_answers(result.answers, _choose_limits(result))
