@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import quote_untrusted
 from waggle.core.log.format.entry import DEVICE_CHARS, format_writer
 
 NameLoader = Callable[[], Mapping[str, str]]
@@ -52,6 +53,16 @@ def label_writer(writer: str, local_replica: str = "") -> str:
     if found := re.fullmatch(_AGENT_ON_DEVICE_PATTERN, agent):
         return f"{found[1]}@{format_device(get_writer_replica(writer))}"
     return agent
+
+
+def quote_writer(writer: str, max_bytes: int) -> str:
+    """Quote `writer` for an agent, with its device's name inside the quotes, which mark data.
+
+    The name does not count toward `max_bytes`, so that it cannot push the id out of view.
+    """
+    labeled = label_writer(writer)
+    name_bytes = len(labeled) - len(format_writer(writer))
+    return quote_untrusted(labeled, max_bytes + name_bytes)
 
 
 def label_agent(agent: str) -> str:

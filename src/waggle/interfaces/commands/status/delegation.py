@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from waggle.base.errors import NotFoundError
 from waggle.base.utils.text import format_count, quote_untrusted, shorten_id
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import quote_writer
 from waggle.core.state import claims, task_lists
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, read_task_fields
@@ -60,7 +60,7 @@ def _describe_outcome(context: Context, task: Task, cached: CachedTask | None) -
         candidate = get_task_state_candidate(fields)
         return f"{task.state} with candidate {shorten_id(candidate)}" if candidate else task.state
     if claim := claims.find_working_claim(db, task.id, context.runtime.now_ms()):
-        holder = quote_untrusted(format_writer(claim.by), _TITLE_BYTES)
+        holder = quote_writer(claim.by, _TITLE_BYTES)
         return "" if claim.by == context.writer else f"claimed by {holder}"
     if cached and cached.state == "needs_input":
         offered = list_offered_answers(context.space, task.id, cached.why)

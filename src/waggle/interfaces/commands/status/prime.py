@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_epoch_ms, quote_untrusted, shorten_id
-from waggle.core.log.format.entry import format_writer
+from waggle.core.log.format.device_labels import format_device, quote_writer
 from waggle.core.log.view import trust
 from waggle.core.state import task_lists
 from waggle.core.state.assignees import find_start_obstacle
@@ -68,7 +68,7 @@ def build_claims_section(
                 "working on it"
             )
         elif claim.winner is not None:
-            holder = quote_untrusted(format_writer(claim.winner.by), NAME_BYTES)
+            holder = quote_writer(claim.winner.by, NAME_BYTES)
             status = f"lost to {holder}" if claim.claim_state == "lost" else "yours"
             status = f"{status} until {format_epoch_ms(claim.winner.ends_ms)}"
         title = quote_untrusted(claim.task.body.title, _TITLE_BYTES)
@@ -87,7 +87,7 @@ def _format_resume_hint(db: sqlite3.Connection, replica: str, task: str) -> str:
     if checkpoint is None:
         return ""
     note = f" {quote_untrusted(checkpoint.note, _NOTE_BYTES)}" if checkpoint.note else ""
-    author = quote_untrusted(format_writer(checkpoint.writer), NAME_BYTES)
+    author = quote_writer(checkpoint.writer, NAME_BYTES)
     location = "" if checkpoint.writer.startswith(f"{replica}/") else " (on that device)"
     return f"; last checkpoint: commit {checkpoint.commit[:12]} by {author}{location}{note}"
 
@@ -245,7 +245,7 @@ def build_agents_section(agents: list[AgentShape]) -> Section:
     for agent in active[:LINES_MAX]:
         doing = f", on task {shorten_id(agent.doing)}" if agent.doing else ""
         note = f": {quote_untrusted(agent.note, _NOTE_BYTES)}" if agent.note else ""
-        name = quote_untrusted(format_writer(f"{agent.replica}/{agent.name}"), NAME_BYTES)
+        name = quote_writer(f"{agent.replica}/{agent.name}", NAME_BYTES)
         lines.append(f"{name} {agent.state}{doing}{note}")
     return Section(
         name="other agents", lines=tuple(lines), total=len(agents), more="waggle members"
@@ -290,7 +290,7 @@ class Prime(Model, frozen=True, kw_only=True):
 
 def _format_prime(result: Prime) -> Iterator[str]:
     yield result.head
-    location = f"device {shorten_id(result.replica)}, space {result.space}"
+    location = f"device {format_device(result.replica)}, space {result.space}"
     if result.worker is not None:
         location += f"; {'a' if result.worker else 'no'} worker is running in this clone"
     yield f"you: {result.agent} ({result.state}), {location}"
