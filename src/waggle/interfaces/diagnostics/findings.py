@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import os
+import sqlite3
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Literal
+from urllib.parse import quote
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.libgit2 import Objects
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.model import Model
-from waggle.base.utils.sqlite import is_unwritable_error
+from waggle.base.utils.sqlite import is_unwritable_error, open_connection
 from waggle.base.utils.text import format_count
 from waggle.core.log.journal.journal import Journal
 from waggle.core.log.space import Runtime
+from waggle.core.log.view.view import VIEW_DIR
 
 Severity = Literal["ok", "note", "warning", "error"]
 
@@ -73,6 +76,12 @@ class DeviceState:
         """Return (replica, newest segment, last seq) for every verified log."""
         logs = self.journal.get_all_tips(space)
         return [(replica, oid, seq) for replica in logs for oid, seq, _ in logs[replica]]
+
+    def open_view(self, space: str) -> sqlite3.Connection:
+        """Open the view of `space` as it is. The caller must close it."""
+        path = os.path.join(self.store_dir, VIEW_DIR, f"{space}.db")
+        # Only a URI can open the database read-only, without creating or repairing it.
+        return open_connection(f"file:{quote(path)}?mode=ro", uri=True)
 
     def get_file_age_ms(self, path: str) -> int:
         """Return the time since the file at `path` was last modified."""

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import os
+import sqlite3
 from collections import Counter
+from contextlib import closing, suppress
 
 from waggle.base.git.locate import LOG_REF_PREFIX
 from waggle.base.git.subprocess_git import MissingObjectError
 from waggle.base.utils.clock import is_in_future, timestamp_to_millis
 from waggle.base.utils.text import format_count
+from waggle.core.log.format.device_labels import format_device, is_showing_names
 from waggle.core.log.format.segment import ENTRIES_FILE
 from waggle.core.log.storage.archive import ArchiveReader
 from waggle.core.log.storage.commit import format_log_ref
 from waggle.core.log.storage.rewritten import read_local_copy
 from waggle.core.log.storage.segments import InvalidSegmentError, SegmentReader
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state.device_names import load_shown_names
 from waggle.interfaces.diagnostics.findings import (
     DeviceState,
     Diagnoses,
@@ -75,7 +80,7 @@ def check_ref(device: DeviceState) -> Diagnoses:
         tip_counts = Counter(replica for replica, _, _ in tips)
         forked = {replica for replica, count in tip_counts.items() if count > 1}
         for replica in sorted(forked):
-            message = f"{space}: the log of {replica[:12]} has forked"
+            message = f"{space}: the log of {_label_device(device, space, replica)} has forked"
             hint = (
                 "`waggle members` shows which entries are accepted, and `waggle verify` shows "
                 "the proof."
@@ -87,6 +92,22 @@ def check_ref(device: DeviceState) -> Diagnoses:
             if not _has_only_filtered_copy(device, space, replica):  # see `check_objects`
                 name = format_log_ref(space, replica)
                 yield from _diagnose_ref(device, name, oid, refs.get(name))
+
+
+def _label_device(device: DeviceState, space: str, replica: str) -> str:
+    """Format `replica` with its name. The checks open no space, which could repair the store."""
+    name = None
+    if is_showing_names():
+        # `check_view` reports a view that cannot be read.
+        with suppress(sqlite3.Error), closing(device.open_view(space)) as db:
+            name = load_shown_names(ViewSnapshot(db, device.journal.replica)).get(replica)
+    return format_device(replica, 12, name=name)
+
+
+def _describe_owner(device: DeviceState, space: str, replica: str) -> str:
+    if replica == device.journal.replica:
+        return "this device"
+    return _label_device(device, space, replica)
 
 
 def _has_only_filtered_copy(device: DeviceState, space: str, replica: str) -> bool:
@@ -143,8 +164,8 @@ def check_objects(device: DeviceState) -> Diagnoses:
     logs = SegmentReader(device.objects)
     for space in device.spaces:
         for replica, tip, _ in device.list_verified_log_tips(space):
-            owner = "this device" if replica == device.journal.replica else replica[:12]
             if _has_only_filtered_copy(device, space, replica):
+                owner = _describe_owner(device, space, replica)
                 message = f"{space}: the log of {owner} was rewritten, but its entries are intact"
                 if replica == device.journal.replica:
                     yield make_error("objects", message, "`waggle sync` signs it again.")
@@ -158,6 +179,7 @@ def check_objects(device: DeviceState) -> Diagnoses:
                     if count == MAX_SEGMENTS_CHECKED:
                         break
             except MissingObjectError as missing:
+                owner = _describe_owner(device, space, replica)
                 yield make_error(
                     "objects",
                     f"{space}: the log of {owner} is missing object {missing}",
@@ -165,6 +187,7 @@ def check_objects(device: DeviceState) -> Diagnoses:
                     "it from another device's clone.",
                 )
             except InvalidSegmentError as invalid:
+                owner = _describe_owner(device, space, replica)
                 yield make_error(
                     "objects",
                     f"{space}: the log of {owner}: {invalid}",

@@ -7,12 +7,10 @@ import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from glob import escape, glob
-from urllib.parse import quote
 
 from waggle.base.git.private_refs import list_private_refs
 from waggle.base.git.subprocess_git import MissingObjectError
 from waggle.base.utils.ids import compute_next_hash
-from waggle.base.utils.sqlite import open_connection
 from waggle.base.utils.text import format_count
 from waggle.core.log.journal import config, identity, quarantine
 from waggle.core.log.journal.journal import JOURNAL_FILE
@@ -151,8 +149,7 @@ def check_view(device: DeviceState) -> Diagnoses:
         space = os.path.basename(path).removesuffix(".db")
         head = device.journal.get_head(space)[0]
         try:
-            # Only a URI can open the database read-only, without creating or repairing it.
-            with closing(open_connection(f"file:{quote(path)}?mode=ro", uri=True)) as db:
+            with closing(device.open_view(space)) as db:
                 seq, skipped = get_folded_seq_and_faulty_count(db, device.journal.replica)
         except sqlite3.Error as caught:
             message = f"the view of {space} cannot be read: {caught}"

@@ -8,6 +8,7 @@ from tests.support.race.workspace import Workspace
 
 from waggle.core.state.device_names import DeviceName
 from waggle.core.state.facts import FactAssert
+from waggle.core.state.task_entries import TaskAdd
 
 
 def add_device(workspace: Workspace, name: str) -> str:
@@ -74,3 +75,17 @@ def test_an_invalid_name_in_another_log_is_ignored(workspace: Workspace, name: s
     assert workspace.json("members")["members"][1]["claimed_name"] is None
     workspace.json("members", "trust", other, "--reason", "mine")
     assert f"\n{other}  2 entries" in workspace.waggle("members").out
+
+
+def test_doctor_names_a_device_but_a_bug_report_does_not(workspace: Workspace) -> None:
+    workspace.json("init")
+    other = add_device(workspace, "attic")
+    workspace.json("members", "trust", other, "--reason", "mine")
+    with workspace.space() as space:
+        forger = Forger(space.objects)
+        forger.set_ref(forger.write_segment([forger.make_line(TaskAdd(title="fork"))]))
+        space.discover_logs()
+    log = f"the log of {forger.replica[:12]}"
+    assert f"{log} [attic] has forked" in workspace.waggle("doctor", "--quick").out
+    assert f"{log} has forked" in workspace.waggle("doctor", "--quick", "--json").out
+    assert f"{log} has forked" in workspace.waggle("bug").out

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 
 from waggle.base.utils.ids import get_writer_replica
@@ -33,6 +33,16 @@ def show_device_names(load_names: NameLoader) -> Iterator[None]:
         yield
     finally:
         _name_loader.reset(token)
+
+
+def hide_device_names() -> AbstractContextManager[None]:
+    """Keep ids bare within the block, for text that leaves this device."""
+    return show_device_names(dict)
+
+
+def is_showing_names() -> bool:
+    """Return whether names are wanted, for a caller that has to look them up itself."""
+    return _name_loader.get() is not dict
 
 
 def format_device(device: str, id_chars: int = DEVICE_CHARS, *, name: str | None = None) -> str:

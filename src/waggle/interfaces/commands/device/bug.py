@@ -17,6 +17,7 @@ from waggle.base.utils.files import translate_write_errors
 from waggle.base.utils.model import Model
 from waggle.base.utils.process import run_process
 from waggle.base.utils.user_dirs import get_home_dir
+from waggle.core.log.format.device_labels import hide_device_names
 from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import arg, operation
@@ -84,7 +85,9 @@ def _build_report(context: Context) -> Iterator[str]:
         )
         yield f"- entries: {', '.join(f'{count} {kind}' for kind, count in kinds.most_common())}"
     yield "\n# Findings of `waggle doctor`\n"
-    for item in run_checks(context.repository, context.environ, context.runtime):
+    with hide_device_names():  # the report is meant to be published
+        findings = run_checks(context.repository, context.environ, context.runtime)
+    for item in findings:
         yield f"- {item.severity}: {item.what}"
 
 
