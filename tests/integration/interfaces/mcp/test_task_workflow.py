@@ -34,6 +34,7 @@ def test_full_task_workflow(project: Workspace, era: Era) -> None:
         assert check["exit"] == 0
 
         choice = ann.call("choose", task=task)
+        assert choice["stage"] == ann.call("task_show", task=task)["task"]["stage"]
         assert choice["winner"]["id"] == candidate
         assert choice["winner"]["votes"]["up"] == 1
         assert choice["winner"]["checks"]["passed"] == 1

@@ -109,7 +109,6 @@ def build_ranking_model(
     tool=Tool(
         "Show the winner, why, and who disagreed.",
         arguments=(TASK, Arg("rule", "try another rule"), Arg("top", "only the top N")),
-        hidden=("stage",),  # agents read `status`, and the tool list has no tokens to spare
     ),
     in_race="results",
 )
