@@ -88,4 +88,5 @@ def test_doctor_names_a_device_but_a_bug_report_does_not(workspace: Workspace) -
     log = f"the log of {forger.replica[:12]}"
     assert f"{log} [attic] has forked" in workspace.waggle("doctor", "--quick").out
     assert f"{log} has forked" in workspace.waggle("doctor", "--quick", "--json").out
-    assert f"{log} has forked" in workspace.waggle("bug").out
+    workspace.waggle("bug")
+    assert f"{log} has forked" in (workspace.repo_root / "waggle-bug.md").read_text()

@@ -15,6 +15,7 @@ from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.log.format.device_labels import label_sentence
 from waggle.core.state.tasks import Task
 from waggle.core.votes.tiebreak import Answer
 from waggle.core.winners import leaderboard
@@ -250,7 +251,7 @@ def _build_question_model(
 def _format_question(asked: QuestionShape) -> Iterator[str]:
     yield f"What should {sanitize_line(asked.call)} return?"
     for number, side in enumerate(asked.answers, 1):
-        agents = sanitize_line(", ".join(side.agents), 80)
+        agents = label_sentence(sanitize_line(", ".join(side.agents), 80))
         yield f"  {number}  {sanitize_line(side.value)}   from {agents}"
 
 
