@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 
 from axe_playwright_python.sync_playwright import Axe
@@ -20,16 +21,38 @@ tasks = "- Never"
 """
 
 
+def assert_goal_state(project: WebProject, question: str, expected: str) -> None:
+    """Check that every view of the goal that `question` checks has the same word for its state."""
+    row = rf"^{question[:8]} .*\(goal: (\w+)\)"
+    views = {
+        "status": (r"^goal +(\w+) in round", project.waggle("status").out),
+        "task list": (row, project.waggle("task", "list", "--all").out),
+        "task show": (row, project.waggle("task", "show", question).out),
+        "overview": (r'(?s)id="goals".*?class="kind">(\w+)<', project.get().text.lower()),
+        "page": (r"<h2>Goal: (\w+)<", project.get(f"task/{question}").text),
+    }
+    shown = {view: re.findall(*search, re.MULTILINE) for view, search in views.items()}
+    assert shown == {view: [expected] for view in views}
+
+
 def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
     web_project: WebProject, page: Page
 ) -> None:
     web_project.commit({".waggle.toml": SETTINGS})
     planner = "p=echo '- [answer] Which fruit?'"
     web_project.json("plan", "Name two fruits", "--agent", planner, "--rounds", "1", "--yes")
+    url = web_project.start_web_ui()
+    question = web_project.json("status")["goals"][0]["task"]
+    assert_goal_state(web_project, question, "working")
+    web_project.json("stop", question)
+    assert_goal_state(web_project, question, "paused")
+    web_project.json("remark", question, "Continue")
     answer = shlex.quote(f"ANSWER: no\nFOLLOW-UP: Name {MARKUP} pears")
     assert web_project.waggle("work", "--agent", f"a=echo {answer}").status == 10
+    assert_goal_state(web_project, question, "stopped")
+    assert web_project.json("task", "show", question)["task"]["stage"] == "answered"
     page.set_viewport_size({"width": 390, "height": 800})
-    page.goto(web_project.start_web_ui())
+    page.goto(url)
     expect(page.get_by_role("heading", level=1)).to_contain_text("2 problems need attention")
     expect(page.locator("#goals")).to_contain_text("no round is left; the answer is no")
     expect(page.locator("#goals")).to_contain_text(f"Missing: Name {MARKUP} pears")
@@ -41,7 +64,7 @@ def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
     assert Axe().run(page).violations_count == 0
 
     page.locator("#goals").get_by_role("link").click()
-    expect(page.locator(".headline h2").first).to_have_text("The goal has stopped")
+    expect(page.locator(".headline h2").first).to_have_text("Goal: stopped")
     expect(page.locator("#goal")).to_contain_text(f"Missing: Name {MARKUP} pears")
     expect(page.locator(".rounds li")).to_contain_text(["Which fruit?", "Is the goal met?"])
     assert page.evaluate("document.documentElement.scrollWidth") <= 390

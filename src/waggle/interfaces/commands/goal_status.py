@@ -25,6 +25,20 @@ def list_goal_statuses(space: LocalSpace) -> tuple[GoalStatus, ...]:
     return read_statuses(space)
 
 
+def index_goals_by_question(space: LocalSpace) -> dict[str, GoalStatus]:
+    """Return the goals that `list_goal_statuses` lists, by the question of each of their rounds."""
+    statuses = {status.task: status for status in list_goal_statuses(space)}
+    if not statuses:
+        return {}
+    from waggle.workqueue.integration.goal_chains import list_goals  # slow to load
+
+    indexed: dict[str, GoalStatus] = {}
+    for goal in list_goals(space.read_snapshot()):
+        for question in statuses.keys() & goal.questions:
+            indexed.update(dict.fromkeys(goal.questions, statuses[question]))
+    return indexed
+
+
 def format_goals(goals: Sequence[GoalStatus]) -> Iterator[str]:
     for goal in goals[:ROWS_MAX]:
         title = shorten_prose(goal.title, TITLE_CHARS_MAX)

@@ -41,10 +41,12 @@ class RoutineCard(Struct, frozen=True):
 
 
 def list_goal_cards(space: LocalSpace) -> list[GoalCard]:
-    return [
-        GoalCard(goal, goal_status.describe_task_count(goal), goal_status.describe_next_step(goal))
-        for goal in goal_status.list_goal_statuses(space)
-    ]
+    return [_build_goal_card(goal) for goal in goal_status.list_goal_statuses(space)]
+
+
+def _build_goal_card(goal: GoalStatus) -> GoalCard:
+    task_count = goal_status.describe_task_count(goal)
+    return GoalCard(goal, task_count, goal_status.describe_next_step(goal))
 
 
 def find_goal_page(space: LocalSpace, task: Task) -> GoalPage | None:
@@ -53,15 +55,15 @@ def find_goal_page(space: LocalSpace, task: Task) -> GoalPage | None:
     goal = next((goal for goal in list_goals(view) if task.id in goal.questions), None)
     if goal is None:
         return None
-    cards = [card for card in list_goal_cards(space) if card.status.task in goal.questions]
-    if not cards:
+    status = goal_status.index_goals_by_question(space).get(task.id)
+    if status is None:
         return None
     tasks = {item.id: item for item in list_tasks_by_id(view.db, [*goal.tasks, *goal.questions])}
     rounds = [
         [tasks[member] for member in (*item.tasks, item.question) if member in tasks]
         for item in goal.rounds
     ]
-    return GoalPage(cards[0], rounds, read_stages(space, list(tasks.values())))
+    return GoalPage(_build_goal_card(status), rounds, read_stages(space, list(tasks.values())))
 
 
 def list_routine_cards(space: LocalSpace) -> list[RoutineCard]:

@@ -125,6 +125,8 @@ class TaskRow(TaskShape, frozen=True, kw_only=True):
     """Its issue and pull request, if it has either."""
     onto: str = ""
     """The branch that it is meant for; empty until it is named or a worker attempts it."""
+    goal_state: str | None = None
+    """If it is a goal's question, the state that `status` shows for that goal."""
 
 
 class WriteShape(Model, frozen=True, kw_only=True):
@@ -178,7 +180,30 @@ def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[Task
         for task in listed_tasks
     ]
     stages = read_stages(context.space, listed_tasks)
-    return [replace(row, onto=targets.get(row.id, ""), stage=stages[row.id]) for row in rows]
+    goal_states = _read_goal_states(context, listed_tasks)
+    return [
+        replace(
+            row,
+            onto=targets.get(row.id, ""),
+            stage=stages[row.id],
+            goal_state=goal_states.get(row.id),
+        )
+        for row in rows
+    ]
+
+
+def _read_goal_states(context: Context, listed_tasks: Sequence[Task]) -> Mapping[str, str]:
+    """Return the state of each goal, by its questions.
+
+    A question's own stage does not show it: an answer of no also makes the question `answered`.
+    """
+    has_question = any(task.body.wants_answer for task in listed_tasks)
+    if not (has_question and context.space.read_snapshot().has_entries("goals")):
+        return {}
+    from waggle.interfaces.commands.goal_status import index_goals_by_question
+
+    goals = index_goals_by_question(context.space)
+    return {question: goal.state for question, goal in goals.items()}
 
 
 def _read_targets(context: Context, listed_tasks: Sequence[Task]) -> Mapping[str, str]:
@@ -375,6 +400,8 @@ def _list_terms(task: TaskRow) -> list[str]:
 def _list_annotations(task: TaskRow) -> list[str]:
     annotations = [f"[{label}]" for label in task.labels]
     annotations += _list_terms(task)
+    if task.goal_state:
+        annotations.append(f"(goal: {task.goal_state})")
     if task.forge:
         annotations.append(format_brief_links(task.forge))
     if task.waits:
