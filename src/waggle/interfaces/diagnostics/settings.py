@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.base.git import lookups
 from waggle.base.git.revisions import resolve_head_commit
+from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.space import LocalSpace
@@ -151,11 +152,21 @@ def check_settings_apply(checkout: Checkout, content: bytes) -> Diagnoses:
         next_step = f"Commit it to {branch} and push it, or pull if yours is out of date."
         branch = f"{remote}/{branch}"
     if not _has_settings(checkout, find_head_commit(checkout) or "HEAD", content):
+        if _is_ignored(checkout):
+            next_step += f" git ignores it, so first run `git add -f {POLICY_FILE}`."
         message = f"your {POLICY_FILE} is not committed, so races and workers do not use it yet"
         yield make_warning("settings", message, next_step)
     elif not _has_settings(checkout, branch, content):
         message = f"your {POLICY_FILE} is not pushed to {branch}, where workers read theirs"
         yield make_warning("settings", message, next_step)
+
+
+def _is_ignored(checkout: Checkout) -> bool:
+    repository = checkout.repository
+    if repository.work_tree is None:
+        return False
+    git = Git(repository.git_dir, repository.work_tree)
+    return bool(git.run("check-ignore", "--", POLICY_FILE, ok_statuses=(0, 1)))
 
 
 def _check_tests(

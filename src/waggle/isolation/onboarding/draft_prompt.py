@@ -27,7 +27,8 @@ commands. Only .waggle.toml is kept, so it cannot rely on any other file that yo
     and also for a step that only prepares the tests, if `setup` or a service does that now. If
     several commands share the work of a step, put its key on the main one.
   - Otherwise add `"KEY" = "the real reason"` below `[skipped]`. There, FILE/JOB or FILE stands for
-    the rest of a job or file. Never run a step that deploys or publishes.
+    the rest of a job or file. Never run a step that deploys or publishes. If you can run only part
+    of a step, run that part, and skip the step with a reason that names what is missing.
 - If a check fails, fix `setup`, `[env]` or the service. Do not drop it, narrow it or hide its exit
   status. `known_failures` is only for single tests that are broken in the project itself, or that
   need the internet or a real secret. If a whole check needs what only the user can provide, such as

@@ -54,6 +54,12 @@ def test_invalid_file_or_symlink_is_refused(workspace: Workspace, settings: Path
     assert "regular file" in workspace.expect_error("init", "--write")[1]["message"]
 
 
+@pytest.mark.usefixtures("settings")
+def test_doctor_says_how_to_commit_an_ignored_file(workspace: Workspace) -> None:
+    workspace.write({".gitignore": ".*\n"})
+    assert "git add -f .waggle.toml" in workspace.waggle("doctor", "--quick").out
+
+
 def test_draft_needs_the_user_and_a_sandbox(workspace: Workspace) -> None:
     _, error = workspace.expect_error("init", "--draft", "true", "--sandbox", "none")
     assert "only in a sandbox" in error["message"]
