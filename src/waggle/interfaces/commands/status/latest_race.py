@@ -20,6 +20,8 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.task_stage import TaskStage, append_stage
 from waggle.interfaces.commands.verdict_text import format_label
 
+TITLE_COLUMNS_MIN = 8
+
 
 class LatestRace(Model, frozen=True, kw_only=True):
     """The newest task that has candidates, and its outcome."""
@@ -68,12 +70,16 @@ def find_latest_race(context: Context) -> LatestRace | None:
 
 def format_latest_race(race: LatestRace, stage: TaskStage | None, columns: int) -> str:
     """Return the `stage` of `race` and its best candidate as one line that fits into `columns`."""
-    suffix = append_stage("", stage)
-    if author := race.taken or race.leads:
-        suffix += f" {label_agent(sanitize_line(author, 20))}"
-        if race.verdict is not None:
-            suffix += f" ({format_label(race.verdict, accepted=race.approved)})"
-    suffix += ": `waggle choose`"
     prefix = f"{shorten_id(race.task)} "
-    title_width = max(8, columns - len(prefix) - len(suffix))
-    return f"{prefix}{sanitize_line(race.title, title_width)}{suffix}"
+    hint = ": `waggle choose`"
+    parts = [append_stage("", stage)]
+    if author := race.taken or race.leads:
+        parts.append(f" {label_agent(sanitize_line(author, 20))}")
+        if race.verdict is not None:
+            parts.append(f" ({format_label(race.verdict, accepted=race.approved)})")
+    width = columns - len(prefix) - len(hint)
+    # A device's name can be long. The author gives way first, and the hint leads to it.
+    while len("".join(parts)) > width - TITLE_COLUMNS_MIN and len(parts) > 1:
+        parts.pop(1)
+    details = "".join(parts)
+    return f"{prefix}{sanitize_line(race.title, width - len(details))}{details}{hint}"

@@ -8,7 +8,7 @@ executed.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -31,6 +31,7 @@ from waggle.interfaces.commands.shared_files.doubts import (
     format_doubts_for_agent,
 )
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
+from waggle.interfaces.commands.stage_reader import read_stages
 from waggle.interfaces.commands.status import overview
 from waggle.interfaces.commands.status.delegation import build_delegated_section
 from waggle.interfaces.commands.status.overview import OpenCandidate
@@ -40,6 +41,7 @@ from waggle.interfaces.commands.status.token_budget import (
     format_omitted_count,
     truncate_sections,
 )
+from waggle.interfaces.commands.task_stage import TaskStage
 from waggle.interfaces.commands.tasks.free_places import adjust_for_places
 from waggle.interfaces.commands.tasks.output import list_unfinished_dependencies
 from waggle.workqueue.scheduling.status_cache import is_worker_running
@@ -107,14 +109,23 @@ def build_race_section(db: sqlite3.Connection, replica: str, task: Task) -> Sect
 
 
 def build_ready_section(
-    db: sqlite3.Connection, replica: str, tasks: list[Task], total: int
+    db: sqlite3.Connection,
+    replica: str,
+    tasks: list[Task],
+    total: int,
+    stages: Mapping[str, TaskStage] | None = None,
 ) -> Section:
-    """Return the tasks that can be claimed, with any checkpoints left by other agents."""
+    """Return the tasks that can be claimed, with any checkpoints left by other agents.
+
+    A task that is in review can be claimed too, so a line gives any of `stages` other than `ready`.
+    """
+    remarks = {task: f" [{stage}]" for task, stage in (stages or {}).items() if stage != "ready"}
     return Section(
         name="ready to take",
         lines=tuple(
             f"{shorten_id(task.id)} p{task.body.priority} "
             f"{quote_untrusted(task.body.title, _TITLE_BYTES)}"
+            f"{remarks.get(task.id, '')}"
             f"{' (a question with a free place)' if has_places(task.body) else ''}"
             f"{' (assigned to you)' if task.body.assignee else ''}"
             f"{_format_resume_hint(db, replica, task.id)}"
@@ -383,10 +394,11 @@ def _collect_for_standalone_agent(context: Context) -> PrimeParts:
             blocked.append(task)
         elif obstacle and not is_blocked:
             ready_count -= 1
+    stages = read_stages(context.space, ready)
     sections = [
         build_clock_skew_section(db),
         build_claims_section(db, context.space.replica, claims),
-        build_ready_section(db, context.space.replica, ready, ready_count),
+        build_ready_section(db, context.space.replica, ready, ready_count, stages),
         build_assigned_section(blocked),
         build_delegated_section(context, LINES_MAX),
         build_stuck_section(context),
