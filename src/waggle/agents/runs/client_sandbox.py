@@ -355,12 +355,12 @@ def _describe_hidden_paths(
     sandbox = test_env.sandbox
     visible = (
         *sandbox.policy.readable, *sandbox.policy.writable, *config.paths,
-        *config.home_files.values(), *(f"/{name}" for name in host_tools.SYSTEM_DIRS),
-        *test_env.environ.get("PATH", "").split(os.pathsep),
+        *config.home_files.values(), *test_env.environ.get("PATH", "").split(os.pathsep),
     )  # fmt: skip
     prefixes = tuple(f"{os.path.realpath(path)}/" for path in visible if path)
     for path, source in sorted(config.withheld_paths.items()):
-        if not f"{os.path.realpath(path)}/".startswith(prefixes):
+        real = os.path.realpath(path)
+        if not (host_tools.is_system_path(real, test_env.home) or f"{real}/".startswith(prefixes)):
             need = Grant("read", path)
             advice = advise_access("To pass it, add", need, environ=test_env.environ)
             yield f"{client} cannot see {path}, which {source} refers to. {advice}"

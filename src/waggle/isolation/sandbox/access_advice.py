@@ -20,7 +20,7 @@ from msgspec import Struct
 from waggle.base.utils.text import format_truncated_list
 from waggle.base.utils.user_dirs import get_home_dir
 from waggle.isolation.sandbox import variables
-from waggle.isolation.sandbox.host_tools import is_too_broad_to_expose, is_within
+from waggle.isolation.sandbox.host_tools import TEMPORARY_DIRS, is_too_broad_to_expose, is_within
 
 ENTRIES_INSPECTED_MAX = 100_000
 """A directory with more entries is not known to be harmless."""
@@ -38,7 +38,6 @@ _OPTIONS: dict[GrantKind, tuple[str, str]] = {
 """The option for each kind, and its placeholder. No option is offered for a socket."""
 _RUNTIME_DIRS = ("/run", "/var/run", "/dev", "/proc", "/sys")
 _REMOVABLE_MEDIA_DIR = "/run/media"
-_TEMPORARY_DIRS = ("/tmp", "/var/tmp")  # noqa: S108 - they are only compared
 _PLAIN_HIDDEN_DIRS = (".cache", ".ssh")
 """The hidden directories of a home in which no container engine is known to put its socket."""
 _ENGINE_PORTS = ("2375", "2376")
@@ -147,7 +146,7 @@ def _is_shared_path(path: str, environ: Mapping[str, str]) -> bool:
     if is_within(real, runtime_dirs) and not real.startswith(f"{_REMOVABLE_MEDIA_DIR}/"):
         return True
     temporary_dirs = _resolve_paths(
-        *_TEMPORARY_DIRS, tempfile.gettempdir(), environ.get("TMPDIR", "")
+        *TEMPORARY_DIRS, tempfile.gettempdir(), environ.get("TMPDIR", "")
     )
     addresses = (environ.get(name, "") for name in variables.ENGINE_VARIABLES)
     engine_sockets = _resolve_paths(*(address.removeprefix("unix://") for address in addresses))

@@ -134,16 +134,17 @@ class BubblewrapSandbox(Sandbox):
 
     def hides_path(self, path: str) -> bool:
         real = os.path.realpath(path)
-        if not os.path.exists(real):
+        if not os.path.exists(real) or host_tools.is_system_path(real, self.home):
             return False
         visible = [
-            *(f"/{name}" for name in (*host_tools.SYSTEM_DIRS, "dev", "proc")),
+            "/dev",
+            "/proc",
             *(self.repo_root, *self._tool_paths, *self.policy.readable, *self.policy.writable),
             *host_tools.list_cache_dirs(self.home, self.environ).values(),
             *self._link_targets,
         ]
         known = [os.path.realpath(item) for item in (*visible, *self.private_paths)]
-        if host_tools.is_within(real, known) or real in {"/tmp", self.home}:  # noqa: S108
+        if host_tools.is_within(real, known) or real in {*host_tools.TEMPORARY_DIRS, self.home}:
             return False
         files = self.settings.read_files()
         known += [os.path.realpath(file.location.path) for file in files if file.text is not None]
@@ -291,9 +292,8 @@ class BubblewrapSandbox(Sandbox):
         """Mount the run's home directory, with the caches of the user's tools."""
         prepared = _get_setup_worktree(tree)
         table.add_symlink_chain(self.logical_home)
-        table.add_mount("/tmp", _build_private_mount(tree.tmp))  # noqa: S108
-        table.add_mount("/var/tmp", _build_private_mount(tree.tmp))  # noqa: S108
-        table.add_mount(_RUN_TMP_DIR, _build_private_mount(tree.tmp))
+        for mount_point in (*host_tools.TEMPORARY_DIRS, _RUN_TMP_DIR):
+            table.add_mount(mount_point, _build_private_mount(tree.tmp))
         table.add_mount(self.home, _build_private_mount(tree.home))
         if prepared is not None and self.supports_overlays:
             home = Overlay(os.path.join(tree.overlay_dir, "home"), [prepared.home], tree.home)
@@ -351,7 +351,7 @@ class BubblewrapSandbox(Sandbox):
         prepared = _get_setup_worktree(tree)
         for name, path in host_tools.list_moved_dirs(env).items():
             real = os.path.realpath(path)
-            is_provided = table.find_enclosing_mount(real) not in {None, "/tmp"}  # noqa: S108
+            is_provided = table.find_enclosing_mount(real) not in {None, *host_tools.TEMPORARY_DIRS}
             if is_provided or table.has_mount(real) or real == os.sep:
                 continue
             table.add_symlink_chain(path)

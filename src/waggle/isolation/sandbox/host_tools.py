@@ -23,7 +23,8 @@ SYSTEM_DIRS = frozenset(
     {"usr", "etc", "opt", "var", "sys", "bin", "sbin", "lib", "lib32", "lib64", "libx32", "nix",
      "gnu", "snap"}
 )  # fmt: skip
-"""The top-level directories that a sandbox exposes entirely."""
+"""The top-level directories that a sandbox exposes. `is_system_path` knows the exceptions."""
+TEMPORARY_DIRS = ("/tmp", "/var/tmp")  # noqa: S108 - a sandbox replaces them with its own
 CACHE_DIRS = tuple(name for tool in TOOLS.values() for name in (*tool.caches, *tool.package_dirs))
 STORE_DIRS = tuple(name for tool in TOOLS.values() for name in tool.stores)
 _CERTIFICATE_VARIABLE = re.compile(
@@ -166,7 +167,7 @@ def find_tool_paths(
     )
     paths.update(get_waggle_install_paths())
     for entry in environ.get("PATH", "").split(os.pathsep):
-        if os.path.isabs(entry) and os.path.isdir(entry) and _is_outside_system_dirs(entry):
+        if os.path.isabs(entry) and os.path.isdir(entry) and not is_system_path(entry, home):
             paths.update(_iter_path_entry_installations(os.path.normpath(entry), home))
     for directory in (*environments, *paths):
         if os.path.exists(os.path.join(directory, "pyvenv.cfg")):
@@ -176,7 +177,7 @@ def find_tool_paths(
     return sorted(
         path
         for path in existing
-        if _is_outside_system_dirs(path) and not is_too_broad_to_expose(path, home)
+        if not is_system_path(path, home) and not is_too_broad_to_expose(path, home)
     )
 
 
@@ -212,9 +213,14 @@ def _is_program(path: str) -> bool:
     return os.path.isfile(path) and (is_in_bin or os.access(path, os.X_OK))
 
 
-def _is_outside_system_dirs(path: str) -> bool:
-    """Return whether `path` is missing from a sandbox unless it is exposed explicitly."""
-    return path.split(os.sep)[1] not in SYSTEM_DIRS
+def is_system_path(path: str, home: str) -> bool:
+    """Return whether a sandbox has the absolute `path` without exposing it explicitly."""
+    if path.split(os.sep)[1] not in SYSTEM_DIRS:
+        return False
+    # A run has its own home and temporary directories, even below /var, as in /var/lib/jenkins.
+    covered = {os.path.realpath(directory) for directory in (home, *TEMPORARY_DIRS)}
+    covered.discard(os.sep)  # a user without a home directory
+    return not is_within(os.path.realpath(path), covered)
 
 
 def is_too_broad_to_expose(path: str, home: str) -> bool:

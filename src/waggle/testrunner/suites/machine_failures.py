@@ -17,7 +17,7 @@ from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.isolation.sandbox import ports, withheld
 from waggle.isolation.sandbox.access_advice import Grant, advise_access
-from waggle.isolation.sandbox.host_tools import is_within
+from waggle.isolation.sandbox.host_tools import TEMPORARY_DIRS, is_within
 from waggle.isolation.worktree import commits
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.project_files import Project
@@ -120,7 +120,7 @@ def _find_closed_port(env: TestEnvironment) -> Blocker | None:
 def _find_missing_file(env: TestEnvironment, root: str, text: str) -> Blocker | None:
     """Return a blocker for a missing file that no commit can add."""
     text = re.sub(rf"{re.escape(env.sandbox.runs_dir)}/\S*?/tree/", "", text)
-    scratch_dirs = ("/tmp", "/var/tmp", tempfile.gettempdir(), env.sandbox.runs_dir)  # noqa: S108
+    scratch_dirs = (*TEMPORARY_DIRS, tempfile.gettempdir(), env.sandbox.runs_dir)
     for name in environment_errors.list_missing_files(text)[:MISSING_FILES_CHECKED_MAX]:
         path = os.path.normpath(os.path.join(root, name.replace("\0", "")))
         shown = sanitize_line(name, PATH_CHARS_MAX)

@@ -8,6 +8,7 @@ import socket
 import socketserver
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from pathlib import Path
@@ -308,6 +309,19 @@ def test_program_behind_a_symlink_chain_runs(host: Host) -> None:
     (bin_ / "calc").symlink_to(prefix / "bin/calc")
     host.env["PATH"] = f"{bin_}:{host.env['PATH']}"
     assert host.run("calc").out == "four\n"
+
+
+def test_tools_in_a_covered_part_of_the_system_run_and_other_files_stay_hidden() -> None:
+    """The sandbox has the machine's /var, but its own /var/tmp and home directory."""
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:
+        host = Host(Path(directory), as_root=False)
+        for name, root in (("shared", host.directory), ("personal", host.home)):
+            host.write({f"bin/{name}": f"#!/bin/sh\necho {name}\n", "diary": "private\n"}, root)
+            (root / "bin" / name).chmod(0o755)
+            host.env["PATH"] = f"{root}/bin:{host.env['PATH']}"
+        outcome = host.run(f"shared; personal; cat ~/diary {directory}/diary")
+    assert outcome.backend == "bubblewrap", outcome
+    assert outcome.out.split() == ["shared", "personal"], outcome
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from waggle.isolation.sandbox import host_tools
 
 
@@ -18,3 +20,24 @@ def test_links_expose_their_installations_but_not_the_home_directory(tmp_path: P
     paths = host_tools.find_tool_paths(str(home), {"PATH": str(home / "links")}, ())
     exposed = {path for path in map(Path, paths) if path.is_relative_to(home)}
     assert exposed == {home / name for name in ("links", "calc", "first.sh", "second.sh")}
+
+
+@pytest.mark.parametrize(
+    ("path", "home", "expected"),
+    [
+        ("/usr/bin", "/home/ann", True),
+        ("/usr/bin", "/", True),
+        ("/home/ann/bin", "/home/ann", False),
+        ("/var/tmp/venv", "/home/ann", False),  # noqa: S108 - it is only compared
+        ("/var/lib/jenkins/.cargo", "/var/lib/jenkins", False),
+        ("/var/lib/jenkins-tools", "/var/lib/jenkins", True),
+    ],
+)
+def test_home_and_temporary_directories_are_not_the_systems(path, home, expected) -> None:
+    assert host_tools.is_system_path(path, home) == expected
+
+
+def test_a_home_that_is_a_link_into_the_system_is_not_the_systems(tmp_path: Path) -> None:
+    home = tmp_path / "ann"
+    home.symlink_to("/opt/home/ann")
+    assert not host_tools.is_system_path("/opt/home/ann/bin", str(home))
