@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from waggle.base.errors import FailedError, WaggleError
 from waggle.base.utils.process import read_last_lines
-from waggle.base.utils.text import format_count, format_test_names
+from waggle.base.utils.text import format_count, format_test_names, sanitize_line
 from waggle.testrunner.discovery.check_trace import explain_early_stop
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
@@ -107,14 +107,16 @@ async def check_baseline(
     warnings += await visibility.list_visibility_warnings(
         suite_runner, commit, tested.suite, is_branch_only=is_branch_only
     )
-    for command, result in tested.suite.commands.items():
-        warnings += list_missing_protections(command, result.reporting_mode, result.results)
+    warnings += _list_protection_warnings(suite_runner, tested.suite)
+    for command in tested.suite.commands:
         pass_history.record_baseline(
             suite_runner, commit, command, tested.suite, has_machine_sign=has_sign[command]
         )
     unexcused = pass_history.find_unexcused_failures(suite_runner, commit, tested.suite)
     if excuses_failures:
         warnings += _list_excuse_warnings(suite_runner, tested.suite)
+    else:
+        warnings.append(_describe_ignored_excuses(suite_runner, tested.suite))
     return CheckedBaseline(
         tested=tested,
         warnings=tuple(filter(None, warnings)),
@@ -243,6 +245,33 @@ def _suggest_known_failures(suite_runner: SuiteRunner, baseline: SuiteRun) -> st
     return (
         "\nTo accept changes that these tests cannot check, commit this line to .waggle.toml on "
         f"the target: {format_known_failures(excuses.known_failures, names)}"
+    )
+
+
+def _list_protection_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[str]:
+    """Return a sentence for each protection that is off for a command of `baseline`."""
+    exempt = visibility.find_exempt_commands(suite_runner, baseline)
+    warnings = []
+    for command, result in baseline.commands.items():
+        if command in exempt:  # a drafting agent may have declared that
+            warnings.append(
+                f"`{sanitize_line(command)}` has `reads_source = false`, so only its exit status "
+                "and output count, and waggle does not check that it tests the changed code"
+            )
+        else:
+            warnings += list_missing_protections(command, result.reporting_mode, result.results)
+    return warnings
+
+
+def _describe_ignored_excuses(suite_runner: SuiteRunner, baseline: SuiteRun) -> str:
+    """Return a race's warning about the failures of `baseline` that the project lists, if any."""
+    listed = sorted(filter(suite_runner.settings.excuses.is_listed, baseline.failing))
+    if not listed:
+        return ""
+    return (
+        "a race ignores `known_failures`, so no candidate passes unless it fixes "
+        f"{format_test_names(listed, NAMES_MAX)}. If that is not the task, pass a --test CMD that "
+        "leaves out those failures, or use `waggle task add` and `waggle work`, which excuse them."
     )
 
 

@@ -118,13 +118,18 @@ async def check_change_was_seen(
     return Visibility(review_reason=reason, caveats=caveats, was_loaded=was_loaded)
 
 
+def find_exempt_commands(suite_runner: SuiteRunner, baseline: SuiteRun) -> set[str]:
+    """Return the commands that are declared to read no source, and ran no test in `baseline`."""
+    declared = baseline.commands.keys() & suite_runner.settings.non_source_commands
+    return {command for command in declared if not _has_run_tests(baseline.commands[command])}
+
+
 async def find_blind_command(
     suite_runner: SuiteRunner, commit: str, baseline: SuiteRun, commands: Iterable[str]
 ) -> Blocker | None:
     """Return a blocker if one of `commands` gives the same result with all sources corrupted.
 
-    It is not fatal if the command evidently was not written to run any of them. A command that is
-    declared to read no source is exempt, unless it was seen to run tests.
+    It is not fatal if the command evidently was not written to run any of them.
     """
     tree = await asyncio.to_thread(_ObservedTree, suite_runner, commit)
     known = tree.confirmations.commands_using_sources
@@ -132,8 +137,7 @@ async def find_blind_command(
         command: drop_assumed_reads(merge_reads(baseline.commands[command].reads))
         for command in commands
     }
-    testless = {command for command in reads if not _has_run_tests(baseline.commands[command])}
-    exempt = testless.intersection(suite_runner.settings.non_source_commands)
+    exempt = find_exempt_commands(suite_runner, baseline)
     suspects = [
         command
         for command, observed in reads.items()
@@ -163,7 +167,7 @@ async def find_blind_command(
         if observed.compared_with and not outputs and has_other_tests:
             continue  # a check of changed files has nothing to read on the target
         advice = tree.suggest_rebuild(outputs) if outputs else _RUN_IN_CHECKOUT_HINT
-        if command in testless and has_other_tests and not outputs:
+        if has_other_tests and not outputs and not _has_run_tests(baseline.commands[command]):
             advice += f"\n{_suggest_non_source_entry(command)}"
         blocker = Blocker(
             message=f"`{command}` does not test the code in waggle's checkout: its result stayed "
