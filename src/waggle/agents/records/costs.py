@@ -6,7 +6,6 @@ runs are counted next to each sum, and no price is estimated for them.
 
 from __future__ import annotations
 
-import sqlite3
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 
@@ -19,6 +18,7 @@ from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import tasks
 from waggle.core.votes import candidates, checks
 from waggle.core.votes.candidates import RulingEffect, WorkerStatus
+from waggle.core.votes.verdicts import read_verdicts
 
 QUERY_KINDS = {
     "reviewer": "review",
@@ -92,7 +92,7 @@ def rank_agents_by_price(view: ViewSnapshot, labels: Iterable[str] = ()) -> list
             if label_set.intersection(item.body.labels)
         }
         usages = [item for item in usages if item.task in labeled_tasks] or usages
-    accepted_ids = find_accepted_candidates(db, usages)
+    accepted_ids = find_accepted_candidates(view, usages)
     prices = [
         _compute_agent_price(
             agent, [item for item in usages if item.command == agent], accepted_ids
@@ -102,18 +102,23 @@ def rank_agents_by_price(view: ViewSnapshot, labels: Iterable[str] = ()) -> list
     return sorted((item for item in prices if item.accepted), key=_get_price_sort_key)
 
 
-def find_accepted_candidates(db: sqlite3.Connection, usages: Iterable[Usage]) -> set[str]:
+def find_accepted_candidates(view: ViewSnapshot, usages: Iterable[Usage]) -> set[str]:
     """Return the runs' candidates that passed their tests or were approved on any device."""
-    verdicts = candidates.list_verdicts(db, {item.candidate for item in usages if item.candidate})
+    ids = {item.candidate for item in usages if item.candidate}
+    verdicts = candidates.list_verdicts(view.db, ids)
+    # A candidate can pass the existing tests, and still fail its own, a hook or its review.
+    failed = {id_ for id_, verdict in read_verdicts(view, ids).items() if verdict.kind == "failed"}
     race_authors = {
         item.number: item.author for item in verdicts if item.worker_status == WorkerStatus.NONE
     }
     passes: dict[int, bool] = {}
-    for number, _, fails, *_ in checks.read_test_runs(db, race_authors):
+    for number, _, fails, *_ in checks.read_test_runs(view.db, race_authors):
         passes[number] = passes.get(number, True) and not fails
     accepted = set()
     for item in verdicts:
         has_passed = item.worker_status >= WorkerStatus.PASSED or passes.get(item.number)
+        if item.id in failed:
+            has_passed = False
         is_chosen = item.ruling_effect == RulingEffect.CHOSEN
         if is_chosen or (item.ruling_effect == RulingEffect.NONE and has_passed):
             accepted.add(item.id)

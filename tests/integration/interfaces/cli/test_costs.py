@@ -17,6 +17,7 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.checks import Check
+from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.isolation.clients import get_client
 from waggle.workqueue.integration.model import AttemptPlan, QueuedTask
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
@@ -36,8 +37,8 @@ def add_task(space: LocalSpace, label: str) -> str:
 
 def record_run(
     space: LocalSpace, task: str, agent: str, dollars: float | None, *, passed: bool
-) -> None:
-    """Record an agent's run on a task, with its cost and whether its candidate passes."""
+) -> str:
+    """Record an agent's run on a task, with its cost and outcome, and return its candidate."""
     slot = next(_slots)
     space.append(Draft(body=RunPlan(task=task, slot=slot, name=agent, command=agent)), ANN)
     result = Candidate(task=task, result="ab" * 16, on=(), passed=passed)
@@ -47,6 +48,7 @@ def record_run(
         task=task, slot=slot, status="done", candidate=candidate, cost_microusd=price, tokens=1000
     )
     space.append(Draft(body=end), ANN)
+    return candidate
 
 
 def get_budget_use(space: LocalSpace, since_ms: int) -> int:
@@ -108,6 +110,16 @@ def test_spent_filters_by_time_and_replica(world: World) -> None:
     ]
     space.append_all(absurd, ANN)
     assert get_budget_use(space, 0) > 2**63
+
+
+def test_a_candidate_with_a_failed_verdict_has_not_passed(world: World) -> None:
+    space = world.open_space()
+    task = add_task(space, "parser")
+    for agent, kind in (("claude", "verified"), ("codex", "failed")):
+        candidate = record_run(space, task, agent, 1.0, passed=True)
+        record = VerdictRecord(candidate=candidate, verdict=Verdict(kind=kind))
+        space.append(Draft(body=record), ANN)
+    assert [price.agent for price in rank_agents_by_price(space.read_snapshot(), ())] == ["claude"]
 
 
 def test_agents_are_ordered_by_cost_per_accepted_candidate(world: World) -> None:

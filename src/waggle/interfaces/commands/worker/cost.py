@@ -127,7 +127,8 @@ def cost(
     Besides attempts at a task, it counts reviews, judgments, plans, drafts of settings and an
     endpoint's samples in `decide`. Plans and drafts belong to no task.
     """
-    db = context.space.refresh_view()
+    view = context.space.read_snapshot()
+    db = view.db
     begin_ms = 0 if since is None else _parse_since(since, context.runtime.now_ms())
     task_id = None if task is None else context.resolve_task(task).id
     usages = [
@@ -135,7 +136,7 @@ def cost(
         *query_costs.list_query_usage(db, begin_ms, task_id),
     ]
     usages.sort(key=lambda item: item.at)
-    accepted = costs.find_accepted_candidates(db, usages)
+    accepted = costs.find_accepted_candidates(view, usages)
     titles = {
         item.id: item.body.title for item in list_tasks_by_id(db, {item.task for item in usages})
     }
