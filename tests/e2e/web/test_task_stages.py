@@ -26,7 +26,7 @@ def read_board_column(board: str, task: str) -> str | None:
 
 def read_overview_row(overview: str, task: str) -> str | None:
     rows = (row for row in overview.split("<li") if task in row)
-    labels = (find_match(rf'class="kind">\d+ ({_STAGE})<', row) for row in rows)
+    labels = (find_match(rf'(?:class="kind">\d+ |data-stage>)({_STAGE})<', row) for row in rows)
     return next(filter(None, labels), None)
 
 
@@ -79,6 +79,7 @@ def test_a_race_has_one_state(web_project: WebProject) -> None:
     project.unblock("go")
     race.finish()
     assert_stage(project, task, "has a winner", summary="[has a winner] slow")
+    assert read_overview_row(project.get().text, task) == "has a winner"
     project.json("apply", task)
     assert_stage(project, task, "done", summary="[done] slow")
     project.json("apply", "--undo")

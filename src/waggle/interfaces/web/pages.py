@@ -106,6 +106,7 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
                 if task.result
             },
             "titles": listed,
+            "stages": {card.task: stage for stage, cards in groups.items() for card in cards},
             "in_progress": _select_cards(
                 groups, IN_PROGRESS_STAGES, lambda task: task not in listed
             ),
