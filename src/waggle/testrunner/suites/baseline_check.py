@@ -271,7 +271,8 @@ def _describe_ignored_excuses(suite_runner: SuiteRunner, baseline: SuiteRun) -> 
     return (
         "a race ignores `known_failures`, so no candidate passes unless it fixes "
         f"{format_test_names(listed, NAMES_MAX)}. If that is not the task, pass a --test CMD that "
-        "leaves out those failures, or use `waggle task add` and `waggle work`, which excuse them."
+        "leaves out those failures. Or remove this race's task with `waggle task remove TASK`, "
+        "and use `waggle task add` and `waggle work`, which excuse them."
     )
 
 
