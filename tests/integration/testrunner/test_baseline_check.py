@@ -213,3 +213,32 @@ def test_a_broken_build_stops_a_worker_unless_the_code_is_to_blame(
     checked = asyncio.run(check_baseline(suite_runner, project.commit, excuses_failures=True))
     assert bool(checked.start_error) != starts
     assert ("The agents are expected to fix this" in "".join(checked.warnings)) == starts
+
+
+def test_suite_that_exits_early_with_0_starts_no_agent_unless_it_is_listed(
+    project: Project,
+) -> None:
+    files = {"test_cart.py": write_tests(zero="__import__('os')._exit(0)")}
+    with pytest.raises(
+        WaggleError, match="exited with 0 after 1 test, but did not finish"
+    ) as error:
+        project.check(project.open_runner(files))
+    listed = tomllib.loads(error.value.next_step.rpartition("the target: ")[2])["known_failures"]
+    settings = replace(UNITTEST, excuses=Excuses(known_failures=tuple(listed)))
+    assert "changes land although later tests do not run" in project.check(
+        project.open_runner({}, settings)
+    )
+
+
+def test_running_without_reporters_does_not_hide_an_early_exit(project: Project) -> None:
+    files = {"conftest.py": "import os\nos._exit(0)\n", "test_cart.py": write_tests()}
+    settings = Settings(commands=(f"'{sys.executable}' -m pytest",))
+    with pytest.raises(WaggleError, match="pytest exited without reporting the end of its run"):
+        project.check(project.open_runner(files, settings), in_queue=False)
+
+
+def test_crash_on_the_target_is_announced_and_agents_still_start(project: Project) -> None:
+    files = {"test_cart.py": write_tests(zero="__import__('os')._exit(3)")}
+    assert "No candidate is accepted unless it finishes" in project.check(
+        project.open_runner(files)
+    )

@@ -162,3 +162,26 @@ def test_no_flake_hides_a_test_that_fails_in_every_full_run(
             assert "x" in result.results.failing
 
     asyncio.run(check())
+
+
+def make_cut_run(tests: str) -> CommandResult:
+    run = make_run(tests, status=1)
+    return replace(run, results=replace(run.results, incomplete="it stopped"))
+
+
+def test_flaky_test_that_ended_the_run_needs_a_rerun_that_finishes() -> None:
+    first = make_cut_run("+b -a")
+    alone = make_run("+a +b")  # as many tests as the first run had, but not all
+    result, requests = confirm(first, [alone, make_run("+a +b +c")], KNOWN)
+    assert (result.exit, result.results.incomplete, requests) == (0, "", ["a", "all"])
+    assert result.results.tests == 3
+    result, _ = confirm(first, [alone, make_cut_run("+a +b"), make_cut_run("+a +b")], KNOWN)
+    assert (result.exit, result.results.incomplete) == (1, "it stopped")
+
+
+def test_excused_failure_does_not_explain_a_missing_end() -> None:
+    excused = Expectation(failures={"a"})
+    first = make_cut_run("-a")
+    assert confirm(first, [first], excused) == (first, ["all"])
+    result, _ = confirm(first, [make_run("-a +b")], excused)
+    assert (result.has_flaky_exit, result.results.incomplete) == (True, "")

@@ -44,6 +44,9 @@ def reporter_env(tmp_path: Path) -> ReporterEnv:
         failing_canary="",
     )
     junit.write_start_marker(env)
+    started_ns = tmp_path.stat().st_ctime_ns
+    while tmp_path.stat().st_ctime_ns <= started_ns:  # a report counts only if it is newer
+        tmp_path.touch()
     return env
 
 
@@ -79,9 +82,9 @@ def test_oversized_file_yields_no_outcomes(reporter_env: ReporterEnv, tmp_path: 
 
 
 def test_tests_are_counted_across_files(reporter_env: ReporterEnv, tmp_path: Path) -> None:
-    for suffix in ("1", "2"):
-        line = b'{"test":"a","result":"passed"}\n'
-        (tmp_path / f"{RESULTS_FILE}{suffix}").write_bytes(line * (REPORTED_TESTS_MAX // 2 + 1))
+    count = REPORTED_TESTS_MAX // 2 + 1
+    (tmp_path / RESULTS_FILE).write_bytes(b'{"test":"a","result":"passed"}\n' * count)
+    (tmp_path / "more.xml").write_bytes(b"<testsuite>%b</testsuite>" % (b"<testcase/>" * count))
     assert "100,000 tests" in read_results(reporter_env).refusal
 
 
@@ -97,3 +100,20 @@ def test_known_failure_at_the_end_of_cut_output_excuses_nothing(tmp_path: Path) 
     base, cut = runs
     assert not find_new_failures(base, base, Excuses())
     assert find_new_failures(base, cut, Excuses())
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "expected"),
+    [
+        (RESULTS_FILE, '{"test": "b", "res', "a line of the reporter's output cannot be read"),
+        ("junit.xml", "", "the report junit.xml is empty"),
+        ("junit.xml", "<testsuite>", "the report junit.xml is cut off or is not valid XML"),
+    ],
+)
+def test_damaged_report_is_incomplete_and_keeps_the_other_tests(
+    reporter_env: ReporterEnv, tmp_path: Path, name: str, text: str, expected: str
+) -> None:
+    (tmp_path / name).write_text(text)
+    (tmp_path / "whole.xml").write_text('<testsuite><testcase name="a"/></testsuite>')
+    results = read_results(reporter_env)
+    assert (results.outcomes, results.incomplete) == ({"a": "passed"}, expected)

@@ -14,6 +14,7 @@ from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 from waggle.testrunner.runs.reads import FileReads
 from waggle.testrunner.runs.results import TestResults, build_results
+from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.suite_run import (
     CommandResult,
     SuiteRun,
@@ -52,6 +53,12 @@ def make_order_dependent_suite() -> SuiteRun:
 def make_unloaded_suite() -> SuiteRun:
     result = make_suite("-test_new.py").commands["test"]
     results = replace(result.results, unloaded={"test_new.py": "no such module"})
+    return build_suite_run({"test": replace(result, results=results)})
+
+
+def make_cut_suite(tests: str) -> SuiteRun:
+    result = make_suite(tests, status=1).commands["test"]
+    results = replace(result.results, incomplete="Mocha exited")
     return build_suite_run({"test": replace(result, results=results)})
 
 
@@ -433,3 +440,43 @@ def test_a_script_that_the_task_may_want_does_not_fail(prompt: str, kind: str) -
     evidence = Evidence(change=CODE, changed_path_count=1, stray_files={"repro.py": "scratch"})
     evidence = replace(evidence, may_want_script=may_ask_for_script(prompt))
     assert run_gate(evidence, base="+a", own="+a")[0].kind == kind
+
+
+@pytest.mark.parametrize(
+    ("base", "own", "reason"),
+    [
+        ("+a", make_cut_suite("+a"), "`test` did not finish: Mocha exited"),
+        ("+a -b", make_cut_suite("+a -b"), "`test` did not finish: Mocha exited"),
+        ("+a -b", make_cut_suite("+a -c"), "c fails"),
+        (
+            make_cut_suite("+a -b"),
+            make_cut_suite("+a -b"),
+            "`test` did not finish: Mocha exited, as without the change",
+        ),
+    ],
+)
+def test_run_that_did_not_finish_fails_whatever_is_excused(base, own, reason) -> None:
+    evidence = Evidence(change=CODE, excuses=Excuses(known_failures=("b",)))
+    verdict, _ = run_gate(evidence, base=base, own=own)
+    assert (verdict.kind, verdict.reason) == ("failed", reason)
+
+
+def test_listed_command_may_stay_unfinished_but_not_become_so() -> None:
+    evidence = Evidence(change=CODE, excuses=Excuses(known_failures=("`test`",)))
+    cut = make_cut_suite("+a -b")
+    assert run_gate(evidence, base=cut, own=cut)[0].kind == "unverified"
+    assert run_gate(evidence, base="+a -b", own=cut)[0].kind == "failed"
+
+
+def test_fixing_the_test_that_ended_the_run_is_proven_by_that_test() -> None:
+    verdict, _ = run_gate(Evidence(change=CODE), base=make_cut_suite("-a"), own="+a +b")
+    assert (verdict.kind, verdict.proving_tests) == ("verified", ("a",))
+
+
+def test_package_may_skip_itself_unless_it_ran_on_the_base() -> None:
+    result = make_suite("+cart::a").commands["test"]
+    results = replace(result.results, silent_packages=("db",))
+    own = build_suite_run({"test": replace(result, results=results)})
+    assert run_gate(Evidence(change=CODE), base="+cart::a", own=own)[0].kind == "unverified"
+    verdict, _ = run_gate(Evidence(change=CODE), base="+cart::a +db::a", own=own)
+    assert verdict.reason == "the package db exited with 0 before its first test"

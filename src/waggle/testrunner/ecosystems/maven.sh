@@ -11,10 +11,30 @@ esac
 while [ "${PATH#*"$report_dir/bin:"}" != "$PATH" ]; do
     PATH=${PATH%%"$report_dir/bin:"*}${PATH#*"$report_dir/bin:"}
 done
+log=$report_dir/maven.$$
+
+# Run Maven, set `status`, and mark the end. Surefire writes no report for the class in which a JVM
+# exits, and Maven may succeed all the same if it ignores failures or runs the tests itself.
+run_maven() {
+    echo "begin Maven Surefire" >>"$report_dir/results.marks"
+    { "$maven" "$@"; echo $? >"$log.status"; } | tee "$log"
+    read -r status <"$log.status" || status=1
+    LC_ALL=C awk '
+        { gsub(/\033\[[0-9;]*m|\r/, "") }
+        /^(\[INFO\] )?Running [A-Za-z0-9_.$]+$/ { is_in_class = 1 }
+        /Tests run: [0-9]/ { is_in_class = 0 }
+        /^\[ERROR\].*(forked VM terminated|error in the forked process|timeout.* in the fork)/ { has_crashed = 1 }
+        END { if (!is_in_class && !has_crashed) print "end Maven Surefire" }
+    ' "$log" >>"$report_dir/results.marks"
+}
+
 case " $* " in
-    # The command decides itself, prints nothing, or must not continue after a failure.
-    *maven.test.failure.ignore* | *" -l "* | *" --log-file"* | *deploy* | *release:*)
-        exec "$maven" "$@" ;;
+    *" -l "* | *" --log-file"*) exec "$maven" "$@" ;; # it prints nothing
+    # The command decides itself, or must not continue after a failure.
+    *maven.test.failure.ignore* | *deploy* | *release:*)
+        run_maven "$@"
+        exit "$status"
+        ;;
 esac
 case " $* " in
     *" -Dtest="*) ;;
@@ -23,9 +43,7 @@ case " $* " in
         -Dsurefire.failIfNoSpecifiedTests=false -DfailIfNoTests=false ;;
 esac
 
-log=$report_dir/maven.$$
-{ "$maven" -Dmaven.test.failure.ignore=true "$@"; echo $? >"$log.status"; } | tee "$log"
-read -r status <"$log.status" || status=1
+run_maven -Dmaven.test.failure.ignore=true "$@"
 failure='There (are test failures|was a timeout)|for the individual test results'
 if [ "$status" = 0 ] && LC_ALL=C grep -aqE "$failure" "$log"; then
     echo "waggle: tests failed; Maven was told to continue so that it tests the other modules too"

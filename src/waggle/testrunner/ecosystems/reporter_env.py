@@ -34,6 +34,12 @@ RESULTS_FILE = "results"
 """The file in the report directory to which reporters append one line for each test."""
 STARTED_FILE = f"{RESULTS_FILE}.begun"
 """An empty file that shows that a runner whose reporter covers every test was started."""
+MARKS_FILE = f"{RESULTS_FILE}.marks"
+"""The file in which reporters mark where each run begins and ends; see reporting/marks.py."""
+
+
+class IncompleteReportError(Exception):
+    """A report is cut off or damaged. Its reader raises this after the tests that it could read."""
 
 
 class ReportedTest(Struct, frozen=True):

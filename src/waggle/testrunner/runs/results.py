@@ -39,6 +39,10 @@ class TestResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The failure messages of some of the failed tests."""
     refusal: str = ""
     """Why the reports were not read, if they exceed a limit. The run then counts as failed."""
+    incomplete: str = ""
+    """What shows that a runner did not reach its end. The command then fails as a whole."""
+    silent_packages: tuple[str, ...] = ()
+    """The packages that exited with 0 before they had reported a test."""
 
 
 class TestComparison(Struct, frozen=True, kw_only=True):

@@ -312,8 +312,8 @@ async def _run_test_command(
         wrapper=save_counters if is_private else (),
     )
     reads = await asyncio.to_thread(observer.collect_reads)
-    reported = await asyncio.to_thread(_read_results, reporter_env, log)
-    if reported and reported.refusal:
+    reported = await asyncio.to_thread(_read_results, reporter_env, log, process_end.exit)
+    if reported and (reported.refusal or reported.incomplete):
         process_end = msgspec.structs.replace(
             process_end, exit=process_end.exit or INVALID_RUN_STATUS
         )
@@ -336,19 +336,36 @@ async def _run_test_command(
             f"the command timed out after {plan.timeout_s:g} s; raise the limit with --timeout or "
             "`test_timeout` in .waggle.toml",
         )
+    elif reported and reported.incomplete:
+        append_log_message(test_run, f"the tests did not finish: {reported.incomplete}")
     return test_run
 
 
-def _read_results(reporter_env: ReporterEnv, log: str) -> TestResults | None:
-    """Return what the reports of a finished command say, or else its output in `log`."""
+def _read_results(reporter_env: ReporterEnv, log: str, status: int) -> TestResults | None:
+    """Return what the reports of a command that exited with `status` say, or else its `log`."""
     output = read_last_lines(log, OUTPUT_LINES_MAX)
     reported = reporting.read_results(reporter_env)
+    if reported and reported.incomplete and status and not reported.outcomes:
+        reported = _treat_as_start_error(reported, output)
     if reported is None:
         reported = _parse_output_summary(log, output)
     is_refused = reported is not None and reported.refusal
     if not is_refused and reporting.complains_about_canaries(reporter_env, output):
         return msgspec.structs.replace(reported or TestResults(), canaries_ok=False)
     return reported
+
+
+def _treat_as_start_error(reported: TestResults, output: str) -> TestResults | None:
+    """Return the results of a runner that failed before it had reported a test.
+
+    That is a build or load error. It says more than the missing end, and is never excused, unless
+    a summary in `output` names failures.
+    """
+    if parse_summary(output):
+        return reported
+    if reported.canaries_ok is None:
+        return None
+    return msgspec.structs.replace(reported, incomplete="")
 
 
 def _count_failed_connections(counters_path: str) -> int:
@@ -565,6 +582,7 @@ def _may_have_only_canary_failures(test_run: TestRun) -> bool:
     if (
         test_run.reporting_mode != reporting.WITH_CANARIES
         or reported is None
+        or reported.incomplete
         or not process_end.exit
         or process_end.timed_out
     ):

@@ -25,11 +25,19 @@ from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.setup.environments import SetupError
 from waggle.testrunner.suites import machine_failures, pass_history, visibility
 from waggle.testrunner.suites.excuses import format_known_failures
-from waggle.testrunner.suites.suite_run import SuiteRun, find_excusable_failures
+from waggle.testrunner.suites.suite_run import (
+    SuiteRun,
+    explain_unfinished_run,
+    find_excusable_failures,
+    format_command_as_test_name,
+)
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 
 NAMES_MAX = 3
 """The most tests that a warning names."""
+_FINISH_HINT = (
+    "Fix or skip the test that ends the run, and remove any option that stops at the first failure."
+)
 
 
 class BaselineProblemError(FailedError):
@@ -76,7 +84,8 @@ async def check_baseline(
     has_sign = dict.fromkeys(tested.suite.commands, False)
     diagnose = _diagnose_for_queue if excuses_failures else _diagnose_for_race
     for test_run in tested.test_runs:
-        blocker = await diagnose(suite_runner, commit, tested, test_run)
+        blocker = _find_unnoticed_early_exit(suite_runner, test_run, is_queue=excuses_failures)
+        blocker = blocker or await diagnose(suite_runner, commit, tested, test_run)
         if blocker and blocker.is_fatal and excuses_failures:
             if await asyncio.to_thread(environments.force_locked_installs, commit):
                 suite_runner.forget_result(commit)
@@ -179,6 +188,26 @@ def _describe_unstarted_commands(
                 f"here with these settings (log: {test_run.log}):\n{output.quote_first_error()}"
             )
     return "\n".join(errors)
+
+
+def _find_unnoticed_early_exit(
+    suite_runner: SuiteRunner, test_run: TestRun, *, is_queue: bool
+) -> Blocker | None:
+    """Return a blocker if `test_run` exited with 0 before its end.
+
+    The user takes such a command for passing, so no task is likely to be the fix.
+    """
+    results = test_run.results
+    if not (results and results.incomplete and test_run.ended.exit == runner.INVALID_RUN_STATUS):
+        return None
+    name = format_command_as_test_name(test_run.command)
+    if is_queue and suite_runner.settings.excuses.is_listed(name):
+        return None
+    return Blocker(
+        message=f"{name} exited with 0 after {format_count(results.tests, 'test')}, but did not "
+        f"finish: {results.incomplete}",
+        next_step=_FINISH_HINT,
+    )
 
 
 async def _diagnose_for_queue(
@@ -286,7 +315,23 @@ def _list_excuse_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list
             f"candidate is accepted here unless it fixes {format_count(len(unexcused), 'test')}: "
             f"{format_test_names(unexcused, NAMES_MAX)}"
         )
+    warnings += _list_unfinished_commands(suite_runner, baseline)
     return warnings + list_skipped_steps(suite_runner, baseline, excused)
+
+
+def _list_unfinished_commands(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[str]:
+    """Return a warning for each command that did not reach its end in `baseline`."""
+    warnings = []
+    for command in baseline.incomplete_commands:
+        name = format_command_as_test_name(command)
+        cause = explain_unfinished_run(baseline, [name])
+        if suite_runner.settings.excuses.is_listed(name):
+            effect = "`known_failures` lists it, so changes land although later tests do not run."
+        else:
+            effect = f"No candidate is accepted unless it finishes. {_FINISH_HINT}"
+            effect += _suggest_known_failures(suite_runner, baseline.select_command(command))
+        warnings.append(f"on the target, {cause}. {effect}")
+    return warnings
 
 
 def list_skipped_steps(

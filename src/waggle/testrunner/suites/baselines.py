@@ -33,8 +33,8 @@ from waggle.testrunner.runs.runner import (
 from waggle.testrunner.suites.suite_run import CommandResult
 
 BASELINE_FILE = "rehearsed"
-_FORMAT = 2
-"""Earlier formats name some tests differently, and do not rule out flaky failures."""
+_FORMAT = 3
+"""Earlier formats name some tests differently, and do not rule out flaky or incomplete runs."""
 
 
 class BaselineRun(Struct, frozen=True, kw_only=True):
@@ -85,10 +85,16 @@ async def run_baseline(
             plan, tests=tuple(reduced_modes), reporting_modes=reduced_modes
         )
         logs = f"{logs}-again"
-        test_runs.update(
-            {test_run.command: test_run for test_run in await run_tests(env, plan, directory, logs)}
-        )
-    return list(test_runs.values())
+        reruns = await run_tests(env, plan, directory, logs)
+        test_runs.update({test_run.command: test_run for test_run in reruns})
+    return [_choose_evidence(first, test_runs[first.command]) for first in first_runs]
+
+
+def _choose_evidence(first: TestRun, last: TestRun) -> TestRun:
+    """Return the `last` run of a command, unless it only hides that the `first` did not finish."""
+    if not (first.results and first.results.incomplete) or last.ended.exit:
+        return last
+    return last if parse_run_output(last).has_run_tests else first
 
 
 def _choose_fallback_reporting_mode(test_run: TestRun) -> ReportingMode | None:
@@ -105,7 +111,7 @@ def _choose_fallback_reporting_mode(test_run: TestRun) -> ReportingMode | None:
     has_outcomes = test_run.results is not None and test_run.results.outcomes
     if test_run.reporting_mode == reporting.WITHOUT_REPORTERS or has_outcomes:
         return None
-    if not test_run.ended.exit:  # the reporter made the runner exit before its tests
+    if test_run.ended.exit in {0, INVALID_RUN_STATUS}:  # the reporter may have made the runner exit
         return reporting.WITHOUT_REPORTERS if test_run.reporter_started else None
     return (
         reporting.WITHOUT_REPORTERS

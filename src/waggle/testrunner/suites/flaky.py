@@ -59,7 +59,7 @@ async def confirm_failures(
     """Return `first` without the failures that `rerun` shows to be flaky, which it then names."""
     if _fails_as_a_whole(first, expectation):
         second = await rerun(())
-        if not second.timed_out and not _fails_as_a_whole(second, expectation):
+        if not second.was_cut_short and not _fails_as_a_whole(second, expectation):
             first = replace(second, has_flaky_exit=True)
     if not _is_usable(first) or not _list_failing_cases(first) - expectation.failures:
         return first
@@ -67,7 +67,7 @@ async def confirm_failures(
 
 
 def _is_usable(result: CommandResult) -> bool:
-    """Return whether a run finished with a report that can be believed."""
+    """Return whether the outcomes that a run has reported can be believed."""
     reported = result.results
     return not result.timed_out and not reported.refusal and reported.canaries_ok is not False
 
@@ -84,6 +84,8 @@ def _fails_as_a_whole(result: CommandResult, expectation: Expectation) -> bool:
         return False
     if unloaded := result.results.unloaded.keys():
         return not expectation.has_load_errors and bool(unloaded - expectation.failures)
+    if result.was_cut_short:  # an excused failure does not explain that
+        return not _list_failing_cases(result) - expectation.failures
     return not _list_failing_cases(result)
 
 
@@ -105,6 +107,8 @@ class _Confirmation:
         self._reruns = Counter[str]()
         self._full_reruns = 0
         self._test_count = first.results.tests
+        self._incomplete = first.results.incomplete
+        """Why the first run did not reach its end, until a full rerun has."""
         self._has_succeeded = False
         """Whether a rerun exited with 0. Until then, something besides the tests may be failing."""
 
@@ -136,7 +140,8 @@ class _Confirmation:
             return True
         if self._failed_alone:
             return False
-        was_cut_short = self._test_count < self._expectation.test_count  # the runner may bail out
+        # A runner without a reporter may bail out unnoticed.
+        was_cut_short = bool(self._incomplete) or self._test_count < self._expectation.test_count
         return was_cut_short or not (self._has_succeeded or self._list_failing())
 
     async def _rerun_alone(self, names: set[str]) -> None:
@@ -147,7 +152,8 @@ class _Confirmation:
                 break
             self._reruns.update(names)
             result = await self._rerun(tuple(sorted(names)))
-            if result.results.tests >= self._test_count > len(names):  # the runner ran them all
+            ran_all_tests = result.results.tests >= self._test_count > len(names)
+            if ran_all_tests and not self._incomplete:  # otherwise their number is not known
                 self._add_full_run(result)
             passed = self._list_passed(result) & names
             self._has_succeeded |= bool(passed) and not result.exit
@@ -190,6 +196,8 @@ class _Confirmation:
         self._messages = {**result.results.messages, **self._messages}
         self._ever_failed |= _list_failing_cases(result) & self._outcomes.keys()
         self._failed_alone -= passed
+        if not result.was_cut_short:
+            self._incomplete = ""
         self._test_count = max(self._test_count, result.results.tests)
         self._has_succeeded |= not result.exit
 
@@ -205,9 +213,17 @@ class _Confirmation:
         else:
             reported = replace(first.results, fails=len(failing), failing=tuple(sorted(failing)))
         messages = {name: text for name, text in self._messages.items() if name in failing}
+        has_passed = self._has_succeeded and not failing and not self._incomplete
+        reported = replace(
+            reported,
+            unloaded=first.results.unloaded,
+            messages=messages,
+            incomplete=self._incomplete,
+            silent_packages=first.results.silent_packages,
+        )
         return replace(
             first,
-            exit=0 if self._has_succeeded and not failing else first.exit,
-            results=replace(reported, unloaded=first.results.unloaded, messages=messages),
+            exit=0 if has_passed else first.exit,
+            results=reported,
             flaky=tuple(sorted(flaky)),
         )

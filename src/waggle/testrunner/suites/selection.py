@@ -138,6 +138,8 @@ def derive_suite_run(
     It is unsafe if `full` fails outside those tests or stopped early, as judged by the run `base`.
     """
     replaced = {name for name in full.failing_cases if is_selected(name)}
+    if not (full.is_complete and selected.is_complete):
+        return None
     if not is_clean_run(full, replaced | {*expected_failures}) or explain_invalid_run(base, full):
         return None
     commands = {}
@@ -153,6 +155,7 @@ def derive_suite_run(
             elif outcome != "skipped" and name not in before:
                 return None
         derived = build_results(outcomes.items(), canaries_ok=result.results.canaries_ok)
+        derived = replace(derived, silent_packages=result.results.silent_packages)
         commands[command] = replace(
             result,
             exit=int(derived.fails > 0) if before else result.exit,

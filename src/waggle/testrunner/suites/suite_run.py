@@ -36,6 +36,11 @@ class CommandResult(Struct, frozen=True, kw_only=True):
     """Whether the command first failed as a whole, and this is the result of its second run."""
 
     @property
+    def was_cut_short(self) -> bool:
+        """Whether it timed out, or a runner did not reach its end. Other tests may then fail."""
+        return self.timed_out or bool(self.results.incomplete)
+
+    @property
     def was_killed(self) -> bool:
         """Whether a signal ended it. Some runners exit with the number of their failures."""
         return self.exit < 0 or (self.exit in _SIGNAL_STATUSES and self.exit != self.results.fails)
@@ -48,8 +53,8 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
     outcomes: Mapping[str, TestOutcome] = {}
     """The outcome of each test by name.
 
-    A command that names no test, or fails without naming a failing one, appears as a test of its
-    own; see `format_command_as_test_name`.
+    A command that names no test, fails without naming a failing one, or was cut short appears as a
+    test of its own; see `format_command_as_test_name`.
     """
     setup_error: str = ""
     """Why the tree's environment could not be set up; then no command ran."""
@@ -104,8 +109,13 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
     def is_complete(self) -> bool:
         """Whether every command started and ran to its end, so that a missing test is a fact."""
         return not self.setup_error and not any(
-            result.timed_out or result.was_killed for result in self.commands.values()
+            result.was_cut_short or result.was_killed for result in self.commands.values()
         )
+
+    @property
+    def incomplete_commands(self) -> list[str]:
+        """The commands in which a runner did not reach its end."""
+        return [name for name, command in self.commands.items() if command.results.incomplete]
 
     @property
     def commands_without_test_names(self) -> list[str]:
@@ -151,7 +161,7 @@ def _list_outcomes(command: str, result: CommandResult) -> dict[str, TestOutcome
     if not outcomes and result.exit and len(reported.failing) == reported.fails:
         # The runner only printed a summary, but that names every failure.
         outcomes = dict.fromkeys(reported.failing, "failed")
-    if result.timed_out or (result.exit and "failed" not in outcomes.values()):
+    if result.was_cut_short or (result.exit and "failed" not in outcomes.values()):
         outcomes[format_command_as_test_name(command)] = "failed"
     elif not outcomes:
         outcomes[format_command_as_test_name(command)] = "passed"
@@ -199,7 +209,29 @@ def find_new_failures(baseline: SuiteRun, run: SuiteRun, excuses: Excuses) -> fr
 def find_fixed_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
     """Return the tests that always fail in `baseline`, and pass in `run` without being flaky."""
     names = baseline.failing - baseline.passed_alone - run.flaky
-    return frozenset(name for name in names if _was_fixed(name, run))
+    fixed = frozenset(name for name in names if _was_fixed(name, run))
+    return prefer_named_tests(fixed, baseline)
+
+
+def prefer_named_tests(names: frozenset[str], run: SuiteRun) -> frozenset[str]:
+    """Return `names` without each command that is cut short in `run` and has a test among them."""
+    explained = {
+        format_command_as_test_name(command)
+        for command, result in run.commands.items()
+        if result.results.incomplete and not names.isdisjoint(result.results.failing)
+    }
+    return names - explained
+
+
+def explain_unfinished_run(run: SuiteRun, failures: Collection[str]) -> str:
+    """Return how a command among `failures` was cut short in `run`, or "" if none was."""
+    for command, result in run.commands.items():
+        name = format_command_as_test_name(command)
+        if name in failures and result.timed_out:
+            return f"{name} timed out"
+        if name in failures and result.results.incomplete:
+            return f"{name} did not finish: {result.results.incomplete}"
+    return ""
 
 
 def _was_fixed(name: str, run: SuiteRun) -> bool:
@@ -246,7 +278,15 @@ def explain_invalid_run(baseline: SuiteRun, run: SuiteRun) -> str:
             )
         if result.was_killed and result.exit != before.exit:  # an excused failure would hide that
             return f"{format_command_as_test_name(command)} was ended by a signal"
+        if packages := _list_abandoned_packages(before.results, after):
+            return f"the package {packages[0]} exited with 0 before its first test"
         ignored_before = not before.exit and before.results.fails >= after.fails
         if not result.exit and after.outcomes and after.fails and not ignored_before:
             return f"{format_command_as_test_name(command)} exited with 0 although tests failed"
     return ""
+
+
+def _list_abandoned_packages(before: TestResults, after: TestResults) -> list[str]:
+    """Return the packages that have tests in `before`, and exited with 0 without any in `after`."""
+    packages = {name.partition("::")[0] for name in before.outcomes if "::" in name}
+    return [name for name in after.silent_packages if name in packages]

@@ -94,7 +94,10 @@ def _select_relevant_files(
 
 def has_finished(run: SuiteRun) -> bool:
     """Return whether `run` got to its mutated tests. A failed assertion may abort it."""
-    return not run.setup_error and not any(result.timed_out for result in run.commands.values())
+    return not run.setup_error and not any(
+        result.timed_out or (result.was_cut_short and not result.results.fails)
+        for result in run.commands.values()
+    )
 
 
 def passes_mutated_tests(mutated: MutatedTests, test_run: TestRun) -> bool:

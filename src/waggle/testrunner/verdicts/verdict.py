@@ -36,11 +36,13 @@ from waggle.testrunner.suites.excuses import condense_test_names
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     explain_invalid_run,
+    explain_unfinished_run,
     find_broken_or_missing_tests,
     find_excusable_failures,
     find_fixed_tests,
     find_new_failures,
     format_command_as_test_name,
+    prefer_named_tests,
 )
 from waggle.testrunner.verdicts.unrun_tests import list_unrun_edits
 
@@ -210,12 +212,7 @@ def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
         if result.results.refusal:
             return _make_verdict("failed", result.results.refusal)
     if failures := _list_own_failures(evidence, base, own):
-        timed_out = [command for command, result in own.commands.items() if result.timed_out]
-        reason = (
-            f"{format_command_as_test_name(timed_out[0])} timed out"
-            if timed_out
-            else format_failing(failures)
-        )
+        reason = explain_unfinished_run(own, failures) or format_failing(failures)
         reason += f". {evidence.missing_setup}" if evidence.missing_setup else ""
         if evidence.missing_setup and evidence.lacks_installer:
             return _make_untested_verdict(f"could not be tested here: {reason}")
@@ -237,7 +234,7 @@ def _list_own_failures(evidence: Evidence, base: SuiteRun, own: SuiteRun) -> fro
         result = own.commands.get(command)
         if result is not None and result.exit:
             failures.update(result.results.failing or [format_command_as_test_name(command)])
-    return frozenset(failures)
+    return prefer_named_tests(frozenset(failures), own)
 
 
 def _fail_if_rejected(evidence: Evidence) -> Verdict | None:

@@ -54,7 +54,7 @@ def explain_failure(run: SuiteRun) -> str:
     """Return why `run` is not a pass, or "". Nothing is excused, whatever the target fails."""
     if any(result.timed_out for result in run.commands.values()):
         return "it ran out of time"
-    if not run.commands or not run.is_complete:
+    if not run.commands or not (run.is_complete or run.failing_cases):
         return "it did not run to its end"
     if run.flaky:
         return f"it failed before it passed: {_format_names(run.flaky)}"

@@ -27,6 +27,7 @@ from waggle.testrunner.suites.suite_run import (
     find_excusable_failures,
     find_expected_failures,
     find_new_failures,
+    format_command_as_test_name,
 )
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.workqueue.integration.blame import list_unreviewed_skips
@@ -188,10 +189,13 @@ class QueueTests:
     def list_baseline_warnings(self) -> list[str]:
         """Return what the user has to know about tests that already fail on the target."""
         excused = find_excusable_failures(self.baseline, self.runner.settings.excuses)
+        # The baseline's own warnings cover the commands that do not finish.
+        unfinished = set(map(format_command_as_test_name, self.baseline.incomplete_commands))
+        unexplained = self.baseline.failing - excused - self.baseline.failing_cases - unfinished
         warnings = [
             f"{command} already fails on the target and names no failing test, so no candidate is"
             " accepted unless it makes that command pass"
-            for command in sorted(self.baseline.failing - excused - self.baseline.failing_cases)
+            for command in sorted(unexplained)
         ]
         warnings += self._blocker_warnings
         excused -= self.unexcused

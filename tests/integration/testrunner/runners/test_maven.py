@@ -6,40 +6,13 @@ import shutil
 from pathlib import Path
 
 import pytest
+from tests.support.testrunner.maven import POM, QUICK
 from tests.support.testrunner.toolchains import require_program, run_tests, write_files
 
 from waggle.testrunner.runs.results import compare_results
 
 PROJECT = {
-    "pom.xml": """\
-<project xmlns="http://maven.apache.org/POM/4.0.0">
-  <modelVersion>4.0.0</modelVersion>
-  <groupId>com.example</groupId>
-  <artifactId>sums</artifactId>
-  <version>1</version>
-  <properties>
-    <maven.compiler.source>11</maven.compiler.source>
-    <maven.compiler.target>11</maven.compiler.target>
-    <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-  </properties>
-  <dependencies>
-    <dependency>
-      <groupId>org.junit.jupiter</groupId>
-      <artifactId>junit-jupiter</artifactId>
-      <version>5.11.4</version>
-      <scope>test</scope>
-    </dependency>
-  </dependencies>
-  <build>
-    <plugins>
-      <plugin>
-        <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.2</version>
-      </plugin>
-    </plugins>
-  </build>
-</project>
-""",
+    "pom.xml": POM,
     "src/main/java/com/example/Sums.java": """\
 package com.example;
 
@@ -73,7 +46,6 @@ public class Assertions {
 """
 """Shadows JUnit's class, because a project's classes come first on the class path."""
 MAVEN = "mvn -q -B -DforkCount=0 test"
-QUICK = {"MAVEN_OPTS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xms256m"}
 
 
 def test_maven_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_path: Path) -> None:

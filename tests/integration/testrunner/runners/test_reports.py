@@ -11,7 +11,11 @@ from hypothesis import strategies as st
 from tests.support.testrunner.toolchains import make_reporter_env, write_files
 
 from waggle.testrunner.ecosystems.python import PYTHON
-from waggle.testrunner.ecosystems.reporter_env import ReportedTest, TestOutcome
+from waggle.testrunner.ecosystems.reporter_env import (
+    IncompleteReportError,
+    ReportedTest,
+    TestOutcome,
+)
 from waggle.testrunner.runs.reporting import junit
 
 JUNIT = """\
@@ -87,8 +91,52 @@ def test_junit_xml_gives_each_outcome() -> None:
         ReportedTest("a.B.known", "xfailed"),
         ReportedTest("off", "skipped"),
     ]
-    truncated = JUNIT[: JUNIT.index("torn")].encode("latin-1")
-    assert len(list(junit.parse_report(truncated))) == 2, "a killed runner's partial report is read"
+
+
+def read_until_error(report: bytes) -> tuple[list[ReportedTest], str]:
+    tests: list[ReportedTest] = []
+    try:
+        tests.extend(junit.parse_report(report))
+    except IncompleteReportError as error:
+        return tests, str(error)
+    return tests, ""
+
+
+@pytest.mark.parametrize("text", [JUNIT, TAP, "1..2\nok 1 a\nok 2 b\n", "ok 1 a\nok 2 b\n1..2\n"])
+def test_no_prefix_of_a_report_passes_for_a_whole_one(text: str) -> None:
+    report = text.encode("latin-1")
+    whole, error = read_until_error(report)
+    assert not error
+    for length in range(len(report)):
+        tests, error = read_until_error(report[:length])
+        assert error or len(tests) in {0, len(whole)}, report[:length]
+
+
+@pytest.mark.parametrize(
+    ("text", "count", "error"),
+    [
+        (JUNIT[: JUNIT.index("torn")], 2, "is cut off or is not valid XML"),
+        ('<?xml version="1.0"?>', 0, "is cut off or is not valid XML"),
+        (
+            '<testsuite/><testsuite><testcase name="a"/></testsuite>',
+            0,
+            "is cut off or is not valid XML",
+        ),
+        ('<testsuite><testcase name="a"/></testsuite>\nDone.', 1, ""),
+        ('<testsuite>&#27;[0m&#x1B;&#0;<testcase name="a&#10;"/></testsuite>', 1, ""),
+        ("<html><br></html>", 0, ""),
+        ("1..3\nok 1\n    ok 1\n    ok 2\n    1..2\nok 2\n", 4, "has 2 of 3 tests"),
+        ("1..1\nok 1\n1..2\nok 1\n", 2, "has 2 of 3 tests"),
+        (f"{TAP}TAP version 14\nok 1\n", 7, "lacks the plan that says how many tests it has"),
+        ("1..1\nok 1\nBail out! no database\n", 1, "bails out"),
+        ("1..0 # SKIP no database\n", 0, ""),
+    ],
+)
+def test_report_without_an_end_yields_its_tests_and_fails(
+    text: str, count: int, error: str
+) -> None:
+    tests, actual_error = read_until_error(text.encode("latin-1"))
+    assert (len(tests), actual_error) == (count, error)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -99,7 +147,7 @@ def test_report_is_read_in_any_shell_encoding(encoding: str, declared: str) -> N
         '<testcase name="gr\xfcn"/><system-out>\x1b[31mred\x1b[0m</system-out><testcase name="b"/>'
     )
     xml = f"{declared}<testsuite>{cases}</testsuite>".replace("\n", "\r\n")
-    tap = "TAP version 13\r\n\x1b[32mok 1 - gr\xfcn\x1b[0m\r\nok 2 - b\r\n"
+    tap = "TAP version 13\r\n\x1b[32mok 1 - gr\xfcn\x1b[0m\r\nok 2 - b\r\n1..2\r\n"
     for text in (xml, tap):
         expected = [ReportedTest("gr\xfcn", "passed"), ReportedTest("b", "passed")]
         assert list(junit.parse_report(text.encode(encoding))) == expected
@@ -123,7 +171,7 @@ def test_tap_gives_each_outcome() -> None:
 
 @pytest.mark.parametrize("line", DIRECTIVES)
 def test_tap_directive_is_separated_from_the_name(line: str) -> None:
-    assert list(junit.parse_report(f"1..9\n{line}\n".encode())) == [ReportedTest(*DIRECTIVES[line])]
+    assert list(junit.parse_report(f"1..1\n{line}\n".encode())) == [ReportedTest(*DIRECTIVES[line])]
 
 
 def test_tap_yaml_blocks_hold_no_tests() -> None:
@@ -141,8 +189,8 @@ def test_other_content_gives_no_tests(text: str) -> None:
 
 
 @given(st.binary(), st.sampled_from([b"", b"<testsuite>", b"\xff\xfe", b"1..2\n", b"<?xml "]))
-def test_garbage_never_raises(data: bytes, prefix: bytes) -> None:
-    list(junit.parse_report(prefix + data))
+def test_garbage_raises_no_other_error(data: bytes, prefix: bytes) -> None:
+    read_until_error(prefix + data)
 
 
 def test_only_regular_files_written_by_this_run_are_read(tmp_path: Path) -> None:
@@ -173,7 +221,8 @@ def test_only_regular_files_written_by_this_run_are_read(tmp_path: Path) -> None
     (tree / "out/link.xml").symlink_to(tmp_path / "outside.xml")
     (tree / "out/away").symlink_to(tmp_path)
     os.mkfifo(tree / "out/pipe.xml")
-    assert {reported.test for reported in junit.read_reports(reporter_env)} == {
+    reports = junit.read_reports(reporter_env)
+    assert {reported.test for report in reports for reported in report} == {
         "again",
         "deep",
         "tap",

@@ -23,9 +23,14 @@ _TEST_FILE = re.compile(r"[._](?:test|spec)\.[cm]?[jt]sx?$")
 _RUNNER_IMPORT = re.compile(r"""["']bun:test["']""")
 _CANARIES = """\
 import { afterAll, expect } from "bun:test";
-import { appendFileSync } from "node:fs";
+import fs from "node:fs";
 
-const { EXAM_REPORT, EXAM_PASSES, EXAM_FAILS } = process.env;
+// Tests may replace the environment and the file functions.
+const { appendFileSync } = fs;
+const { stringify } = JSON;
+const { EXAM_REPORT, EXAM_PASSES, EXAM_FAILS, EXAM_BUN_LOADED } = process.env;
+
+appendFileSync(EXAM_BUN_LOADED, "");
 
 function report(test, assertion, ifItHolds, ifItThrows) {
   let result = ifItHolds;
@@ -34,7 +39,7 @@ function report(test, assertion, ifItHolds, ifItThrows) {
   } catch {
     result = ifItThrows;
   }
-  if (test) appendFileSync(EXAM_REPORT, `${JSON.stringify({ test, result })}\\n`);
+  if (test) appendFileSync(EXAM_REPORT, `${stringify({ test, result })}\\n`);
 }
 
 afterAll(() => {

@@ -14,12 +14,19 @@ case "$* " in
 esac
 shift
 run=$(mktemp "$report_dir/bun.XXXXXX") || exit
+echo "begin bun test" >>"$EXAM_REPORT.marks"
 {
-    "$bun" test --reporter=junit --reporter-outfile="$run" \
+    EXAM_BUN_LOADED=$run.loaded "$bun" test --reporter=junit --reporter-outfile="$run" \
         --preload="$report_dir/bun-canaries.mjs" "$@" 2>&1
     echo $? > "$run.status"
 } | tee "$run.log"
 read -r status < "$run.status" || status=1
+# Bun writes its report last. Without a test file, it loads nothing and writes none.
+if grep -q '^Bailed out after' "$run.log"; then
+    echo "stop bun test"
+elif [ -s "$run" ] || [ ! -e "$run.loaded" ]; then
+    echo "end bun test"
+fi >>"$EXAM_REPORT.marks"
 
 # Bun's report has no file in the name of a test, and omits files that fail outside their tests.
 directory=$PWD/

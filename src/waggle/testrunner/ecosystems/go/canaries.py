@@ -29,13 +29,20 @@ import (
 	"testing"
 )
 
+// A test may replace the environment and the output.
+var isReported{passes} = os.Getenv("EXAM_GO") != ""
+var stdout{passes} = os.Stdout
+
 func Test{passes}(t *testing.T) {{}}
 
 func Test{fails}(t *testing.T) {{
 	stops := flag.Lookup("test.failfast")
-	if os.Getenv("EXAM_GO") == "" || stops != nil && stops.Value.String() == "true" {{
+	if !isReported{passes} || stops != nil && stops.Value.String() == "true" {{
 		t.Skip("a test that fails would be counted")
 	}}
+	replaced := os.Stdout
+	os.Stdout = stdout{passes}
+	defer func() {{ os.Stdout = replaced }}()
 	inner := testing.InternalTest{{Name: t.Name(), F: func(t *testing.T) {{ t.Fail() }}}}
 	if testing.RunTests(regexp.MatchString, []testing.InternalTest{{inner}}) {{
 		t.Fatal("a failing test passed")

@@ -29,6 +29,7 @@ if [ "$EXAM_ONLY" ] && [ -z "$EXAM_GO" ]; then
 fi
 # Add the canary tests, if there are any, to any test selection.
 verbose=
+stops_early=
 count=$#
 while [ "$count" -gt 0 ]; do
     argument=$1
@@ -37,6 +38,7 @@ while [ "$count" -gt 0 ]; do
     case $argument in
         -test.run=*) [ -z "$EXAM_PASSES" ] || argument="$argument|^Test($EXAM_PASSES|$EXAM_FAILS)\$" ;;
         -test.v=true | -test.v=test2json) verbose=1 ;;
+        -test.failfast | -test.failfast=true) stops_early=1 ;;
     esac
     set -- "$@" "$argument"
 done
@@ -53,6 +55,10 @@ function record(name, result, why, unloaded) {
     printf "{\"test\": %s, \"file\": %s, \"result\": \"%s\", \"why\": %s, \"unloaded\": %s}\n", \
         quote(name), quote(ENVIRON["PWD"]), result, quote(why), quote(unloaded) >> ENVIRON["EXAM_REPORT"]
     fflush(ENVIRON["EXAM_REPORT"])  # write whole lines: other packages run concurrently
+}
+function mark(kind, name) {
+    print kind " " name >> ENVIRON["EXAM_GO_MARKS"]
+    fflush(ENVIRON["EXAM_GO_MARKS"])
 }
 function keep_output(line) {  # the end of what the current test printed, or the start of a panic
     gsub(/[^!-~]+/, " ", line)  # half of a character would invalidate the report line
@@ -76,12 +82,16 @@ BEGIN {
     results["PASS"] = "passed"; results["FAIL"] = "failed"; results["SKIP"] = "skipped"
     passes = "Test" ENVIRON["EXAM_PASSES"]; fails = "Test" ENVIRON["EXAM_FAILS"]
 }
-sub(/\001failed$/, "") { has_failed = 1; if ($0 == "") next }
+match($0, /\001status [0-9]+$/) {
+    status = substr($0, RSTART + 8) + 0
+    $0 = substr($0, 1, RSTART - 1)
+    if ($0 == "") next
+}
 { bare = $0; sub(/^\026/, "", bare) }
 bare ~ /^=== (RUN|PAUSE|CONT|NAME|ATTR|ARTIFACTS) +[^ ]/ {
     split(bare, fields, / +/)
     test = fields[3]
-    if (fields[2] == "RUN") running[test] = 1
+    if (fields[2] == "RUN") { running[test] = 1; has_started = 1; has_summary = 0 }
     logs = 0
     if (verbose && test != passes && test != fails) print
     next
@@ -104,6 +114,7 @@ match(bare, /--- (PASS|FAIL|SKIP): [^ ]+ \([0-9.]+s\)$/) {
     delete buffered[name]
     next
 }
+bare ~ /^(PASS|FAIL)$/ { has_summary = 1 }
 { keep_output(bare) }
 !verbose && (/^    [^ ].*\.go:[0-9]+: / || (logs && /^        /)) {  # shown only if the test fails
     buffered[test] = buffered[test] $0 "\n"
@@ -112,10 +123,17 @@ match(bare, /--- (PASS|FAIL|SKIP): [^ ]+ \([0-9.]+s\)$/) {
 }
 { logs = 0; print; fflush() }
 END {
-    for (name in running) failures[++failure_count] = name  # the binary exited during these tests
+    for (name in running) {  # the binary exited during these tests
+        failures[++failure_count] = name
+        was_in_test = 1
+    }
     for (n = 1; n <= failure_count; n++) record(failures[n], "failed", said[failures[n]])
     why = "the test binary failed" (said[test] == "" ? "" : ": " said[test])
-    if (has_failed && !failure_count) record("", "failed", why, why)  # in init or TestMain
+    if (status && !failure_count) record("", "failed", why, why)  # in init or TestMain
+    # A test that replaces os.Stdout swallows the summary. A panic exits with 2.
+    has_ended = has_summary || !has_started || (!was_in_test && status < 2)
+    if (has_ended) mark(failure_count && stops_early ? "stop" : "end", "go test in " ENVIRON["PWD"])
+    if (!status && !has_started && !has_summary) mark("silent", ENVIRON["PWD"])
 }
 '
 run_binary() {
@@ -127,13 +145,17 @@ run_binary() {
         [ "$exit_code" -eq 126 ] || break
         sleep 0.1
     done
-    [ "$exit_code" -eq 0 ] || printf '\001failed\n'
+    [ "$exit_code" -eq 0 ] || printf '\001status %d\n' "$exit_code"
     return "$exit_code"
 }
+marks=$EXAM_REPORT.marks
+[ -z "$EXAM_GO" ] || marks=/dev/null # a test that runs `go test` may mean it to crash
+printf 'begin go test in %s\n' "$PWD" >>"$marks"
 {
     status=$({
         { run_binary "$@"; echo $? >&3; } |
-            awk -v verbose="$verbose" "$report_filter" >&4
+            EXAM_GO_MARKS=$marks \
+                awk -v verbose="$verbose" -v stops_early="$stops_early" "$report_filter" >&4
     } 3>&1)
 } 4>&1
 exit "$status"

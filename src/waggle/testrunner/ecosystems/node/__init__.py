@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
+from waggle.base.utils.files import read_file
 from waggle.testrunner.ecosystems.base import (
     BaseTree,
     Blocker,
@@ -38,6 +39,8 @@ from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.readers import package_scripts
 from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 
+_REPORTERS = os.path.join(os.path.dirname(__file__), "reporters")
+_CANARY_FILES = ("jest-canaries.cjs", "vitest-canaries.mjs")
 _CANDIDATE_KEYS = frozenset(
     (
         "name", "version", "description", "dependencies", "devDependencies", "peerDependencies",
@@ -212,9 +215,12 @@ class _JavaScript(Ecosystem):
     def install_reporters(
         self, reporter_env: ReporterEnv, environ: Mapping[str, str]
     ) -> dict[str, str]:
-        directory = reporter_env.copy_to_report_dir(
-            os.path.join(os.path.dirname(__file__), "reporters"), "node"
-        )
+        directory = reporter_env.copy_to_report_dir(_REPORTERS, "node")
+        for name in _CANARY_FILES:
+            template = read_file(os.path.join(_REPORTERS, name)).decode()
+            text = template.replace("EXAM_PASSES", reporter_env.passing_canary)
+            text = text.replace("EXAM_FAILS", reporter_env.failing_canary)
+            reporter_env.write_to_report_dir(os.path.join("node", name), text)
         if any(_may_drop_variables(reporter_env, path) for path in reporter_env.files):
             wrapper = os.path.join(os.path.dirname(__file__), "node.sh")
             reporter_env.install_wrapper(environ, wrapper, "node", "bun")

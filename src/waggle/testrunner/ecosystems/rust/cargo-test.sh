@@ -73,6 +73,7 @@ log=${EXAM_REPORT%/*}/cargo.$$
 trap 'cat "$log.printed"; rm -f "$log" "$log.printed"' EXIT
 trap 'exit 143' TERM
 : >"$log"
+echo "begin the test binary of $crate" >>"$EXAM_REPORT.marks"
 if "$program" --help | grep -q -e --logfile; then
     "$program" --logfile "$log" "$@" >"$log.printed" 2>&1
     status=$?
@@ -89,6 +90,8 @@ function record(name, result, why, unloaded) {
         name, result, why, unloaded
     fflush()  # write whole lines: other binaries append to the report too
 }
+/^running [0-9]+ tests?$/ { is_running = 1 }
+/^test result: / { is_running = 0 }
 BEGIN { results["ok"] = "passed"; results["failed"] = results["FAILED"] = "failed"; results["ignored"] = "skipped" }
 FILENAME ~ /printed$/ {  # keep the end of what each test printed; uncaptured output has no name
     if (/^---- .* stdout ----$/) test = $2
@@ -108,6 +111,9 @@ FILENAME ~ /printed$/ {  # keep the end of what each test printed; uncaptured ou
     if (result == "failed") has_failure = 1
     if (result) record(crate " " $NF, result, result != "failed" ? "" : $NF in said ? said[$NF] : said[""])
 }
-END { if (status && !has_failure) record(crate, "failed", said[""], "the test binary failed with status " status) }
+END {
+    if (status && !has_failure) record(crate, "failed", said[""], "the test binary failed with status " status)
+    if (!is_running) print "end the test binary of " crate >> (ENVIRON["EXAM_REPORT"] ".marks")
+}
 ' "$log.printed" "$log" >>"$EXAM_REPORT"
 exit "$status"

@@ -6,7 +6,7 @@ together. Code that runs in the project's interpreters imports nothing from wagg
 by variables: EXAM_REPORT is the file to which it appends one line for each test (`ReportedTest` as
 JSON), EXAM_PASSES and EXAM_FAILS are the names of the canary tests, EXAM_ROOT is the checkout, and
 EXAM_ONLY is empty or the file that selects tests (`_write_selection`). `junit` and `tap` read the
-reports that runners write themselves.
+reports that runners write themselves, and `marks` tells whether waggle's reporters saw the end.
 
 There are two canary tests, both with random names: one passes, and one is expected to fail. They
 expose a runner or an assertion that was patched to let everything pass.
@@ -14,9 +14,6 @@ expose a runner or an assertion that was patched to let everything pass.
 
 from __future__ import annotations
 
-import contextlib
-import glob
-import itertools
 import os
 import re
 import shlex
@@ -33,10 +30,12 @@ from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.reporter_env import (
+    MARKS_FILE,
     MESSAGE_CHARS_MAX,
     REPORTED_TESTS_MAX,
     RESULTS_FILE,
     STARTED_FILE,
+    IncompleteReportError,
     ReportedTest,
     ReporterEnv,
     TestOutcome,
@@ -44,7 +43,7 @@ from waggle.testrunner.ecosystems.reporter_env import (
     read_report_file,
     require_count_within,
 )
-from waggle.testrunner.runs.reporting import junit
+from waggle.testrunner.runs.reporting import junit, marks
 from waggle.testrunner.runs.results import NAME_CHARS_MAX, TestResults, build_results
 
 ReportingMode = Literal["controls", "witnesses", "bare"]
@@ -169,12 +168,39 @@ def read_results(reporter_env: ReporterEnv) -> TestResults | None:
 
     Reports that exceed a limit yield no outcomes at all, because the rest could hide a failure.
     """
-    reports = itertools.chain(_read_reported_tests(reporter_env), junit.read_reports(reporter_env))
+    if not os.path.isdir(reporter_env.report_dir):
+        return TestResults(incomplete="the tests deleted the temporary directory of their report")
     try:
-        reported_tests = list(itertools.islice(reports, REPORTED_TESTS_MAX + 1))
-        require_count_within(len(reported_tests), REPORTED_TESTS_MAX, "tests")
+        run_marks = list(_read_marks(reporter_env))
+        reported_tests, damage = _read_all_reports(reporter_env)
     except InputLimitError as error:
         return TestResults(refusal=f"the test report was refused because {error}")
+    results = _summarize_tests(reporter_env, reported_tests)
+    if results:
+        results = structs.replace(results, silent_packages=marks.list_silent_packages(run_marks))
+    if incomplete := marks.explain_missing_end(run_marks) or damage:
+        return structs.replace(results or TestResults(), incomplete=incomplete)
+    return results
+
+
+def _read_all_reports(reporter_env: ReporterEnv) -> tuple[list[ReportedTest], str]:
+    """Return the tests in all reports, and how the first incomplete one is damaged, or ""."""
+    damage = ""
+    tests: list[ReportedTest] = []
+    for report in (_read_reported_tests(reporter_env), *junit.read_reports(reporter_env)):
+        try:
+            for test in report:
+                tests.append(test)
+                require_count_within(len(tests), REPORTED_TESTS_MAX, "tests")
+        except IncompleteReportError as error:
+            damage = damage or str(error)
+    return tests, damage
+
+
+def _summarize_tests(
+    reporter_env: ReporterEnv, reported_tests: Sequence[ReportedTest]
+) -> TestResults | None:
+    """Return the results of `reported_tests`, among which are the canaries, or None if none ran."""
     tests: list[tuple[str, TestOutcome]] = []
     unloaded: dict[str, str] = {}
     messages: dict[str, str] = {}
@@ -220,11 +246,24 @@ def has_reporter_started(reporter_env: ReporterEnv) -> bool:
 
 
 def _read_reported_tests(reporter_env: ReporterEnv) -> Iterator[ReportedTest]:
-    """Yield the tests that reporters wrote, skipping lines that a killed process truncated."""
-    for path in glob.glob(f"{glob.escape(reporter_env.report_dir)}/{RESULTS_FILE}*"):
-        for line in iterate_report_lines(read_report_file(path)):
-            with contextlib.suppress(ValueError, RecursionError):  # a truncated or foreign line
-                yield decode_json(line, ReportedTest)
+    """Yield the tests that reporters wrote. Then raise IncompleteReportError if a line is lost."""
+    report = read_report_file(os.path.join(reporter_env.report_dir, RESULTS_FILE))
+    has_lost_line = False
+    for line in filter(None, iterate_report_lines(report)):
+        try:
+            yield decode_json(line.decode(errors="replace").encode(), ReportedTest)
+        except (ValueError, RecursionError):  # truncated, or written by something else
+            has_lost_line = True
+    if has_lost_line:
+        raise IncompleteReportError("a line of the reporter's output cannot be read")
+
+
+def _read_marks(reporter_env: ReporterEnv) -> Iterator[str]:
+    """Yield the reporters' marks, with the paths in them relative to the checkout."""
+    root = reporter_env.sandbox_checkout_dir
+    content = read_report_file(os.path.join(reporter_env.report_dir, MARKS_FILE))
+    for line in iterate_report_lines(content):
+        yield line.decode(errors="replace").replace(f"{root}/", "").replace(root, ".")
 
 
 def _normalize_test_name(reporter_env: ReporterEnv, reported: ReportedTest) -> str:

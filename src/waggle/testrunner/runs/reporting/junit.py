@@ -13,7 +13,7 @@ import codecs
 import glob
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from xml.parsers import expat  # every document type declaration is rejected
 
 from waggle.base.utils.files import write_file
@@ -22,11 +22,13 @@ from waggle.base.utils.parsing import (
     NESTING_MAX,
     InputLimitError,
 )
+from waggle.base.utils.text import sanitize_line
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.reporter_env import (
     REPORT_LINE_BYTES_MAX,
     REPORT_LINES_MAX,
     REPORTED_TESTS_MAX,
+    IncompleteReportError,
     ReportedTest,
     ReporterEnv,
     TestOutcome,
@@ -37,6 +39,8 @@ from waggle.testrunner.runs.reporting import tap
 
 FILES_MAX = 10_000
 """The maximum number of reports that one command may write."""
+NAME_CHARS_MAX = 80
+_REPORT_SUFFIXES = (".xml", ".tap")
 _START_MARKER = "begun"
 """A file in the report directory whose timestamp is the start of the test run."""
 _CHUNK_BYTES = 1 << 18
@@ -49,6 +53,10 @@ _NOT_RUN = frozenset({"notrun", "disabled", "skipped"})
 _WILDCARD = re.compile(r"[*?\[]")
 _ILLEGAL_XML_BYTES = bytes({*range(32)} - {*b"\t\n\r"})
 """Control characters that XML forbids, but that runners copy from test output, mostly for color."""
+_ILLEGAL_XML_REFERENCE = re.compile(
+    rb"&#(?:0*(?:[0-8]|1[124-9]|2[0-9]|3[01])|x0*(?:[0-8bcefBCEF]|1[0-9a-fA-F]));"
+)
+"""The same characters as some writers escape them, which XML forbids too."""
 _DECLARATION = re.compile(rb"\A\s*<\?xml[^>]*>")
 _OTHER_ENCODING = re.compile(
     rb"""\s*<\?xml[^>]*\sencoding\s*=\s*["'](?!utf-?8["'])""", re.IGNORECASE
@@ -59,8 +67,8 @@ def write_start_marker(reporter_env: ReporterEnv) -> None:
     write_file(os.path.join(reporter_env.report_dir, _START_MARKER), b"")
 
 
-def read_reports(reporter_env: ReporterEnv) -> Iterator[ReportedTest]:
-    """Yield the test cases in the reports that this test run wrote; raise InputLimitError."""
+def read_reports(reporter_env: ReporterEnv) -> list[Iterator[ReportedTest]]:
+    """Return a reader for each report that this test run wrote; raise InputLimitError."""
     configured = (
         item for item in reporter_env.report_globs if item.strip("/") and "\0" not in item
     )
@@ -77,18 +85,30 @@ def read_reports(reporter_env: ReporterEnv) -> Iterator[ReportedTest]:
     paths = sorted({*requested, *_find_report_files(reporter_env, globs)})
     written = [path for path in paths if os.lstat(path).st_ctime_ns > started_ns]
     require_count_within(len(written), FILES_MAX, "files")
-    for path in written:
-        for item in parse_report(read_report_file(path)):
+    return [_read_report(path, wrapped_canaries) for path in written]
+
+
+def _read_report(path: str, wrapped_canaries: Sequence[str]) -> Iterator[ReportedTest]:
+    """Yield the tests in the report at `path`. Raise IncompleteReportError if it has no end."""
+    name = sanitize_line(os.path.basename(path), NAME_CHARS_MAX)
+    report = read_report_file(path)
+    if not report and name.endswith(_REPORT_SUFFIXES):  # its writer died with a full buffer
+        raise IncompleteReportError(f"the report {name} is empty")
+    try:
+        for item in parse_report(report):
             is_wrapped_canary = item.result == "passed" and any(
-                name in item.test for name in wrapped_canaries
+                canary in item.test for canary in wrapped_canaries
             )
             yield ReportedTest(item.test, "xfailed") if is_wrapped_canary else item
+    except IncompleteReportError as error:
+        raise IncompleteReportError(f"the report {name} {error}") from error
 
 
 def parse_report(report: bytes) -> Iterator[ReportedTest]:
     """Yield the tests in one report, or none if it is neither JUnit XML nor TAP.
 
-    Raise InputLimitError if the report exceeds a limit.
+    Raise InputLimitError if the report exceeds a limit, and after its last readable test,
+    IncompleteReportError if it has no end.
     """
     if report.startswith((b"\xff\xfe", b"\xfe\xff")):  # UTF-16: a shell re-encoded it
         report = b"".join(_recode_chunks(report, "utf-16"))
@@ -161,17 +181,19 @@ class _DoctypeError(Exception):
     """The document declares a type, which could define entities. No report needs one."""
 
 
-def _parse_junit(report: bytes) -> list[ReportedTest]:
-    """Parse JUnit XML up to the first error, because the runner may have been killed."""
+def _parse_junit(report: bytes) -> Iterator[ReportedTest]:
+    """Yield the tests in JUnit XML up to its first error."""
     reported: list[ReportedTest] = []
     case: list[str] = []
     outcomes: list[TestOutcome] = []
     messages: list[str] = []
     depth = 0
+    root = ""
 
     def handle_start_tag(tag: str, attributes: dict[str, str]) -> None:
-        nonlocal depth
+        nonlocal depth, root
         depth += 1
+        root = root or tag
         require_count_within(depth, NESTING_MAX, "levels of nesting")
         if tag == "testcase":
             names = (attributes.get("classname"), attributes.get("name"))
@@ -194,17 +216,25 @@ def _parse_junit(report: bytes) -> list[ReportedTest]:
     def reject_doctype(*_: object) -> None:
         raise _DoctypeError
 
-    require_count_within(report.count(b"<testcase"), REPORTED_TESTS_MAX, "tests")
+    test_count = report.count(b"<testcase")
+    require_count_within(test_count, REPORTED_TESTS_MAX, "tests")
     require_count_within(report.count(b"<"), REPORT_LINES_MAX, "tags")
     parser = expat.ParserCreate()
     parser.StartElementHandler, parser.EndElementHandler = handle_start_tag, handle_end_tag
     parser.StartDoctypeDeclHandler = parser.EntityDeclHandler = reject_doctype
-    _feed_parser(parser, report)
-    return reported
+    try:
+        is_valid = _feed_parser(parser, _ILLEGAL_XML_REFERENCE.sub(b"", report))
+    except _DoctypeError:
+        return
+    yield from reported
+    is_other_document = root and not root.startswith("testsuite") and not test_count
+    has_only_trailing_text = root and not depth and len(reported) == test_count
+    if not (is_valid or is_other_document or has_only_trailing_text):
+        raise IncompleteReportError("is cut off or is not valid XML")
 
 
-def _feed_parser(parser: expat.XMLParserType, report: bytes) -> None:
-    """Pass `report` to `parser` in pieces, up to the first error; raise InputLimitError."""
+def _feed_parser(parser: expat.XMLParserType, report: bytes) -> bool:
+    """Pass `report` to `parser` in pieces. Return whether it is valid; raise InputLimitError."""
     is_utf8 = not _OTHER_ENCODING.match(report)  # then a test may have printed invalid bytes
     chunks = _recode_chunks(report, "utf-8") if is_utf8 else _split_chunks(report)
     fed_bytes = parsed_bytes = 0
@@ -221,5 +251,6 @@ def _feed_parser(parser: expat.XMLParserType, report: bytes) -> None:
         parser.Parse(b"", True)  # noqa: FBT003 - positional only; parses what was postponed
     except InputLimitError:
         raise
-    except (_DoctypeError, expat.ExpatError, ValueError, LookupError):  # the last two: bad encoding
-        pass
+    except (expat.ExpatError, ValueError, LookupError):  # the last two: bad encoding
+        return False
+    return True

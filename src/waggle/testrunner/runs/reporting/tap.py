@@ -18,6 +18,7 @@ from waggle.base.utils.parsing import (
 from waggle.testrunner.ecosystems.reporter_env import (
     MESSAGE_CHARS_MAX,
     REPORTED_TESTS_MAX,
+    IncompleteReportError,
     ReportedTest,
     TestOutcome,
     iterate_report_lines,
@@ -26,7 +27,11 @@ from waggle.testrunner.ecosystems.reporter_env import (
 
 _NAME_CHARS_MAX = 2000
 _COLOR = re.compile(r"\x1b\[[\d;]*m")
-_PLAN = re.compile(rb"^(?:\xef\xbb\xbf|\x1b\[[\d;]*m)*+(?:TAP version \d|1\.\.\d)", re.MULTILINE)
+_START = re.compile(
+    rb"^(?:\xef\xbb\xbf|\x1b\[[\d;]*m)*+(?:TAP version \d|1\.\.\d|(?:not )?ok 1(?!\S))",
+    re.MULTILINE,
+)
+_PLAN = re.compile(r"1\.\.(\d{1,9})(?!\d)")
 _TEST_LINE = re.compile(
     r"(?P<indent> *)(?P<not>not )?ok(?:\s+\d+(?!\S))?(?:\s+-(?!\S))?(?P<rest>|\s.*)"
 )
@@ -47,12 +52,16 @@ _DIRECTIVE = re.compile(
 
 
 def is_tap(report: bytes) -> bool:
-    """Return whether `report` is TAP, which has a version line or a plan."""
-    return (b"1.." in report or b"TAP version" in report) and _PLAN.search(report) is not None
+    """Return whether `report` is TAP, which has a version line, a plan or a first test."""
+    may_match = any(text in report for text in (b"1..", b"TAP version", b"ok 1"))  # much faster
+    return may_match and _START.search(report) is not None
 
 
 def parse_tap(report: bytes) -> Iterator[ReportedTest]:
-    """Yield the tests in `report`. A subtest's name is prefixed with those of its parents."""
+    """Yield the tests in `report`. A subtest's name is prefixed with those of its parents.
+
+    Then raise IncompleteReportError if it has fewer tests than its plans announce.
+    """
     test_starts = islice(_TEST_START.finditer(report), REPORTED_TESTS_MAX + 1)
     require_count_within(sum(1 for _ in test_starts), REPORTED_TESTS_MAX, "tests")
     parents: list[tuple[int, str]] = []  # the indentation and full name of each open subtest
@@ -61,7 +70,9 @@ def parse_tap(report: bytes) -> Iterator[ReportedTest]:
         for line in iterate_report_lines(report)
     )
     tests: list[ReportedTest] = []
+    progress = _Progress()
     for line in _comment_out_yaml_blocks(lines):
+        progress.add_line(line)
         if subtest := _SUBTEST.fullmatch(line):
             indent = len(subtest[1])
             parents = [parent for parent in parents if parent[0] < indent]
@@ -76,6 +87,37 @@ def parse_tap(report: bytes) -> Iterator[ReportedTest]:
             why = f"{tests[-1].why} {comment[1].strip()}".strip()
             tests[-1] = structs.replace(tests[-1], why=why[:MESSAGE_CHARS_MAX])
     yield from tests
+    progress.require_end()
+
+
+class _Progress:
+    """Compares the top-level tests with the plans. A file may hold several streams in a row."""
+
+    def __init__(self) -> None:
+        self._version_count = 0
+        self._plans: list[int] = []
+        self._test_count = 0
+        self._has_bailed_out = False
+
+    def add_line(self, line: str) -> None:
+        """Count `line` if it belongs to the top level."""
+        if line.startswith("TAP version "):
+            self._version_count += 1
+        elif plan := _PLAN.match(line):
+            self._plans.append(int(plan[1]))
+        elif line.lower().startswith("bail out!"):
+            self._has_bailed_out = True
+        elif not line.startswith(" ") and _TEST_LINE.fullmatch(line):
+            self._test_count += 1
+
+    def require_end(self) -> None:
+        """Raise IncompleteReportError unless every stream has a plan, and all its tests."""
+        if self._has_bailed_out:
+            raise IncompleteReportError("bails out")
+        if len(self._plans) < max(self._version_count, 1):
+            raise IncompleteReportError("lacks the plan that says how many tests it has")
+        if self._test_count < sum(self._plans):
+            raise IncompleteReportError(f"has {self._test_count} of {sum(self._plans)} tests")
 
 
 def _prefix_name(parents: list[tuple[int, str]], indent: int, name: str) -> str:

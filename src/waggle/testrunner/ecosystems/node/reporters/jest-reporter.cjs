@@ -1,12 +1,26 @@
 // A Jest reporter that records one line for each test, or for a file that failed to load.
-const {recordResult} = require('./report.cjs');
+const {guard, markBegin, recordResult} = require('./report.cjs');
 
 // The text lacks the error's cause, which the details have.
 const describeFailure = ({failureMessages = [], failureDetails = []}) => ({message: failureMessages[0], cause: (failureDetails[0] || {}).cause});
 
+const recordFile = guard(result => {
+  if (result.testExecError || (result.failureMessage && !result.testResults.length)) recordResult('', 'failed', result.testFilePath, result.testExecError || result.failureMessage);
+  for (const testCase of result.testResults) recordResult([...testCase.ancestorTitles, testCase.title].join(' > '), testCase.status, result.testFilePath, '', describeFailure(testCase));
+});
+
 module.exports = class {
+  onRunStart() {
+    this.markEnd = markBegin('Jest');
+    this.fileCount = 0;
+  }
+
   onTestResult(_test, result) {
-    if (result.testExecError || (result.failureMessage && !result.testResults.length)) recordResult('', 'failed', result.testFilePath, result.testExecError || result.failureMessage);
-    for (const testCase of result.testResults) recordResult([...testCase.ancestorTitles, testCase.title].join(' > '), testCase.status, result.testFilePath, '', describeFailure(testCase));
+    this.fileCount += 1;
+    recordFile(result);
+  }
+
+  onRunComplete(_contexts, {numTotalTestSuites}) { // also called if Jest bails out
+    this.markEnd(this.fileCount >= numTotalTestSuites);
   }
 };

@@ -1,11 +1,12 @@
 // Patches Jest's loaded configuration to add waggle's reporter and the canary setup file, and to select tests.
 const Module = require('module');
 const path = require('path');
+const {env} = require('./report.cjs');
 const selection = require('./selection.cjs');
 const load = Module._load;
 
 function addReporterAndCanaries({globalConfig, configs, ...rest}) {
-  const canaries = process.env.EXAM_PASSES ? [path.join(__dirname, 'jest-canaries.cjs')] : [];
+  const canaries = env.EXAM_PASSES ? [path.join(__dirname, 'jest-canaries.cjs')] : [];
   const pattern = globalConfig.testNamePattern;
   const unselectedFiles = selection.isActive ? [`^(?!${selection.filePattern})`] : [];
   const reporters = globalConfig.reporters || [['default', {}]];

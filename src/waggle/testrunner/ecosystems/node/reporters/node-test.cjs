@@ -1,13 +1,18 @@
 // Support for Node's built-in runner: `node --test`, or a test file that is run directly.
-const fs = require('fs');
+const {readFileSync} = require('fs');
 const path = require('path');
 const {spawnSync} = require('child_process');
-const env = process.env;
+const {env, guard, markBegin} = require('./report.cjs');
+
+const REPORTER_OPTION = `--test-reporter=${path.join(__dirname, 'reporter.mjs')}`;
+
+// Whether this process runs the test files, as opposed to being one.
+exports.isParent = process.execArgv.includes('--test');
 
 // Return whether the script imports node:test.
 exports.isTest = main => {
   try {
-    return /['"]node:test['"]/.test(fs.readFileSync(main, 'utf8'));
+    return /['"]node:test['"]/.test(readFileSync(main, 'utf8'));
   } catch (_) { // a directory, or a path without its extension
     return false;
   }
@@ -21,12 +26,23 @@ exports.startWithReporter = () => {
   const count = name => options.filter(option => option === name || option.startsWith(name + '=')).length;
   if (!count('--test-reporter')) extra.push(`--test-reporter=${process.stdout.isTTY || major > 22 ? 'spec' : 'tap'}`);
   if (!count('--test-reporter-destination')) extra.push('--test-reporter-destination=stdout');
-  extra.push(`--test-reporter=${path.join(__dirname, 'reporter.mjs')}`, `--test-reporter-destination=${env.EXAM_REPORT}.node-${process.pid}`);
+  // Our reporter prints nothing, but --test-force-exit waits for it only if it has its own destination.
+  // A file would be opened too late for a process whose tests replace the file functions.
+  const destination = exports.isParent ? `${env.EXAM_REPORT}.node-${process.pid}` : 'stderr';
+  extra.push(REPORTER_OPTION, `--test-reporter-destination=${destination}`);
   if (count('--test-name-pattern') && env.EXAM_PASSES) extra.push(`--test-name-pattern=${env.EXAM_PASSES}|${env.EXAM_FAILS}`);
   const child = spawnSync(process.execPath, [...options, ...extra, ...process.argv.slice(1)],
     {stdio: 'inherit', env: {...env, EXAM_NODE: 'test'}});
   if (child.signal) process.kill(process.pid, child.signal);
   process.exit(child.status === null ? 1 : child.status);
+};
+
+// Marks the end of `node --test`. The process of a single test file marks its own.
+exports.markParentEnd = () => {};
+
+exports.instrumentParent = () => {
+  if (process.execArgv.includes(REPORTER_OPTION)) exports.markParentEnd = markBegin('node --test');
+  if (/test-isolation[= ]none/.test(process.execArgv.join(' '))) process.env.EXAM_INSIDE = '1'; // it runs the tests itself
 };
 
 // End a test file's process if none of its tests is selected. A test is named after the file that
@@ -37,16 +53,39 @@ exports.exitUnlessSelected = main => {
   if (isActive && !hasHelper && !new RegExp(filePattern).test(main)) process.exit(0);
 };
 
-// Add the canary tests after the file has loaded, so that any code that forces a pass affects them.
-exports.addCanaries = () => {
-  if (!env.EXAM_PASSES) return;
-  const add = () => {
-    const test = require('node:test'), assert = require('assert');
-    test(env.EXAM_PASSES, () => {});
-    test(env.EXAM_FAILS, {todo: true}, () => { assert.strictEqual(1, 2); }); // a failing "todo" does not fail the run
-  };
-  setImmediate(() => {
-    if (process.mainModule) add();
-    else import(require('url').pathToFileURL(process.argv[1])).then(add, add);
+function addCanaries() {
+  const test = require('node:test'), assert = require('assert');
+  test(env.EXAM_PASSES, () => {});
+  test(env.EXAM_FAILS, {todo: true}, () => { assert.strictEqual(1, 2); }); // a failing "todo" does not fail the run
+}
+
+// Add the canary tests to the test file `main`, and mark its end. Node itself counts a file as passed
+// if it exits with 0, however many of its tests have run.
+exports.instrumentFile = main => {
+  const markEnd = markBegin(`node:test in ${main}`);
+  const url = require('url').pathToFileURL(main);
+  const importsRunner = exports.isTest(main);
+  const usesRunner = () => importsRunner || process.moduleLoadList.includes('NativeModule test');
+  let isPlainScript;
+  // Wait for the file to load, so that any code that forces a pass affects the canary tests.
+  const afterLoading = guard(() => {
+    isPlainScript = !usesRunner();
+    if (env.EXAM_PASSES) addCanaries();
+    if (!isPlainScript) require('node:test').after(() => markEnd());
   });
+  setImmediate(guard(() => {
+    if (process.mainModule) afterLoading();
+    else import(url).then(afterLoading, afterLoading);
+  }));
+  process.once('beforeExit', () => markEnd()); // Node fails the tests that are still waiting
+  process.on('uncaughtExceptionMonitor', () => {
+    // Node listens once a test is declared. Until then, it reports the error as the file's failure.
+    if (!process.listenerCount('uncaughtException')) markEnd();
+  });
+  process.once('exit', guard(() => {
+    if (isPlainScript === undefined) isPlainScript = !usesRunner();
+    const isForcedExit = /at process\.exit .*\n.*node:internal\/test_runner/.test(new Error().stack);
+    // A script's exit status is its result, and --test-force-exit waits for every test.
+    if (isPlainScript || isForcedExit) markEnd();
+  }));
 };

@@ -1,5 +1,5 @@
 // A Playwright reporter that records one line for each test, and leaves out those that are not selected.
-const {recordResult} = require('./report.cjs');
+const {guard, markBegin, recordResult} = require('./report.cjs');
 const selection = require('./selection.cjs');
 
 // Return the file and the name of a test. Each project, such as a browser, runs the test again.
@@ -10,7 +10,19 @@ function identify(test) {
   return [suite.location.file, titles.join(' > ') + (project ? ` [${project}]` : '')];
 }
 
+const recordTest = guard(test => {
+  const [file, name] = identify(test);
+  const expected = test.expectedStatus === 'failed' ? 'xfailed' : 'passed';
+  const result = {skipped: 'skipped', unexpected: 'failed'}[test.outcome()] || expected;
+  recordResult(name, result, file, '', result === 'failed' && test.results[test.results.length - 1].error);
+});
+
+// Return whether Playwright gave up before it got to the end of `test`.
+const wasCutOff = test => test.expectedStatus !== 'skipped' && test.results.every(result => result.status === 'interrupted');
+
 module.exports = class {
+  constructor() { this.markEnd = markBegin('Playwright'); }
+
   printsToStdio() { return false; }
 
   preprocess({suite, testRun}) { // older versions do not call this, and run every test
@@ -30,12 +42,10 @@ module.exports = class {
     if (file) recordResult('', 'failed', file[0].replace(/^\/+/, '/'), error.message);
   }
 
-  onEnd() {
-    for (const test of this.suite ? this.suite.allTests() : []) {
-      const [file, name] = identify(test);
-      const expected = test.expectedStatus === 'failed' ? 'xfailed' : 'passed';
-      const result = {skipped: 'skipped', unexpected: 'failed'}[test.outcome()] || expected;
-      recordResult(name, result, file, '', result === 'failed' && test.results[test.results.length - 1].error);
-    }
+  onEnd({status}) {
+    const tests = this.suite ? this.suite.allTests() : [];
+    tests.forEach(recordTest);
+    const isOnlyListing = status === 'passed'; // then no test has a result either
+    this.markEnd(isOnlyListing || !tests.some(wasCutOff));
   }
 };

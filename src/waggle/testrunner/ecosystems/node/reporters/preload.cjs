@@ -11,16 +11,18 @@ function isRunner(name) {
 }
 
 function start() {
+  const nodeTest = require('./node-test.cjs');
   if (env.EXAM_NODE === 'test' || env.NODE_TEST_CONTEXT) {
     // Processes that the tests start are not part of the test run.
-    const isParent = process.execArgv.includes('--test');
-    if (!isParent) {
+    if (nodeTest.isParent) {
+      nodeTest.instrumentParent();
+    } else {
       env.EXAM_INSIDE = '1';
-      require('./node-test.cjs').exitUnlessSelected(main);
-      require('./node-test.cjs').addCanaries();
+      nodeTest.exitUnlessSelected(main);
+      nodeTest.instrumentFile(main);
     }
-  } else if (process.execArgv.includes('--test') || require('./node-test.cjs').isTest(main)) {
-    require('./node-test.cjs').startWithReporter();
+  } else if (nodeTest.isParent || nodeTest.isTest(main)) {
+    nodeTest.startWithReporter();
   } else if (isRunner('jest')) {
     markStarted();
     env.EXAM_INSIDE = '1';

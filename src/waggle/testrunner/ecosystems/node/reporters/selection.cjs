@@ -1,6 +1,6 @@
 // Decides which tests run if only some are selected. The file EXAM_ONLY holds prefixes of their names.
 const fs = require('fs');
-const env = process.env;
+const {env} = require('./report.cjs');
 const prefixes = env.EXAM_ONLY ? fs.readFileSync(env.EXAM_ONLY, 'utf8').split('\n').slice(0, -1) : [''];
 const prefixSet = new Set(prefixes);
 const escape = text => text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');

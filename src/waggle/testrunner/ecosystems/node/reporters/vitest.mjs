@@ -8,15 +8,34 @@ import selection from './selection.cjs';
 const canaries = path.join(path.dirname(fileURLToPath(import.meta.url)), 'vitest-canaries.mjs');
 const getFirstError = task => task.result && (task.result.errors || [])[0];
 
+// Return whether `task` or one of its tests has no outcome, because its worker died or was cancelled.
+function isUnfinished(task) {
+  if (getFirstError(task) || task.mode === 'skip' || task.mode === 'todo') return false;
+  const state = task.result && task.result.state;
+  return !['pass', 'fail', 'skip'].includes(state) || (task.tasks || []).some(isUnfinished);
+}
+
 function recordTask(task, ancestors, file) {
   const name = [...ancestors, task.name];
   if (task.type === 'suite') {
     // If a hook fails, the suite's tests are skipped, so record the suite itself.
     if (getFirstError(task)) report.recordResult(name.join(' > '), 'failed', file, '', getFirstError(task));
     for (const child of task.tasks) recordTask(child, name, file);
-  } else {
+  } else if (!isUnfinished(task) || !task.result) {
     report.recordResult(name.join(' > '), task.result ? task.result.state : 'skipped', file, '', getFirstError(task));
   }
+}
+
+const recordFile = report.guard((file, unhandled) => {
+  const error = getFirstError(file) || unhandled.find(item => item && item.VITEST_TEST_PATH === file.filepath);
+  if (!file.tasks.length && file.result && file.result.state === 'fail') report.recordResult('', 'failed', file.filepath, error || 'an error');
+  else if (error) report.recordResult('', 'failed', file.filepath, '', error);
+  for (const task of file.tasks) recordTask(task, [], file.filepath);
+});
+
+function countFailures(tasks) {
+  const count = task => task.tasks ? countFailures(task.tasks) : Number(Boolean(task.result) && task.result.state === 'fail');
+  return tasks.reduce((sum, task) => sum + count(task), 0);
 }
 
 // Vite refuses to load a file outside the workspace unless it is listed.
@@ -39,7 +58,7 @@ export default class {
   onInit(vitest) {
     this.config = vitest.config;
     const projects = vitest.projects || [vitest];
-    for (const project of process.env.EXAM_PASSES ? projects : []) {
+    for (const project of report.env.EXAM_PASSES ? projects : []) {
       project.config.setupFiles = [...project.config.setupFiles, canaries];
       allowCanaries(project.vite || project.server);
     }
@@ -54,6 +73,14 @@ export default class {
     allowCanaries(project.browser && project.browser.vite);
   }
 
+  onPathsCollected() { // until version 3
+    this.markEnd = this.markEnd || report.markBegin('Vitest');
+  }
+
+  onTestRunStart() {
+    this.onPathsCollected();
+  }
+
   onTestRunEnd(modules, errors) { // since version 3
     this.onFinished(modules.map(testModule => testModule.task), errors);
     this.onFinished = () => {};
@@ -61,11 +88,12 @@ export default class {
 
   onFinished(files = [], errors = []) {
     const unhandled = this.config.dangerouslyIgnoreUnhandledErrors ? [] : errors;
-    for (const file of files) {
-      const error = getFirstError(file) || unhandled.find(item => item && item.VITEST_TEST_PATH === file.filepath);
-      if (!file.tasks.length && file.result && file.result.state === 'fail') report.recordResult('', 'failed', file.filepath, error || 'an error');
-      else if (error) report.recordResult('', 'failed', file.filepath, '', error);
-      for (const task of file.tasks) recordTask(task, [], file.filepath);
-    }
+    files.forEach(file => recordFile(file, unhandled));
+    if (this.markEnd) this.markEnd(!this.hasBailedOut(files) && !files.some(isUnfinished));
+  }
+
+  // The tests that Vitest cancels then look as if they had been skipped on purpose.
+  hasBailedOut(files) {
+    return Boolean(this.config.bail) && countFailures(files) >= this.config.bail;
   }
 }

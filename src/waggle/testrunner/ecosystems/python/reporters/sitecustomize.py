@@ -6,13 +6,22 @@ Nothing is imported until unittest's runner is, because most interpreters run no
 import os
 import sys
 
+# The project's code may replace the environment and the search path before it imports unittest.
+HERE = os.path.dirname(os.path.abspath(__file__))
+SETTINGS = {name: value for name, value in os.environ.items() if name.startswith("EXAM_")}
+
 
 def load_and_patch_runner(load, module):
     """Load unittest's runner module and patch it."""
     load(module)
-    from waggle_unittest import patch_runner
-
-    patch_runner(module.TextTestRunner)
+    sys.path.append(HERE)
+    try:
+        import waggle_report
+        import waggle_unittest
+    finally:
+        sys.path.pop()
+    waggle_report.SETTINGS.update(SETTINGS)
+    waggle_unittest.patch_runner(module.TextTestRunner)
 
 
 class RunnerFinder:
@@ -44,8 +53,7 @@ class RunnerFinder:
 
 def run_shadowed_sitecustomize():
     """Run the sitecustomize module that this one shadows, if there is one."""
-    here = os.path.dirname(os.path.abspath(__file__))
-    own_entries = [entry for entry in sys.path if os.path.abspath(entry) == here]
+    own_entries = [entry for entry in sys.path if os.path.abspath(entry) == HERE]
     sys.path[:] = [entry for entry in sys.path if entry not in own_entries]
     own_module = sys.modules.pop("sitecustomize", None)
     try:
@@ -58,6 +66,6 @@ def run_shadowed_sitecustomize():
         sys.path[:0] = own_entries
 
 
-if os.environ.get("EXAM_REPORT"):
+if SETTINGS.get("EXAM_REPORT"):
     sys.meta_path.insert(0, RunnerFinder)
 run_shadowed_sitecustomize()

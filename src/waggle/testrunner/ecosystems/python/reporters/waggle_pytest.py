@@ -9,12 +9,21 @@ import types
 import unittest
 
 import pytest
-from waggle_report import is_nested_run, is_selected, mark_started, read_selection, report_outcome
+from waggle_report import (
+    SETTINGS,
+    guard,
+    is_canary,
+    is_nested_run,
+    is_selected,
+    mark_begin,
+    mark_started,
+    read_selection,
+    report_outcome,
+    running_tests,
+)
 
 NO_TESTS_STATUS = 5
-
-if os.environ.get("EXAM_REPORT") and not is_nested_run():
-    mark_started()  # before any conftest.py is loaded, which may abort the run
+CANARY_COUNT = 3
 
 
 def passing_canary():
@@ -48,7 +57,7 @@ def collect_canaries(session):
 
         module = CanaryModule.from_parent(session, fspath=py.path.local(path))
     expected = pytest.mark.xfail(strict=True, raises=AssertionError)
-    names = os.environ["EXAM_PASSES"], os.environ["EXAM_FAILS"]
+    names = SETTINGS["EXAM_PASSES"], SETTINGS["EXAM_FAILS"]
     items = []
     for name, function in (
         (names[0], passing_canary),
@@ -77,9 +86,81 @@ def extract_failure_message(report):
     return str(getattr(crash, "message", "") or report.longrepr or "").strip().split("\n")[0]
 
 
-def matches_any_name(report, names):
-    """Return whether the test's node id contains one of `names`."""
-    return any(name in (getattr(report, "nodeid", None) or "") for name in names)
+def is_canary_report(report):
+    """Return whether `report`, which may also be a warning, is about a canary test."""
+    return is_canary(getattr(report, "nodeid", None) or "")
+
+
+class PhaseTracker:
+    """Tells which report is the last one of its test."""
+
+    def __init__(self):
+        self.retried = set()
+
+    def add_report(self, report):
+        """Note `report`, and return whether its test is finished."""
+        if report.outcome == "rerun":  # a plugin is going to run the test again
+            self.retried.add(report.nodeid)
+        elif report.when not in ("call", "teardown"):
+            self.retried.discard(report.nodeid)
+        # The report of a crashed worker has no known phase.
+        return report.when not in ("setup", "call") and report.nodeid not in self.retried
+
+
+class EndWatcher:
+    """The hooks that mark the end of a pytest command if every collected test has an outcome."""
+
+    def __init__(self):
+        self.mark_end = mark_begin("pytest")
+        self.environ = os.environ
+        self.environ["EXAM_PYTEST"] = "1"  # xdist's workers inherit this
+        self.phases = PhaseTracker()
+        self.finished_count = 0
+        self.session = None
+        self.has_collected = False
+        self.was_aborted = False
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_cmdline_main(self, config):
+        """Wait for the command. Some, such as `--help`, have no session."""
+        outcome = yield
+        self.environ.pop("EXAM_PYTEST", None)
+        if outcome.excinfo is None:
+            with guard():
+                self.mark_end(is_complete=self.is_complete(config))
+
+    def pytest_sessionstart(self, session):
+        """Keep the session, which counts the collected tests."""
+        self.session = session
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtestloop(self):
+        """Note that the collection has finished."""
+        self.has_collected = True
+        yield
+
+    def pytest_runtest_logreport(self, report):
+        """Count the project's tests that have finished."""
+        is_finished = self.phases.add_report(report)
+        if is_finished and not is_canary_report(report):
+            self.finished_count += 1
+
+    def pytest_keyboard_interrupt(self):
+        """Note an abort. `pytest.exit` causes one too, with any exit status."""
+        self.was_aborted = True
+
+    def pytest_internalerror(self):
+        """Note an abort, which is also what `sys.exit` in a test file causes."""
+        self.was_aborted = True
+
+    def is_complete(self, config):
+        """Return whether the command has run all that it was going to."""
+        if not self.has_collected or not self.session.testscollected:
+            return not (self.was_aborted or (self.session and self.session.shouldfail))
+        if config.option.collectonly:
+            return True
+        canary_count = CANARY_COUNT if SETTINGS.get("EXAM_PASSES") else 0
+        return self.finished_count >= self.session.testscollected - canary_count
 
 
 class Reporter:
@@ -87,9 +168,10 @@ class Reporter:
 
     def __init__(self, config):
         # Node ids start at pytest's root directory, which may be one package of several.
-        directory = os.path.join(os.path.relpath(str(config.rootdir), os.environ["EXAM_ROOT"]), "")
+        directory = os.path.join(os.path.relpath(str(config.rootdir), SETTINGS["EXAM_ROOT"]), "")
         self.directory = "" if directory.startswith(("./", "../")) else directory
         self.selection = read_selection()
+        self.phases = PhaseTracker()
         self.outcomes = {}
         self.failure_messages = {}
         self.unloaded = set()
@@ -102,7 +184,7 @@ class Reporter:
             items[:] = [
                 item for item in items if is_selected(self.directory + item.nodeid, self.selection)
             ]
-        if items and os.environ.get("EXAM_PASSES"):
+        if items and SETTINGS.get("EXAM_PASSES"):
             first, last = collect_canaries(session)
             items[:] = first + items + last
 
@@ -111,7 +193,18 @@ class Reporter:
         if self.selection is not None and session.exitstatus == NO_TESTS_STATUS:
             session.exitstatus = 0
 
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtestloop(self):
+        """Keep the runners that tests start out of the report."""
+        with running_tests():
+            yield
+
     def pytest_runtest_logreport(self, report):
+        """Record a phase of a test."""
+        with guard():
+            self.record_phase(report)
+
+    def record_phase(self, report):
         """Record the outcome of each phase of a test, and report the worst one."""
         if report.when == "setup" or report.outcome == "rerun":
             self.outcomes[report.nodeid] = []
@@ -122,7 +215,8 @@ class Reporter:
             self.outcomes.setdefault(report.nodeid, []).append(outcome)
             if outcome == "failed":
                 self.failure_messages.setdefault(report.nodeid, extract_failure_message(report))
-        if report.when == "teardown":
+        is_finished = self.phases.add_report(report)
+        if is_finished:
             failure_message = self.failure_messages.pop(report.nodeid, "")
             outcomes = self.outcomes.pop(report.nodeid)
             report_outcome(self.directory + report.nodeid, outcomes, message=failure_message)
@@ -131,16 +225,15 @@ class Reporter:
         """Report each file that fails to load once, although every xdist worker reports it."""
         if report.failed and report.nodeid not in self.unloaded:
             self.unloaded.add(report.nodeid)
-            reason = extract_last_error(str(report.longrepr))
-            report_outcome(self.directory + report.nodeid, ["failed"], reason)
+            with guard():
+                reason = extract_last_error(str(report.longrepr))
+                report_outcome(self.directory + report.nodeid, ["failed"], reason)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_terminal_summary(self, terminalreporter):
         """Remove the canary tests from pytest's summary, so that it counts only the project's."""
-        names = [os.environ.get(name) for name in ("EXAM_PASSES", "EXAM_FAILS")]
-        names = [name for name in names if name]
         for outcome, reports in list(terminalreporter.stats.items()):
-            project_reports = [report for report in reports if not matches_any_name(report, names)]
+            project_reports = [report for report in reports if not is_canary_report(report)]
             if len(project_reports) < len(reports):
                 terminalreporter.stats[outcome] = project_reports
 
@@ -153,8 +246,17 @@ class WorkerReporter(Reporter):
     pytest_terminal_summary = None
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config):
+    """Mark the beginning before any conftest.py is loaded, which may end the process."""
+    if SETTINGS.get("EXAM_REPORT") and not is_nested_run():
+        mark_started()
+        if not os.environ.get("EXAM_PYTEST"):  # the controller reports a worker that crashes
+            early_config.pluginmanager.register(EndWatcher(), "waggle-end-watcher")
+
+
 def pytest_configure(config):
     """Register the reporter, except in a pytest session that a test has started."""
-    if os.environ.get("EXAM_REPORT") and not is_nested_run():
+    if SETTINGS.get("EXAM_REPORT") and not is_nested_run():
         reporter = WorkerReporter(config) if hasattr(config, "workerinput") else Reporter(config)
         config.pluginmanager.register(reporter, "waggle-reporter")

@@ -5,7 +5,18 @@ import re
 import sys
 import unittest
 
-from waggle_report import is_nested_run, is_selected, mark_started, read_selection, report_outcome
+from waggle_report import (
+    SETTINGS,
+    guard,
+    is_canary,
+    is_nested_run,
+    is_selected,
+    mark_begin,
+    mark_started,
+    read_selection,
+    report_outcome,
+    running_tests,
+)
 
 _OUTCOME_BY_METHOD = {
     "addSuccess": "passed",
@@ -25,25 +36,40 @@ def patch_runner(runner):
         if is_nested_run():
             return original(self, test)
         mark_started()
+        mark_end = mark_begin("unittest")
+        tracker = OutcomeTracker()
         make_result = self._makeResult
-        self._makeResult = lambda: instrument_result(make_result())
-        os.environ["EXAM_INSIDE"] = "1"
-        selection = read_selection()
+        self._makeResult = lambda: instrument_result(make_result(), tracker)
+        environ = os.environ
+        environ["EXAM_INSIDE"] = "1"
         try:
-            if selection is not None and isinstance(test, unittest.BaseTestSuite):
-                remove_unselected_tests(test, selection)
-                if not test.countTestCases():
-                    result = original(self, test)
-                    result.testsRun = 1  # otherwise unittest fails, and ends a longer command
-                    return result
-            if test.countTestCases() and os.environ.get("EXAM_PASSES"):
-                passes, fails, fails_again = build_canaries()
-                test = unittest.TestSuite([passes, fails, test, fails_again])
-            return original(self, test)
+            with running_tests():
+                result, test_count = run_selected_tests(lambda tests: original(self, tests), test)
         finally:
-            del os.environ["EXAM_INSIDE"], self._makeResult
+            environ.pop("EXAM_INSIDE", None)  # a test may have cleared it
+            del self._makeResult
+        # Fewer tests also start if their class fails to set up, but that failure stands for them.
+        was_stopped = getattr(result, "shouldStop", False) and tracker.started_count < test_count
+        mark_end(is_complete=not was_stopped)
+        return result
 
     runner.run = run
+
+
+def run_selected_tests(run, test):
+    """Pass the selected part of `test` and the canaries to `run`. Return its result and size."""
+    selection = read_selection()
+    is_selecting = selection is not None and isinstance(test, unittest.BaseTestSuite)
+    if is_selecting:
+        remove_unselected_tests(test, selection)
+    test_count = test.countTestCases()
+    if test_count and SETTINGS.get("EXAM_PASSES"):
+        passes, fails, fails_again = build_canaries()
+        test = unittest.TestSuite([passes, fails, test, fails_again])
+    result = run(test)
+    if is_selecting and not test_count:
+        result.testsRun = 1  # otherwise unittest fails, and ends a longer command
+    return result, test_count
 
 
 def remove_unselected_tests(suite, selection):
@@ -72,7 +98,7 @@ def build_canaries():
     def fails(self):
         self.assertEqual([1], [2])
 
-    names = os.environ["EXAM_PASSES"], os.environ["EXAM_FAILS"]
+    names = SETTINGS["EXAM_PASSES"], SETTINGS["EXAM_FAILS"]
     case = type("Control", (unittest.TestCase,), {names[0]: passes, names[1]: fails})
     return [case(name) for name in (*names, names[1])]
 
@@ -83,10 +109,13 @@ class OutcomeTracker:
     def __init__(self):
         self.outcomes = {}
         self.failure_messages = {}
+        self.started_count = 0
 
     def start_test(self, test):
         """Start tracking `test`."""
         self.outcomes[id(test)] = []
+        if not is_canary(test.id()):
+            self.started_count += 1
 
     def add_outcome(self, test, outcome, error=None):
         """Record an outcome. A test that failed to load or set up was never started."""
@@ -118,9 +147,8 @@ class OutcomeTracker:
             )
 
 
-def instrument_result(result):
-    """Patch a unittest result object to report each test's outcome."""
-    tracker = OutcomeTracker()
+def instrument_result(result, tracker):
+    """Patch a unittest result object to pass each test's outcome to `tracker`."""
     callbacks = {
         "startTest": tracker.start_test,
         "stopTest": tracker.stop_test,
@@ -139,16 +167,22 @@ def instrument_result(result):
 
 def list_error_lines(error):
     """Return the lines of the message of what was passed to a result method, if it is an error."""
-    rows = str(error[1]).split("\n") if isinstance(error, tuple) else []
+    if not isinstance(error, tuple):
+        return []
+    try:
+        rows = str(error[1]).split("\n")
+    except Exception:  # noqa: BLE001 - a test can raise anything
+        rows = ["an error that cannot be printed"]
     return [row.strip() for row in rows if row.strip()]
 
 
 def wrap_with_callback(original, callback):
     """Return a function that passes its arguments to `callback` and then to `original`."""
 
-    def wrapper(*args):
-        callback(*args)
-        return original(*args)
+    def wrapper(*args, **options):
+        with guard():
+            callback(*args)
+        return original(*args, **options)
 
     return wrapper
 
