@@ -36,7 +36,8 @@ from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 NAMES_MAX = 3
 """The most tests that a warning names."""
 _FINISH_HINT = (
-    "Fix or skip the test that ends the run, and remove any option that stops at the first failure."
+    "Fix or skip the test that ends the run. If the runner stops at the first failure, make it go "
+    "on: remove an option such as -x or --bail, or add --no-fail-fast."
 )
 
 

@@ -94,7 +94,8 @@ def _choose_evidence(first: TestRun, last: TestRun) -> TestRun:
     """Return the `last` run of a command, unless it only hides that the `first` did not finish."""
     if not (first.results and first.results.incomplete) or last.ended.exit:
         return last
-    return last if parse_run_output(last).has_run_tests else first
+    has_summary = last.results is not None and last.results.tests > 0  # a runner prints that last
+    return last if has_summary else first
 
 
 def _choose_fallback_reporting_mode(test_run: TestRun) -> ReportingMode | None:

@@ -165,9 +165,11 @@ RUNNERS = {
     "cargo": Runner(
         "cargo",
         "cargo test --offline --lib -- --test-threads=1",
-        RUST_FILES,
+        {**RUST_FILES, "tests/more.rs": ""},
         RUST_GLOBALS,
         "std::process::exit(0)",
+        "panic!()",
+        "cargo test --offline",
     ),
     "nextest": Runner(
         "cargo-nextest",
@@ -175,6 +177,8 @@ RUNNERS = {
         RUST_FILES,
         RUST_GLOBALS,
         "std::process::exit(0)",
+        "panic!()",
+        "cargo nextest run --offline -j 1",
     ),
     "maven": Runner(
         "mvn",
@@ -227,3 +231,32 @@ def test_stopping_at_the_first_failure_is_noticed(tmp_path: Path, name: str) -> 
     _, output, results = run_project(tmp_path, runner, runner.fail, runner.bail_command)
     assert results.incomplete.endswith("stopped before it had run all its tests"), output
     assert results.fails == 1, output
+
+
+@pytest.mark.parametrize(
+    ("name", "path", "text"),
+    [
+        ("pytest", "conftest.py", "import os\ndef pytest_unconfigure(): os._exit(0)\n"),
+        ("mocha", "test/z.js", "after(() => process.exit(0));"),
+    ],
+)
+def test_exit_after_the_last_test_is_an_end(
+    tmp_path: Path, name: str, path: str, text: str
+) -> None:
+    write_files(tmp_path, {path: text})
+    _, output, results = run_project(tmp_path, RUNNERS[name], "0")
+    assert (results.tests, results.incomplete) == (3, ""), output
+
+
+def test_nodes_forced_exit_is_an_end(tmp_path: Path) -> None:
+    command = "node --test --test-force-exit test/it.test.js"
+    body = "setInterval(() => {}, 1000);"
+    _, output, results = run_project(tmp_path, RUNNERS["node --test"], body, command)
+    assert (results.tests, results.incomplete) == (3, ""), output
+
+
+def test_go_package_that_exits_before_its_tests_is_named(tmp_path: Path) -> None:
+    main = 'package db\nimport ("os"; "testing")\nfunc TestMain(*testing.M) { os.Exit(0) }\n'
+    write_files(tmp_path, {"db/db_test.go": main})
+    _, output, results = run_project(tmp_path, RUNNERS["go"], "")
+    assert (results.silent_packages, results.incomplete) == (("db",), ""), output

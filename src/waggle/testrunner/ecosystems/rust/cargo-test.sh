@@ -4,6 +4,7 @@
 unset "$EXAM_CARGO" # cargo commands that a test starts are not part of the test run
 program=$1
 shift
+[ -z "$EXAM_CARGO_STARTED" ] || echo "$program" >>"$EXAM_CARGO_STARTED" # cargo.sh counts them
 binary_contains() { LC_ALL=C tr '\000' '\n' <"$program" | LC_ALL=C grep -qF "$1"; }
 case $program in
     */deps/*) binary_contains RUST_TEST_THREADS ;;

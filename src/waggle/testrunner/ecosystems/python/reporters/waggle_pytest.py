@@ -134,10 +134,13 @@ class EndWatcher:
         self.session = session
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_runtestloop(self):
-        """Note that the collection has finished."""
+    def pytest_runtestloop(self, session):
+        """Mark the end after the last test. Some projects then exit without waiting for threads."""
         self.has_collected = True
-        yield
+        outcome = yield
+        if outcome.excinfo is None:
+            with guard():
+                self.mark_end(is_complete=self.is_complete(session.config))
 
     def pytest_runtest_logreport(self, report):
         """Count the project's tests that have finished."""

@@ -70,12 +70,15 @@ def mark_started():
 
 
 def mark_begin(runner):
-    """Mark that `runner` has begun a run, and return the function that marks its end."""
+    """Mark that `runner` has begun a run, and return a function that marks its end, once."""
     pid = _report.get_pid()
+    has_ended = False
 
     def mark_end(*, is_complete):
+        nonlocal has_ended
         # A child that a test has forked may return into the runner.
-        if not _report.has_failed and _report.get_pid() == pid:
+        if not (has_ended or _report.has_failed) and _report.get_pid() == pid:
+            has_ended = True
             with guard():
                 _report.append(".marks", f"{'end' if is_complete else 'stop'} {runner}\n")
 
