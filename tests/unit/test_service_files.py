@@ -1,11 +1,17 @@
-"""The worker's files for systemd and launchd agree with each other and with the worker."""
+"""The files for systemd and launchd agree with each other and with what they run."""
 
 from __future__ import annotations
 
 import os
 import plistlib
 
-from tests.support.service_files import EXAMPLES, read_launchd_job, read_systemd_service
+from tests.support.service_files import (
+    EXAMPLES,
+    find_service_definitions,
+    parse_systemd_service,
+    read_launchd_job,
+    read_systemd_service,
+)
 
 from waggle.base.errors import ERROR_KINDS
 from waggle.workqueue.workers.shutdown import EXIT_DEADLINE_S
@@ -28,10 +34,19 @@ def test_worker_can_be_installed_beside_the_sync_daemon() -> None:
     assert JOB["StandardOutPath"] != daemon["StandardOutPath"]
 
 
-def test_stop_leaves_time_for_the_handover_and_spares_running_effects() -> None:
+def test_stopping_any_service_spares_running_effects() -> None:
+    paths = find_service_definitions()
+    assert {EXAMPLES / "waggle@.service", EXAMPLES / "waggle.plist"} <= set(paths)
+    for path in paths:
+        if path.suffix == ".service":
+            assert parse_systemd_service(path.read_text()).get("KillMode") == "process", path
+        else:
+            assert path.suffix == ".plist", f"Move the service in {path} to a file of its own."
+            assert plistlib.loads(path.read_bytes()).get("AbandonProcessGroup") is True, path
+
+
+def test_stop_leaves_time_for_the_handover() -> None:
     assert int(SERVICE["TimeoutStopSec"]) == JOB["ExitTimeOut"] > 2 * EXIT_DEADLINE_S
-    assert SERVICE["KillMode"] == "process"
-    assert JOB["AbandonProcessGroup"]
 
 
 def test_worker_is_restarted_unless_it_was_stopped_or_needs_a_person() -> None:
