@@ -299,7 +299,18 @@ class MemoryTree:
             return invalid
         if all(self._can_merge_path_trivially(*item, before, after) for item in change.items()):
             return tuple(new for new in incoming if new.file != self._find_file(new.path))
+        # Newer versions of git fail on such a tree, and all devices must get the same result.
+        if repeated := [path for path in change if self._has_repeated_name(after, path)]:
+            return MergeConflict(tuple(repeated))
         return self._merge_with_git(before, after, change, resolve)
+
+    def _has_repeated_name(self, commit: str, path: str) -> bool:
+        """Return whether `path` or a parent is both a file and a directory in `commit`."""
+        trees = self.cache.trees
+        return any(
+            trees.find_file(commit, directory[:-1]) and trees.find_directory(commit, directory)
+            for directory in iter_parent_dirs(f"{path}/")
+        )
 
     def _find_invalid_file_conflict(self, changes: Sequence[PathChange]) -> MergeConflict | None:
         """Find files that git refuses, or that a malformed tree put inside another file."""
