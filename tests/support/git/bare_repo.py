@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from tests.conftest import World
+from tests.support.git.unchecked_trees import write_unchecked_tree
 
 from waggle.base.git.locate import Repository
 from waggle.isolation.merge.tree_merge import (
@@ -34,14 +35,12 @@ class BareRepo:
         rows = list[str]()
         for mark, files in enumerate(versions, 1):
             rows += ["commit refs/heads/x", f"mark :{mark}", "committer a <a@b.invalid> 1 +0000"]
-            rows += ["data 0", "deleteall"]
+            entries = {}
             for name, text in files.items():
                 mode, _, path = name.rpartition(" ")
-                if mode == "160000":
-                    rows.append(f"M {mode} {text} {path}")
-                else:
-                    rows.append(f"M {mode or '100644'} inline {path}\ndata {len(text.encode())}")
-                    rows.append(text)
+                entries[path] = mode or "100644", text
+            tree = write_unchecked_tree(self.merge_cache.objects, entries)
+            rows += ["data 0", f'M 040000 {tree} ""']
             rows.append(f"\nget-mark :{mark}")
         return self.git("fast-import", "--quiet", "--force", data="\n".join(rows) + "\n").split()
 

@@ -108,12 +108,12 @@ def test_git_fsck_reports_nothing(world: World, space: LocalSpace) -> None:
 def test_git_log_shows_readable_entries(world: World, space: LocalSpace) -> None:
     commit_two_segments(world, space)
     name = f"refs/waggle/main/{space.replica}"
-    text = world.git(space.repository, "log", "--first-parent", "-p", "--date=iso-strict", name)
+    text = world.git(space.repository, "log", "--first-parent", "-p", "--date=iso", name)
     assert text.count("\ncommit ") + text.startswith("commit ") == 2
     newest, _, oldest = text.partition("\ncommit ")
     assert "waggle 2-2: 1 candidate.publish" in newest
     assert "waggle 1-1: 1 task.add" in oldest
-    assert "Date:   2026-01-01T00:01:00+00:00" in newest
+    assert "Date:   2026-01-01 00:01:00 +0000" in newest
     assert f"Author: waggle {space.replica[:12]} <{space.replica}@waggle.invalid>" in oldest
     assert '+{"at":115816896921600000,"by":{"name":"ann"},"kind":"task.add"' in oldest
     assert '"title":"Find a nest site"}' in oldest

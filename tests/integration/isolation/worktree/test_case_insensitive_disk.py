@@ -13,6 +13,7 @@ from tests.conftest import World, git
 from tests.support.mac.disk import mount_case_insensitive_disk
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.libgit2 import Objects
 from waggle.base.git.locate import find_repository
 from waggle.isolation.worktree.apply import ApplyResult, apply_change
 from waggle.isolation.worktree.capture import capture_tree, snapshot_work_tree
@@ -35,11 +36,9 @@ class Project:
         git(root, "reset", "-q", "--hard", self.base)
 
     def commit(self, files: Files) -> str:
-        rows = (f"M 644 inline {path}\ndata {len(text)}\n{text}\n" for path, text in files.items())
-        stream = f"commit refs/new\ncommitter a <a@b> 0 +0000\ndata 0\n{''.join(rows)}"
-        options = ("-c", "core.ignorecase=false", "fast-import", "--quiet", "--force")
-        git(self.root, *options, data=stream.encode())
-        return git(self.root, "rev-parse", "refs/new")
+        contents = {path: text.encode() for path, text in files.items()}
+        tree = Objects(self.repository.common_dir).write_tree(contents)
+        return git(self.root, "commit-tree", "-m", "new", tree)
 
     def apply(self, files: Files) -> ApplyResult:
         record = AppliedRecord(task="t", candidate="c", author="ann")

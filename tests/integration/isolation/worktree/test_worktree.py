@@ -335,6 +335,9 @@ def test_many_new_files_need_few_disk_flushes(
     assert len(list_changed_paths(host, tree)) == 300
     events = [json.loads(row) for row in trace.read_text().splitlines()]
     counts = [int(event["value"]) for event in events if event.get("key") == "fsync/hardware-flush"]
+    counts += [
+        event["count"] for event in events if event.get("name") == "hardware-flush"
+    ]  # newer git
     assert 0 < sum(counts) < 20
 
 
