@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
 from pathlib import Path
 
 import pytest
-from tests.support.sandbox.host import Host
+from tests.support.git.configured_hooks import configure_hook
+from tests.support.queue.hook_project import CHECK_WHITESPACE, MESSAGE, TRAILER, Project
 
 from waggle.base.git.locate import find_repository
 from waggle.isolation.sandbox import backend
@@ -16,43 +18,8 @@ from waggle.workqueue.landing import commit_hooks
 from waggle.workqueue.landing.commit_hooks import (
     HookOutcome,
     build_commit_hook_prompt_hint,
-    run_commit_hooks,
 )
 from waggle.workqueue.landing.landing import rewrite_with_hooks_and_signing
-
-TRAILER = f"Waggle-Result: {'a' * 64}\n"
-MESSAGE = f"feat: add b\n\n{TRAILER}"
-CHECK_WHITESPACE = "git diff --cached --check"
-
-
-class Project(Host):
-    """A repository with hooks, on which changes are tried."""
-
-    sandboxed = True
-
-    def add_hook(self, path: str | Path, script: str) -> None:
-        self.write({str(path): f"#!/bin/sh\n{script}\n"})
-        (self.repo_root / path).chmod(0o755)
-
-    def try_change(self, files: dict[str, str | None], message: str = MESSAGE) -> HookOutcome:
-        self.write({path: text for path, text in files.items() if text is not None})
-        for path in (path for path, text in files.items() if text is None):
-            (self.repo_root / path).unlink()
-        self.git("add", "--", *files)
-        commit = self.git("commit-tree", self.git("write-tree"), "-p", self.base, "-m", "change")
-        self.git("reset", "-q", "--hard")
-        repository = find_repository(str(self.repo_root), {})
-        self.runs_dir.mkdir(parents=True, exist_ok=True)
-        sandbox = backend.select_sandbox(
-            repository,
-            str(self.runs_dir),
-            SandboxPolicy(),
-            self.env,
-            choice="auto" if self.sandboxed else "none",
-        )
-        test_env = runner.TestEnvironment(repository=repository, sandbox=sandbox, environ=self.env)
-        directory, log = str(self.runs_dir / "hooks"), str(self.directory / "hooks.log")
-        return asyncio.run(run_commit_hooks(test_env, self.base, commit, message, directory, log))
 
 
 @pytest.fixture
@@ -64,6 +31,13 @@ def test_nothing_runs_without_hooks(project: Project) -> None:
     assert project.try_change({"b.txt": "b \n"}) == HookOutcome(message=MESSAGE)
     assert not (project.directory / "hooks.log").exists()
     assert build_commit_hook_prompt_hint(find_repository(str(project.repo_root), {})) == ""
+
+
+def test_a_configured_hook_counts_only_if_this_git_runs_it(project: Project) -> None:
+    configure_hook(project.repo_root, "refuse", "false", "pre-commit")
+    commit = ["git", "commit", "--allow-empty", "-m", "control"]
+    is_refused = subprocess.run(commit, cwd=project.repo_root, check=False).returncode != 0
+    assert bool(project.try_change({"b.txt": "b\n"}).rejection) == is_refused
 
 
 @pytest.mark.parametrize("sandboxed", [True, False])

@@ -7,6 +7,7 @@ subprocess_git  run the git executable, unless one of the next three has the ans
 ref_files       read refs from their files
 object_files    read small objects from their files
 config_cache    keep git's configuration until its files change
+hook_config     switch hooks off, and read those in the configuration
 lookups         look up objects, paths and submodules
 private_refs    refs that are never pushed
 removed_commits commits that a history filter has removed

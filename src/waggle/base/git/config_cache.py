@@ -16,7 +16,8 @@ from waggle.base.git.locate import resolve_common_dir
 from waggle.base.utils.files import read_file
 
 LIST_ARGS = ("config", "--list", "--show-scope", "--show-origin", "-z")
-_CACHED_CONFIGS_MAX = 32
+_CACHED_CONFIGS_MAX = 128
+"""Each running agent and each test run needs one or two."""
 _LOCATING_VARIABLES = ("GIT_CONFIG", "HOME", "XDG_CONFIG_HOME", "PATH")
 """The prefixes of the variables that hold settings, or decide which files do."""
 _FileState = tuple[int, int, int, bytes] | None
@@ -26,7 +27,7 @@ class ConfigEntry(NamedTuple):
     """One setting. A name can occur several times, and usually the last one counts."""
 
     scope: str
-    """Such as `system`, `global`, `local`, or `command` for waggle's own overrides."""
+    """Such as `system`, `global`, `local`, or `command` for variables and waggle's own settings."""
     origin: str
     name: str
     """The section and the key are in lower case."""
@@ -50,9 +51,9 @@ def load_config(
     git_dir: str,
     command: Sequence[str],
     environ: Mapping[str, str],
-    run: Callable[..., bytes],
+    run: Callable[[], bytes],
 ) -> ConfigSnapshot:
-    """Return the current configuration that `command` sees. If needed, call `run` to list it."""
+    """Return the configuration that `command` would list now. If needed, call `run` for that."""
     variables = [item for item in environ.items() if item[0].startswith(_LOCATING_VARIABLES)]
     slot = _get_cache_slot(tuple(command), frozenset(variables))
     previous = slot[0]
@@ -60,7 +61,7 @@ def load_config(
     states = {path: _read_file_state(path) for path in sources}
     if previous and previous.states == states:
         return previous
-    entries = _parse_entries(run(*LIST_ARGS))
+    entries = _parse_entries(run())
     named_files = _iter_named_files(git_dir, entries, environ)
     # A file that only this listing reveals has no state yet, so the next call lists once more.
     sources = list(dict.fromkeys([*_list_standard_files(git_dir, environ), *named_files]))
@@ -115,8 +116,14 @@ def _list_standard_files(git_dir: str, environ: Mapping[str, str]) -> list[str]:
         for directory in os.get_exec_path(environ):
             if os.path.isabs(directory) and os.path.exists(f"{directory}/git"):
                 files.append(os.path.normpath(f"{directory}/../etc/gitconfig"))
+                files.append(_find_config_beside(f"{directory}/git"))
                 break
     return [path for path in files if path]
+
+
+def _find_config_beside(program: str) -> str:
+    """Return the system configuration of the installation that `program` may be a link into."""
+    return os.path.normpath(f"{os.path.realpath(program)}/../../etc/gitconfig")
 
 
 def _iter_named_files(

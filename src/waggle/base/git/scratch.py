@@ -10,13 +10,14 @@ import os
 import re
 import shutil
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.hook_config import build_hook_overrides
 from waggle.base.git.libgit2 import Objects
 from waggle.base.git.pack import Pack
 from waggle.base.git.subprocess_git import Git, GitFailedError
@@ -61,11 +62,11 @@ class MergeOutcome(NamedTuple):
     """Whether every conflict is between two edits of a regular file."""
 
 
-class _UnsyncedGit(Git):
-    """Runs git without fsync, for a repository that does not have to survive a crash."""
+class _ScratchGit(Git):
+    """Runs git in a repository that has only _CONFIG, and does not have to survive a crash."""
 
-    def build_command(self, args: Sequence[str]) -> list[str]:
-        return super().build_command(("-c", "core.fsync=none", *args))
+    def build_overrides(self) -> list[str]:
+        return [*build_hook_overrides(()), "-c", "core.fsync=none"]
 
 
 @cache
@@ -109,7 +110,7 @@ class ScratchRepository:
             for name, value in os.environ.items()
             if not name.startswith("GIT_") or name == "GIT_EXEC_PATH"
         }
-        self.git: Git = _UnsyncedGit(str(self._git_dir), str(self._work_tree), environ | _ISOLATION)
+        self.git: Git = _ScratchGit(str(self._git_dir), str(self._work_tree), environ | _ISOLATION)
         self.objects = Objects(str(self._git_dir))
         self.objects.git = self.git
         self._ours = self._theirs = ""

@@ -18,6 +18,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from waggle.base.errors import DamagedError, EnvironmentError, WaggleError  # noqa: A004
+from waggle.base.git import hook_config
 from waggle.base.git.config_cache import LIST_ARGS, ConfigEntry, ConfigSnapshot, load_config
 from waggle.base.git.locate import NeedsGitError, find_repository, resolve_common_dir
 from waggle.base.git.object_files import OID_CHARS, ObjectFiles
@@ -26,8 +27,6 @@ from waggle.base.utils.ids import is_hex
 from waggle.base.utils.process import defer_forks
 
 _CONFIG_ARGS = (
-    "-c",
-    f"core.hooksPath={os.devnull}",
     "-c",
     "core.fsync=all",
     "-c",
@@ -139,6 +138,7 @@ def build_git_environment(environ: Mapping[str, str]) -> dict[str, str]:
             )
         )
     overrides = {"LC_ALL": "C", "GIT_TERMINAL_PROMPT": "0", "GIT_OPTIONAL_LOCKS": "0"}
+    overrides[hook_config.FALSE_VARIABLE] = "false"
     # Disable replace refs, with which anyone who can write refs could substitute a base commit.
     return {**env, **overrides, "GIT_NO_REPLACE_OBJECTS": "1"}
 
@@ -224,6 +224,8 @@ class RemoteUrls(NamedTuple):
 _REMOTE_ROW_PATTERN = r"(.*) \((fetch|push)\)(?: \[.*\])?"
 """A URL in `git remote -v`. For a partial clone, the filter follows in brackets."""
 _OLD_REMOTE_DIRS = ("remotes", "branches")
+_USAGE_STATUS = 129
+"""Git's exit status for a subcommand or option that it does not know."""
 
 
 class Git:
@@ -237,10 +239,18 @@ class Git:
         self.environ = build_git_environment(os.environ if environ is None else environ)
 
     def build_command(self, args: Sequence[str]) -> list[str]:
+        """Return a command line that runs no hooks. It needs the variables in `environ`."""
+        return self._build_argv(self.build_overrides(), args)
+
+    def build_overrides(self) -> list[str]:
+        """Return the options that keep git from running the user's hooks, as they are now."""
+        return hook_config.build_hook_overrides(self.list_config())
+
+    def _build_argv(self, overrides: Sequence[str], args: Sequence[str]) -> list[str]:
         location_args = [f"--git-dir={self.git_dir}"]
         if self.work_tree is not None:
             location_args.append(f"--work-tree={self.work_tree}")
-        return ["git", *_CONFIG_ARGS, *location_args, *args]
+        return ["git", *_CONFIG_ARGS, *overrides, *location_args, *args]
 
     def run(
         self,
@@ -260,12 +270,31 @@ class Git:
         ok_statuses: Sequence[int] = (0,),
     ) -> tuple[int, bytes]:
         """Run git and return its exit status and stdout."""
+        try:
+            argv = self.build_command(args)
+        except GitFailedError as error:
+            # Git cannot read its configuration, so the command would have failed in the same way.
+            if error.status == 128 and error.status in ok_statuses:
+                return error.status, b""
+            raise GitFailedError(args, error.status, error.stderr) from error
+        return self._run_argv(argv, args, data=data, env=env, ok_statuses=ok_statuses)
+
+    def _run_argv(
+        self,
+        argv: Sequence[str],
+        args: Sequence[str],
+        *,
+        data: bytes | None = None,
+        env: Mapping[str, str] | None = None,
+        ok_statuses: Sequence[int] = (0,),
+    ) -> tuple[int, bytes]:
+        """Run the command line `argv`, which an error names by its last part, `args`."""
         import subprocess  # imported lazily: most commands do not run git
 
         try:
             with defer_forks():
                 completed = subprocess.run(
-                    self.build_command(args),
+                    argv,
                     input=data if data is not None else b"",
                     capture_output=True,
                     env={**self.environ, **(env or {})},
@@ -454,19 +483,45 @@ class Git:
     # --- configuration ---------------------------------------------------------------------------
 
     def _load_config(self) -> ConfigSnapshot:
-        return load_config(self.git_dir, self.build_command(LIST_ARGS), self.environ, self.run)
+        argv = self._build_argv((), LIST_ARGS)  # the overrides depend on this listing
+        return load_config(
+            self.git_dir, argv, self.environ, lambda: self._run_argv(argv, LIST_ARGS)[1]
+        )
 
     def _ask_about_config(self, *args: str, ok_statuses: Sequence[int] = (0,)) -> tuple[int, str]:
         """Run a command whose answer depends only on the configuration, once for each state."""
         answers = self._load_config().answers
         if args not in answers:
-            answers[args] = self.run_with_status(*args, ok_statuses=ok_statuses)
+            argv = self._build_argv((), args)  # it must see what the listing shows
+            answers[args] = self._run_argv(argv, args, ok_statuses=ok_statuses)
         status, stdout = answers[args]
         return status, stdout.decode(errors="surrogateescape")
 
     def list_config(self) -> Sequence[ConfigEntry]:
-        """Return all settings in git's order, which ends with waggle's overrides."""
+        """Return all settings in git's order, which ends with those in _CONFIG_ARGS."""
         return self._load_config().entries
+
+    def list_configured_hooks(self, event: str) -> list[hook_config.ConfiguredHook]:
+        """Return the hooks in the configuration that the user's git runs for `event`, in order."""
+        entries = self.list_config()
+        if not hook_config.list_hook_names(entries):
+            return []
+        # Which settings count depends on git's version, so the answer is not kept.
+        args = ("hook", "list", "-z", event)
+        argv = self._build_argv(hook_config.HOOK_FILES_OFF, args)
+        try:
+            # 1 means that there are none. A git without `hook list` runs no such hooks either.
+            status, stdout = self._run_argv(argv, args, ok_statuses=(0, 1, _USAGE_STATUS))
+        except GitFailedError as error:
+            raise WaggleError(
+                "environment",
+                f"no hook was run, because git cannot list them: {error.stderr.strip()}",
+                "Correct the settings that `git config --show-origin --get-regexp '^hook'` shows, "
+                "then repeat the command.",
+            ) from error
+        if status != 0:
+            return []
+        return hook_config.parse_hook_list(event, stdout.decode(errors="surrogateescape"), entries)
 
     def read_config_values(self, name: str, value_type: str = "") -> list[str]:
         """Return the values of a setting without a subsection, as `git config --type` has them."""

@@ -112,4 +112,7 @@ def format_command(argv: Sequence[str], secrets: Sequence[str]) -> str:
         is_long = len(text) > ARGUMENT_CHARS_MAX
         quoted.append(shlex.quote(f"{text[:ARGUMENT_CHARS_MAX]}..." if is_long else text))
     # The settings before `--git-dir` are the same for every git command, and would bury the rest.
-    return re.sub(r"^git (?:-c \S+ )+(?='?--git-dir=)", "git ", " ".join(quoted))
+    locations = [index for index, argument in enumerate(argv) if argument.startswith("--git-dir=")]
+    if locations and list(argv[:2]) == ["git", "-c"]:
+        del quoted[1 : locations[0]]
+    return " ".join(quoted)

@@ -14,7 +14,7 @@ from importlib.resources import files
 from pathlib import Path
 
 from waggle.base.errors import WaggleError
-from waggle.base.git.subprocess_git import build_git_environment
+from waggle.base.git.subprocess_git import Git
 
 CLONES_DIR = "ferry-clones"
 """The directory for the clones, next to the project."""
@@ -65,8 +65,10 @@ def create_project(examples: str, directory: str | None) -> str:
 
 def run_git(directory: str | Path, environ: Mapping[str, str], *arguments: str) -> None:
     """Run git in `directory` without the user's hooks."""
-    argv = ["git", "-c", f"core.hooksPath={os.devnull}", *arguments]
-    subprocess.run(argv, cwd=directory, env=build_git_environment(environ), check=True)
+    # `init` and `clone` have no repository yet, so git must find it without `--git-dir`.
+    git = Git(os.path.join(directory, ".git"), os.fspath(directory), environ)
+    argv = ["git", *git.build_overrides(), *arguments]
+    subprocess.run(argv, cwd=directory, env=git.environ, check=True)
 
 
 def build_demo_environ(project: str, environ: Mapping[str, str]) -> dict[str, str]:

@@ -1,14 +1,21 @@
-"""The user's commit hooks: where they are, and how a sandboxed checkout gets them."""
+"""The user's commit hooks: where they are, and how a sandboxed checkout gets them.
+
+A hook is a file, or a command in git's configuration. The program that such a command starts by its
+path is treated like a hook file.
+"""
 
 from __future__ import annotations
 
 import hashlib
 import os
+import re
+import shlex
 import shutil
 from collections.abc import Iterator, Mapping
 
 from msgspec import Struct
 
+from waggle.base.git.hook_config import ConfiguredHook
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
 from waggle.isolation.worktree import commits, run_dirs
@@ -21,31 +28,34 @@ _MANAGER_FILES = (
     ".lefthook",
 )  # fmt: skip
 """Tracked paths from which hook managers read what to run."""
+_ASSIGNMENT = re.compile(r"[A-Za-z_]\w*=")
+_HOME_VARIABLE = re.compile(r"\$(HOME\b|\{HOME\})(?=\"?/)")
+_REPOSITORY_ROOT = "$(git rev-parse --show-toplevel)"
 
 
 class CommitHooks(Struct, frozen=True, kw_only=True):
     """The commit hooks of a repository on this machine."""
 
     names: tuple[str, ...]
-    """The hooks that exist."""
+    """The events that have a hook of either kind."""
     directory: str
-    """Their absolute path on this machine."""
+    """The absolute path of the hook files on this machine."""
     checkout_path: str | None
     """The same directory relative to the root of a checkout; None if it is outside."""
     definitions: tuple[str, ...]
     """Paths in the working tree that determine what the hooks do."""
+    configured: tuple[ConfiguredHook, ...] = ()
+    """The hooks in git's configuration, in the order in which git runs them."""
+    programs: tuple[str, ...] = ()
+    """The absolute paths of the programs that `configured` start by a path."""
 
 
 def find_commit_hooks(
     repository: Repository, base: str | None = None, environ: Mapping[str, str] | None = None
 ) -> CommitHooks:
     """Find the hooks that git would run for a commit on `base`, or else in the user's checkout."""
-    git = Git(repository.git_dir, environ=environ)
-    # The last value is waggle's own, which turns hooks off for its git commands.
-    values = git.read_config_values("core.hooksPath", "path")[:-1]
-    root = repository.work_tree or repository.git_dir
-    configured_dir = os.path.join(root, values[-1]) if values else f"{repository.common_dir}/hooks"
-    directory = os.path.realpath(configured_dir)
+    git = Git(repository.git_dir, repository.work_tree, environ)
+    directory = _find_hook_directory(repository, git)
     in_git_dir = _get_path_within(directory, repository.common_dir)
     in_work_tree = None if in_git_dir else _get_path_in_work_tree(repository, directory)
     paths = {name: os.path.join(directory, name) for name in HOOK_NAMES}
@@ -55,20 +65,80 @@ def find_commit_hooks(
         rows = git.run_text("ls-tree", "-z", "--full-tree", base, "--", *hook_paths).split("\0")
         runnable = (row for row in rows if row.startswith(("100755", commits.LINK)))
         names |= {os.path.basename(row.partition("\t")[2]) for row in runnable}
-    linked = (_get_path_in_work_tree(repository, path) for path in paths.values())
+    configured = [hook for name in HOOK_NAMES for hook in git.list_configured_hooks(name)]
+    names |= {hook.event for hook in configured}
+    programs = _list_programs(repository, configured, git.environ.get("HOME", ""))
+    linked = [_get_path_in_work_tree(repository, path) for path in (*paths.values(), *programs)]
+    if repository.work_tree:  # a change must not redirect a link on the way to a program either
+        root = f"{repository.work_tree}/"
+        linked += [path.removeprefix(root) for path in programs if path.startswith(root)]
     own_directory = None if in_work_tree == os.curdir else in_work_tree
     return CommitHooks(
         names=tuple(name for name in HOOK_NAMES if name in names),
         directory=directory,
         checkout_path=f".git/{in_git_dir}" if in_git_dir else in_work_tree,
         definitions=tuple(filter(None, (own_directory, *linked, *_MANAGER_FILES))),
+        configured=tuple(configured),
+        programs=tuple(programs),
     )
 
 
 def has_push_hook(repository: Repository, environ: Mapping[str, str]) -> bool:
     """Return whether git would run a `pre-push` hook in the user's checkout."""
-    directory = find_commit_hooks(repository, None, environ).directory
-    return _is_hook(os.path.join(directory, "pre-push"))
+    git = Git(repository.git_dir, repository.work_tree, environ)
+    path = os.path.join(_find_hook_directory(repository, git), "pre-push")
+    return _is_hook(path) or bool(git.list_configured_hooks("pre-push"))
+
+
+def _find_hook_directory(repository: Repository, git: Git) -> str:
+    values = git.read_config_values("core.hooksPath", "path")
+    if not values:
+        return os.path.realpath(f"{repository.common_dir}/hooks")
+    return os.path.realpath(os.path.join(repository.work_tree or repository.git_dir, values[-1]))
+
+
+def expand_home_variable(command: str, home: str) -> str:
+    """Return `command` with `home` for each `$HOME/`, because a sandbox has a home of its own."""
+    if shlex.quote(home) != home:  # it would need quoting that depends on its place
+        return command
+    return _HOME_VARIABLE.sub(lambda _: home, command)
+
+
+def find_program_path(command: str, root: str, home: str) -> str | None:
+    """Return the path by which `command` starts its first program in `root`, if it has one.
+
+    Arguments do not count. They may be the very files that the hook has to check.
+    """
+    line = expand_home_variable(command, home).replace(_REPOSITORY_ROOT, os.curdir)
+    lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
+    lexer.whitespace_split = True
+    try:
+        program = next(
+            (word for word in lexer if word != "exec" and not _ASSIGNMENT.match(word)), ""
+        )
+    except ValueError:  # an unclosed quote, which the shell will report
+        return None
+    if "/" not in program or "$" in program:
+        return None
+    if program.startswith("~/"):
+        program = home + program[1:]
+    return os.path.normpath(os.path.join(root, program))
+
+
+def _list_programs(repository: Repository, hooks: list[ConfiguredHook], home: str) -> list[str]:
+    root = repository.work_tree or repository.git_dir
+    paths = (find_program_path(hook.command, root, home) for hook in hooks)
+    return list(dict.fromkeys(filter(None, paths)))
+
+
+def get_checkout_path(repository: Repository, path: str) -> str | None:
+    """Return where a checkout has the user's file or link `path`, or None if it is outside."""
+    directory, name = os.path.split(path)
+    if in_git_dir := _get_path_within(directory, repository.common_dir):
+        return os.path.normpath(f".git/{in_git_dir}/{name}")
+    if in_work_tree := _get_path_in_work_tree(repository, directory):
+        return os.path.normpath(f"{in_work_tree}/{name}")
+    return None
 
 
 def _is_hook(path: str) -> bool:
@@ -96,7 +166,10 @@ def digest_hooks(repository: Repository, hooks: CommitHooks, base: str) -> str:
     git = commits.open_common_git(repository)
     digest = hashlib.sha256(git.run("ls-tree", "--full-tree", base, "--", *hooks.definitions))
     digest.update(os.fsencode(f"{hooks.directory} {hooks.names}"))
-    for path in _list_files(hooks.directory, recursive=False):
+    for hook in hooks.configured:
+        digest.update(ascii(hook).encode())
+    programs = filter(is_readable_file, hooks.programs)
+    for path in (*_list_files(hooks.directory, recursive=False), *programs):
         with open(path, "rb") as file:
             digest.update(os.fsencode(path) + hashlib.file_digest(file, "sha256").digest())
     return digest.hexdigest()
@@ -130,7 +203,12 @@ def install_hooks(repository: Repository, hooks: CommitHooks, checkout: Worktree
             if run_dirs.is_path_free(checkout.tree, path):
                 _install_file(repository, source, checkout, path)
     targets = [os.path.realpath(os.path.join(hooks.directory, name)) for name in hooks.names]
-    return external_paths + [path for path in targets if external_paths and os.path.exists(path)]
+    if external_paths:
+        external_paths += filter(os.path.exists, targets)
+    for program in filter(os.path.isfile, hooks.programs):
+        if get_checkout_path(repository, program) is None:
+            external_paths += [program, os.path.realpath(program)]
+    return external_paths
 
 
 def _install_file(repository: Repository, source: str, checkout: Worktree, path: str) -> None:
@@ -143,9 +221,13 @@ def _install_file(repository: Repository, source: str, checkout: Worktree, path:
         shutil.copy(source, destination)
 
 
+def is_readable_file(path: str) -> bool:
+    return os.path.isfile(path) and os.access(path, os.R_OK)
+
+
 def _list_files(directory: str, *, recursive: bool) -> Iterator[str]:
     for root, subdirectories, names in os.walk(directory):
         paths = (os.path.join(root, name) for name in sorted(names) if not name.endswith(".sample"))
-        yield from (path for path in paths if os.path.isfile(path) and os.access(path, os.R_OK))
+        yield from filter(is_readable_file, paths)
         if not recursive:
             subdirectories.clear()

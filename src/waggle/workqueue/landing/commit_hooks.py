@@ -17,8 +17,10 @@ from collections.abc import Sequence
 import msgspec
 from msgspec import Struct
 
+from waggle.base.git.hook_config import list_hook_names
 from waggle.base.git.locate import Repository
-from waggle.base.utils.files import prune_cache, read_cache_file, write_private_file
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.files import prune_cache, read_cache_file, read_file, write_private_file
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_duration, sanitize_line
 from waggle.isolation.sandbox import host_tools
@@ -28,11 +30,15 @@ from waggle.isolation.worktree.hooks import (
     CommitHooks,
     commit_with_base_hook_definitions,
     digest_hooks,
+    expand_home_variable,
     find_commit_hooks,
+    get_checkout_path,
     install_hooks,
+    is_readable_file,
 )
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.runs import runner
+from waggle.testrunner.runs.command_paths import expand_home_in_command
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.workqueue.integration.commit_message import (
@@ -232,18 +238,69 @@ def _install_hooks_and_runner(
         for name, value in run_dirs.read_git_config(repository).items()
         if _HOOK_SETTING.fullmatch(f"{name}={value}")
     )
-    for name, text in (("run", settings + _SCRIPT), ("message", message)):
-        agent_home.create_if_missing(
-            checkout.tmp, f"hooks/{name}", text.encode(errors="replace"), 0o600
-        )
+    commands = [_expand_home(hook.command, test_env.home) for hook in hooks.configured]
+    runner_script = settings + _build_hook_configuration(test_env, hooks, commands)
+    runner_script += _provide_programs(repository, hooks, checkout) + _SCRIPT
+    files = {
+        "run": runner_script.encode(errors="surrogateescape"),
+        "message": message.encode(errors="replace"),
+    }
+    for name, data in files.items():
+        agent_home.create_if_missing(checkout.tmp, f"hooks/{name}", data, 0o600)
     # Installed hooks name their interpreter by its absolute path, which need not be on PATH.
-    for name in hooks.names:
-        script = os.fsdecode(agent_home.read_small_file(hooks.directory, name) or b"")
+    hook_files = [(hooks.directory, name) for name in hooks.names]
+    hook_files += [os.path.split(os.path.realpath(path)) for path in hooks.programs]
+    scripts = [os.fsdecode(agent_home.read_small_file(*place) or b"") for place in hook_files]
+    for script in (*scripts, *commands):
         programs = re.findall(r"(?<![\w.}$)])/[\w.+@/-]+", script)
         visible_paths += host_tools.find_command_installations(
             programs, checkout.tree, test_env.home
         )
     return visible_paths + _share_pre_commit_cache(test_env, checkout)
+
+
+def _expand_home(command: str, home: str) -> str:
+    return expand_home_in_command(expand_home_variable(command, home), home)
+
+
+def _build_hook_configuration(
+    test_env: TestEnvironment, hooks: CommitHooks, commands: Sequence[str]
+) -> str:
+    """Return a script that gives a checkout exactly the configured `hooks`, with `commands`."""
+    repository = test_env.repository
+    entries = Git(repository.git_dir, repository.work_tree, test_env.environ).list_config()
+    # The sandbox sees the system's configuration, whose hooks the user may have switched off.
+    settings = [(f"hook.{name}.event", "") for name in list_hook_names(entries)]
+    for hook, command in zip(hooks.configured, commands, strict=True):
+        settings += [
+            (f"hook.{hook.name}.event", hook.event),
+            (f"hook.{hook.name}.command", command),
+            (f"hook.{hook.name}.enabled", "true"),
+            (f"hook.{hook.event}.enabled", "true"),
+        ]
+    lines = [shlex.join(["git", "config", "--add", name, value]) for name, value in settings]
+    # An older git in the sandbox would skip the hooks without a word.
+    events = dict.fromkeys(hook.event for hook in hooks.configured)
+    lines += [f"git hook list {event} >/dev/null" for event in events]
+    return "".join(f"{line} || exit\n" for line in lines)
+
+
+def _provide_programs(repository: Repository, hooks: CommitHooks, checkout: Worktree) -> str:
+    """Return a script that adds the untracked programs of configured hooks to the checkout.
+
+    Only the sandbox can tell which are missing, because it mounts directories such as `.venv`.
+    """
+    script = ""
+    for number, program in enumerate(filter(is_readable_file, hooks.programs)):
+        path = get_checkout_path(repository, program)
+        if path is None:
+            continue
+        copy = f"program-{number}"
+        mode = os.stat(program).st_mode & 0o700
+        agent_home.create_if_missing(checkout.tmp, f"hooks/{copy}", read_file(program), mode)
+        target, directory = shlex.quote(f"./{path}"), shlex.quote(os.path.dirname(f"./{path}"))
+        script += f'[ -e {target} ] || {{ mkdir -p {directory} && cp "$1/{copy}" {target}; }}\n'
+    return script
 
 
 def _share_pre_commit_cache(test_env: TestEnvironment, checkout: Worktree) -> list[str]:
