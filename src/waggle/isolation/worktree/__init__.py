@@ -8,6 +8,7 @@ index_spelling  captures renames that change only the case of a name
 commits         creates and reads the commits that hold agents' work
 messages        the messages of an agent's own commits
 hooks           locates the user's commit hooks
+filters         keeps the user's git filters from running an agent's files
 lfs             files that Git LFS stores outside commits
 diff            a candidate's changes, and which of them the user's tools would execute
 apply           applies a candidate to the user's files

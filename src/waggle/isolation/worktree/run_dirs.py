@@ -9,7 +9,7 @@
 
 Outside the sandbox, only the user's repository operates on the tree, with RUN/tree as its working
 tree and RUN/index as its index. Files are therefore converted as in the user's own checkout (LFS,
-line endings), and an agent's configuration and hooks never take effect.
+line endings), and an agent's configuration, hooks and programs never take effect.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from waggle.base.git.subprocess_git import ZERO_OID, Git, GitFailedError
 from waggle.base.utils.files import read_file, read_first_bytes, remove_if_present, write_file
 from waggle.base.utils.globs import escape_ignore_pattern
 from waggle.base.utils.spelling import ignores_case
-from waggle.isolation.worktree import lfs
+from waggle.isolation.worktree import filters, lfs
 from waggle.isolation.worktree.commits import open_common_git, to_display_path
 from waggle.isolation.worktree.run_refs import RunTarget, write_refs
 
@@ -116,6 +116,10 @@ class TreeGit(Git):
     ) -> None:
         super().__init__(repository.git_dir, work_tree or tree.tree)
         self.environ["GIT_INDEX_FILE"] = tree.index
+        # Git starts in the tree, where a relative entry would find an agent's programs.
+        search_path = filter(os.path.isabs, os.get_exec_path(self.environ))
+        self.environ["PATH"] = os.pathsep.join(search_path) or os.defpath
+        self._user_dir = _find_user_dir(repository)
         self._settings = [*_CONFIG_OVERRIDES, f"core.excludesFile={tree.excludes}"]
         if work_tree is None:  # the run may be on another kind of disk than the repository
             self._settings.append(f"core.ignorecase={ignores_case(tree.run_dir)}")
@@ -123,6 +127,26 @@ class TreeGit(Git):
     def build_command(self, args: Sequence[str]) -> list[str]:
         config_args = [arg for setting in self._settings for arg in ("-c", setting)]
         return super().build_command([*config_args, *args])
+
+    def build_overrides(self) -> list[str]:
+        """Return the options that switch hooks off and start filters in the user's checkout."""
+        overrides = super().build_overrides()
+        if self.work_tree == self._user_dir:
+            return overrides
+        return overrides + filters.build_filter_overrides(self.list_config(), self._user_dir)
+
+
+def _find_user_dir(repository: Repository) -> str:
+    """Return the user's checkout, or the git directory if none is known."""
+    work_tree = repository.work_tree
+    if work_tree is None:
+        return repository.git_dir
+    # For an agent's request, the broker opens the repository with that agent's tree.
+    run = Worktree(run_dir=os.path.dirname(work_tree), base="")
+    is_agents_tree = work_tree == run.tree and os.path.exists(run.excludes)
+    if not is_agents_tree:
+        return work_tree
+    return repository.common_dir.removesuffix("/.git")
 
 
 class PlainGit(TreeGit):
