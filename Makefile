@@ -11,7 +11,7 @@ INSPECTOR := tests/support/mcp/inspector
 CORES := $(shell $(PYTHON) -c 'import os; print(os.cpu_count() or 1)')
 # Each worker collects every test, so extra workers pay off only for the slow tests, which often wait.
 test: WORKERS ?= $(shell echo $$(($(CORES) < 4 ? $(CORES) : 4)))
-test-slow soak: WORKERS ?= $(shell echo $$(($(CORES) * 3 / 2)))
+test-slow test-git soak: WORKERS ?= $(shell echo $$(($(CORES) * 3 / 2)))
 # Otherwise pytest loads the plugins of all dependencies, and rewrites the assertions in their packages.
 PLUGINS := --disable-plugin-autoload -p xdist -p timeout -p hypothesispytest
 PYTEST = $(BIN)/python -m pytest $(PLUGINS) -n $(WORKERS) --dist worksteal $(PYTEST_OPTIONS)
@@ -22,7 +22,7 @@ PIP_INSTALL = $(BIN)/python -m pip install --quiet --disable-pip-version-check
 # Tests and the demo start thousands of processes, which must not compile waggle each time.
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: help install install-npm describe-gitlab download-model bytecode demo test test-slow test-all lower-bounds lint format generate soak lock clean
+.PHONY: help install install-npm describe-gitlab download-model bytecode demo test test-slow test-git test-all lower-bounds lint format generate soak lock clean
 .DEFAULT_GOAL := help
 
 help: ## Show this list
@@ -39,10 +39,16 @@ test: bytecode ## Run the quick unit and property tests
 	$(PYTEST) -m "not slow" tests/unit tests/property
 
 test-slow: bytecode install-npm describe-gitlab download-model ## Run the other tests, which take longer or need sandboxes, servers or other toolchains
-	$(PYTEST) -m "slow or integration or e2e" tests/e2e tests/integration \
+	$(PYTEST) -m "(slow or integration or e2e) and not new_git" tests/e2e tests/integration \
 		$$(grep -rl --include='*.py' 'mark[._]slow' tests/unit tests/property)
 
 test-all: test test-slow ## Run both
+
+# A test faces git if its path has the word `git` or `hooks`, or if it tests merges or worktrees.
+test-git: bytecode ## Run the tests that face git, with the git that is first on PATH
+	@git --version
+	$(PYTEST) $$(find tests -name node_modules -prune -o -name 'test_*.py' -print | \
+		grep -E '[/_](git|hooks)[/_.]|/(merge|worktree)/' | sort)
 
 lower-bounds: .venv/installed ## Try the oldest allowed version of every dependency
 	$(BIN)/python -m tools.lower_bounds
