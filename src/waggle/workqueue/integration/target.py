@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Mapping
 
@@ -10,7 +11,7 @@ from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.host_messages import extract_host_message
-from waggle.base.git.locate import Repository
+from waggle.base.git.locate import Repository, find_repository
 from waggle.base.git.remote import normalize_url
 from waggle.base.git.remote_errors import RemoteProblem
 from waggle.base.git.subprocess_git import Git, GitFailedError
@@ -365,6 +366,21 @@ def _make_retry_error(target: Target, problem: str) -> WaggleError:
     )
 
 
+def _open_checkout(repository: Repository, directory: str, target: Target) -> Git:
+    """Return a Git with the HEAD and index of `directory`, where `target` is checked out."""
+    is_linked = os.path.isfile(os.path.join(directory, ".git"))
+    git_dir = find_repository(directory, {}).git_dir if is_linked else repository.common_dir
+    git = Git(git_dir, directory)
+    if git.read_symbolic_ref("HEAD") != target.ref:  # a merge would move another branch
+        raise WaggleError(
+            "environment",
+            f"git lists {target.name} as checked out in {directory}, but it is not",
+            "Nothing landed. If you deleted that directory, run `git worktree prune`; if you moved "
+            "it, run `git worktree repair` there. Then run the command again.",
+        )
+    return git
+
+
 def _move_local_branch(repository: Repository, target: Target, tip: str) -> None:
     """Move a local-only branch, and update its working tree if it is checked out."""
     # After a reset, a fast-forward would succeed, and bring back the commits that were removed.
@@ -374,10 +390,7 @@ def _move_local_branch(repository: Repository, target: Target, tip: str) -> None
     if directory is None:
         open_common_git(repository).run("update-ref", target.ref, tip, target.commit)
         return
-    git = Git(
-        open_common_git(repository).run_text("-C", directory, "rev-parse", "--absolute-git-dir"),
-        directory,
-    )
+    git = _open_checkout(repository, directory, target)
     try:
         git.run("merge", "--ff-only", "--quiet", tip)
     except GitFailedError as error:
