@@ -513,9 +513,10 @@ class Git:
             # 1 means that there are none. A git without `hook list` runs no such hooks either.
             status, stdout = self._run_argv(argv, args, ok_statuses=(0, 1, _USAGE_STATUS))
         except GitFailedError as error:
+            cause = error.stderr.strip().removesuffix(".")
             raise WaggleError(
                 "environment",
-                f"no hook was run, because git cannot list them: {error.stderr.strip()}",
+                f"no hook was run, because git cannot list them: {cause}",
                 "Correct the settings that `git config --show-origin --get-regexp '^hook'` shows, "
                 "then repeat the command.",
             ) from error
