@@ -57,3 +57,33 @@ def test_service_does_not_hold_the_key_and_a_closed_output_hides_no_failure(top)
 def test_command_that_exits_with_0_at_its_timeout_is_no_success(top):
     with start_once(top, "trap 'exit 0' TERM; cat", "--timeout", "3") as call:
         assert call.wait(TIMEOUT_S) == 124
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux can peek into a pipe")
+@pytest.mark.parametrize(
+    ("call", "seen", "warns"),
+    [
+        ("once", "a:b b:", False),
+        ("once --no-stdin", "a: b:", False),
+        ("once --stdin", "a:b", False),
+        ("lock", "a:b", True),
+        ("lock --no-stdin", "a: b:", False),
+    ],
+)
+def test_loop_over_a_running_pipe_gets_every_line_or_is_told(top, call, seen, warns):
+    command = "echo started; echo $0:$(cat) >> seen"
+    loop = f"while read line; do \"$0\" -m waggle {call} $line -- sh -c '{command}' $line; done"
+    pipe = subprocess.PIPE
+    with subprocess.Popen(
+        ["sh", "-ec", loop, sys.executable],
+        cwd=top,
+        stdin=pipe,
+        stdout=pipe,
+        stderr=pipe,
+        bufsize=0,
+    ) as shell:
+        shell.stdin.write(b"a\n")
+        assert shell.stdout.readline() == b"started\n"
+        _, stderr = shell.communicate(b"b\n", timeout=TIMEOUT_S)
+    assert (shell.returncode, (top / "seen").read_text().split()) == (0, seen.split())
+    assert (b"--no-stdin" in stderr) == warns

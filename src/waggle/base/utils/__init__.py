@@ -17,8 +17,10 @@ parsing         reading and parsing outside input within limits
 polling         growing intervals for what cannot send a notification
 ports           free ports of the loopback interface
 process         subprocesses
+shared_input    standard input that both a command and its caller may want
 spelling        file names on disks that ignore case or Unicode normalization
 sqlite          SQLite connections, disposable databases, inter-process locks
+streams         inspecting a pipe or a socket without reading from it
 text            sanitizing untrusted text; formatting sizes, times and ids
 user_dirs       the user's home and cache directories
 user_files      reading a file that the user provides

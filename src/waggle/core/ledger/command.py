@@ -31,6 +31,7 @@ from waggle.base.utils.keep_awake import keep_awake
 from waggle.base.utils.parsing import decode_json, prepare_type
 from waggle.base.utils.polling import iter_poll_intervals
 from waggle.base.utils.process import defer_forks, run_process, terminate_process, watch_exit
+from waggle.base.utils.shared_input import InputMode
 from waggle.base.utils.signals import reset_signals_for_children
 from waggle.core.ledger import effects
 from waggle.core.ledger.base import Ledger, to_not_run_error
@@ -75,6 +76,8 @@ class EffectCommandResult(Struct, frozen=True, kw_only=True):
     """
     ledger_warning: str = ""
     """Why the outcome is not in the ledger yet."""
+    input_warning: str = ""
+    """Why the command or its caller may have missed some of the standard input."""
 
 
 class _RunnerReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -93,18 +96,19 @@ def run_command_once(
     runner_module: str = RUNNER_MODULE,
     *,
     stdin_fd: int | None = None,
+    input_mode: InputMode = "auto",
 ) -> EffectCommandResult:
     """Run a command at most once across all devices, or return its recorded outcome.
 
     The command reads from `stdin_fd`, if given. Raises the same errors as `EffectDirectory.begin`.
     """
     try:
-        supplier = InputSupplier(stdin_fd)
+        supplier = InputSupplier(stdin_fd, input_mode)
     except OSError as error:
         raise WaggleError(
             "not_run",
             f"cannot pass on the standard input: {error.strerror}; nothing was run",
-            "If the command needs no input, add `</dev/null`.",
+            "If the command needs no input, pass --no-stdin.",
         ) from error
     with closing(supplier):
         job = msgspec.structs.replace(job, input=supplier.input)
@@ -348,6 +352,7 @@ def _execute_attempt(
         status, doubt_reason = _spawn_and_wait(
             effect_dir, job, guard, effect, (out, err), send_report
         )
+        input_warning = guard.finish()
         stdout_tail = read_tail(out, OUT_CHARS_MAX + 1)
         is_too_long = len(stdout_tail) > OUT_CHARS_MAX
         state = effects.classify_exit_status(status)
@@ -362,7 +367,9 @@ def _execute_attempt(
             said=doubt_reason or read_tail(err, MESSAGE_CHARS_MAX),
         )
     finished, ledger_warning = effect_dir.finish(effect, outcome, job.request.by)
-    return EffectCommandResult(effect=finished, ran_now=True, ledger_warning=ledger_warning)
+    return EffectCommandResult(
+        effect=finished, ran_now=True, ledger_warning=ledger_warning, input_warning=input_warning
+    )
 
 
 def _spawn_and_wait(

@@ -1,21 +1,21 @@
 """The standard input of an effect's command, which outlives the caller that supplies it.
 
 waggle never waits for a pipe or a socket. It cannot tell a slow writer from one that will never
-write, but the command knows whether it needs input, and gets the descriptor as it would in a shell.
+write, but the command knows whether it needs input, and gets it as it arrives.
 A command cannot tell the end of its input from the loss of it, however, and may succeed with half
 of it. Each kind of input has its own guard against that:
 
     file      The command has its own position, so a retry or a `while read` loop loses nothing.
               On Linux, a pipe whose writer has already finished is copied to a file.
     pipe      The caller confirms that it was still running when the pipe ended. A retry is refused
-              if an earlier attempt may have read from the same pipe.
+              if an earlier attempt may have read from the same pipe. One that the caller may go
+              on reading is copied as it grows; see base/utils/shared_input.py.
     terminal  The caller relays it, since the command must not read what is later typed for the
               shell. The input ends only if the caller confirms that the user ended it.
 """
 
 from __future__ import annotations
 
-import array
 import os
 import select
 import stat
@@ -27,10 +27,17 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.files import write_private_file
+from waggle.base.utils.files import remove_if_present, write_private_file
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.process import start_daemon_thread
-from waggle.base.utils.signals import defer_interrupts
+from waggle.base.utils.shared_input import DirectInput, InputMode, is_input_shared, open_input
+from waggle.base.utils.streams import (
+    StreamState,
+    has_hung_up,
+    may_have_lost_input,
+    observe_stream,
+    peek_stream,
+)
 
 CHUNK_BYTES = 65536
 OWN_FDS_DIR = "/proc/self/fd"
@@ -49,6 +56,8 @@ class CommandInput(Struct, frozen=True, kw_only=True):
     """Yields a byte once the caller has seen the input end, or nothing if the caller ends first."""
     terminal_writer_fd: int | None = None
     """A write end of the relayed input, which keeps it from ending together with the caller."""
+    is_shared: bool = False
+    """Whether `fd` is a stream that the caller may go on reading."""
 
     def list_fds(self) -> list[int]:
         fds = (self.fd, self.stream_fd, self.confirmation_fd, self.terminal_writer_fd)
@@ -61,9 +70,10 @@ class CommandInput(Struct, frozen=True, kw_only=True):
 class InputSupplier:
     """The caller's side of a command's input."""
 
-    def __init__(self, source_fd: int | None) -> None:
+    def __init__(self, source_fd: int | None, mode: InputMode = "auto") -> None:
         """Prepare to pass on `source_fd`, or nothing if it is None. Raise OSError on failure."""
-        self._source_fd = source_fd
+        self._source_fd = None if mode == "withhold" else source_fd
+        self._mode = mode
         self._own_fds = ExitStack()
         self._runner_fds = ExitStack()
         self._confirmation_fd: int | None = None
@@ -96,10 +106,13 @@ class InputSupplier:
 
     def _share_stream(self, source_fd: int, mode: int) -> CommandInput:
         fd = self._hand_over(os.dup(source_fd))
+        is_shared = is_input_shared(source_fd, self._mode)
         if stat.S_ISFIFO(mode):
-            return CommandInput(fd=fd, stream_fd=fd, confirmation_fd=self._open_confirmation())
+            return CommandInput(
+                fd=fd, stream_fd=fd, confirmation_fd=self._open_confirmation(), is_shared=is_shared
+            )
         if stat.S_ISSOCK(mode):
-            return CommandInput(fd=fd, stream_fd=fd)
+            return CommandInput(fd=fd, stream_fd=fd, is_shared=is_shared)
         return CommandInput(fd=fd)
 
     def _hand_over(self, fd: int) -> int:
@@ -140,7 +153,7 @@ class InputSupplier:
             return
         with suppress(BrokenPipeError):  # the runner has ended, and its report says how
             if self._relay_fd is None:
-                has_ended = _has_hung_up(self._source_fd)
+                has_ended = has_hung_up(self._source_fd)
             else:
                 # Until the command runs, what is typed may be meant for the shell.
                 is_running = self.command_pid > 0
@@ -171,30 +184,16 @@ def _copy_file(fd: int, position: int) -> int:
 
 def _copy_ended_pipe(fd: int) -> int | None:
     """Return a file with the rest of the pipe `fd`, which keeps it; None if that is impossible."""
-    if not _has_hung_up(fd):
+    if not has_hung_up(fd):
         return None
-    size = _count_unread_bytes(fd)
     try:
-        # A pipe cannot be peeked at. Without another writer, what is read can be put back.
-        write_fd = os.open(f"{OWN_FDS_DIR}/{fd}", os.O_WRONLY)
-    except OSError:  # there is no /proc, or the pipe belongs to another user
+        content = peek_stream(fd)
+    except OSError:  # only Linux can peek into a pipe
         return None
-    with defer_interrupts(), open(write_fd, "wb") as pipe, tempfile.TemporaryFile() as copy:
-        data = os.read(fd, size)
-        pipe.write(data)
-        copy.write(data)
+    with tempfile.TemporaryFile() as copy:
+        copy.write(content.data)
         copy.seek(0)
         return os.dup(copy.fileno())
-
-
-def _count_unread_bytes(fd: int) -> int:
-    import fcntl
-    import termios
-
-    count = array.array("i", [0])
-    with suppress(OSError):  # a listening socket has no data
-        fcntl.ioctl(fd, termios.FIONREAD, count)
-    return count[0]
 
 
 def _relay_terminal(terminal_fd: int, relay_fd: int) -> bool:
@@ -209,39 +208,12 @@ def _relay_terminal(terminal_fd: int, relay_fd: int) -> bool:
         except OSError:  # the terminal was closed
             return False
         if not line:
-            return not _has_hung_up(terminal_fd)  # Ctrl-D, unless the terminal was closed
+            return not has_hung_up(terminal_fd)  # Ctrl-D, unless the terminal was closed
         os.write(relay_fd, line)
     return False
 
 
-def _has_hung_up(fd: int) -> bool:
-    """Return whether the other end of `fd` is closed, even if data remains to be read."""
-    poller = select.poll()
-    poller.register(fd, select.POLLIN)
-    return any(events & select.POLLHUP for _, events in poller.poll(0))
-
-
 # --- runner ----------------------------------------------------------------------------------
-
-
-class StreamState(Struct, frozen=True, kw_only=True):
-    """What can be observed of a pipe or a socket without reading from it."""
-
-    identity: tuple[int, int]
-    unread_bytes: int
-    has_ended: bool
-    written_ns: int
-    """When it was last written to, on systems that record that."""
-
-
-def may_have_lost_input(earlier: StreamState, current: StreamState) -> bool:
-    """Return whether an attempt that began at `earlier` may have read part of `current`."""
-    if earlier.identity != current.identity:
-        return False
-    if earlier.has_ended:
-        return earlier.unread_bytes != current.unread_bytes
-    # Its writer may have replaced what was read, so only an idle stream is known to be intact.
-    return earlier.unread_bytes > 0 or earlier != current
 
 
 class InputGuard:
@@ -252,15 +224,16 @@ class InputGuard:
         self._input = command_input
         self._state_path = state_path
         self._is_confirmed = False
+        self._opened: DirectInput | None = None
         if command_input is not None and command_input.terminal_writer_fd is not None:
             start_daemon_thread(self._end_terminal_input_once_confirmed)
 
     @property
     def fd(self) -> int:
-        """The command's standard input, for `Popen`."""
-        if self._input is None:
+        """The command's standard input, for `Popen`, once the launch is recorded."""
+        if self._opened is None:
             return subprocess.DEVNULL
-        return self._input.fd
+        return self._opened.fd
 
     def require_intact(self) -> None:
         """Raise `not_run` if a pipe was cut off, or the last attempt may have read from it."""
@@ -283,18 +256,32 @@ class InputGuard:
                 "the last attempt had the same pipe as its input and may have read from it; "
                 "nothing was run",
                 "Repeat the whole pipeline, or redirect the input from a file. If the command "
-                "needs no input, add `</dev/null`.",
+                "needs no input, pass --no-stdin.",
             )
 
     def record_launch(self) -> None:
-        """Save the state of a pipe before the command gets it."""
+        """Save the state of a pipe, and open the input for the command."""
         if state := self._observe_stream():
             write_private_file(self._state_path, msgspec.json.encode(state).decode())
+        if self._input is not None:
+            is_shared = self._input.is_shared
+            self._opened = open_input(self._input.fd, is_shared=is_shared, keeps_input=True)
 
     def was_cut_off(self) -> bool:
         """Return whether the command may have read a pipe to an end that was not intended."""
         state = self._observe_stream()
-        return state is not None and state.unread_bytes == 0 and self._has_ended_unconfirmed(state)
+        if state is None or self._opened is None or self._opened.has_unread_input():
+            return False
+        return self._has_ended_unconfirmed(state)
+
+    def finish(self) -> str:
+        """Close the input after the command. Return a warning if someone may have missed some."""
+        if self._opened is None:
+            return ""
+        warning = self._opened.finish()
+        if self._opened.is_intact:  # a retry gets all of it again
+            remove_if_present(self._state_path)
+        return warning
 
     def _has_ended_unconfirmed(self, state: StreamState) -> bool:
         """Return whether a pipe has ended, but not while the caller was running.
@@ -307,15 +294,7 @@ class InputGuard:
     def _observe_stream(self) -> StreamState | None:
         if self._input is None or self._input.stream_fd is None:
             return None
-        fd = self._input.stream_fd
-        has_ended = _has_hung_up(fd)  # first, so that the count cannot grow after it
-        status = os.fstat(fd)
-        return StreamState(
-            identity=(status.st_dev, status.st_ino),
-            unread_bytes=_count_unread_bytes(fd),
-            has_ended=has_ended,
-            written_ns=status.st_mtime_ns,
-        )
+        return observe_stream(self._input.stream_fd)
 
     def _wait_for_confirmation(self) -> bool:
         """Wait until the caller has seen the input end, and return False if it exits first."""

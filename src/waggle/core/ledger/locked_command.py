@@ -19,13 +19,14 @@ def run_with_lock(
     argv: Sequence[str],
     cwd: str,
     environ: Mapping[str, str],
+    stdin_fd: int | None = None,
 ) -> int:
     """Run `argv` and return its exit status. Stop it if `held_lock` cannot be renewed."""
     process = None
     renew_in_s = lease_s / 2
     try:
         with defer_interrupts():
-            process = _spawn_with_fence(held_lock, fence, argv, cwd, environ)
+            process = _spawn_with_fence(held_lock, fence, argv, cwd, environ, stdin_fd)
         exited = watch_exit(process)
         with keep_awake():
             while not exited.wait(renew_in_s):
@@ -40,14 +41,19 @@ def run_with_lock(
 
 
 def _spawn_with_fence(
-    held_lock: Lock, fence: int, argv: Sequence[str], cwd: str, environ: Mapping[str, str]
+    held_lock: Lock,
+    fence: int,
+    argv: Sequence[str],
+    cwd: str,
+    environ: Mapping[str, str],
+    stdin_fd: int | None,
 ) -> Popen[bytes]:
     inherited_fds = []
     if held_lock.lock_fd is not None:
         inherited_fds.append(held_lock.lock_fd)
     env = {**environ, "WAGGLE_FENCE": str(fence)}
     try:
-        return Popen(argv, cwd=cwd, env=env, pass_fds=inherited_fds)
+        return Popen(argv, cwd=cwd, env=env, stdin=stdin_fd, pass_fds=inherited_fds)
     except OSError as error:
         raise WaggleError(
             "not_run", f"cannot start {argv[0]}: {error.strerror}", "Check its name and PATH."

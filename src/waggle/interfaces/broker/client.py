@@ -6,8 +6,8 @@ It even avoids the standard `socket` module, which takes longer to import than t
 A request is its length (4 bytes), then the working directory and the arguments, separated by NUL. A
 response is the exit status (1 byte), the lengths of stdout and stderr (4 bytes each), then both
 streams. For `mcp`, an empty response is followed by MCP messages. For `lock`, the response holds
-the fencing token and the command, which runs on this side; the broker holds the lock while the
-connection is open.
+the fencing token, the input mode and the command, which runs on this side; the broker holds the
+lock while the connection is open.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def forward_to_broker(socket_path: str, argv: Sequence[str]) -> int | None:
     has_lock = argv[:1] == ["lock"] and b"\0" in stdout
     if status == 0 and (has_lock or argv[:1] == ["mcp"]):
         return (
-            _run_under_lock(connection, *stdout.split(b"\0"))
+            _pass_input_and_run_under_lock(connection, *stdout.split(b"\0"))
             if has_lock
             else _relay_stdio(connection)
         )
@@ -122,7 +122,23 @@ def _relay_stdio(connection: socket) -> int:
     return 0
 
 
-def _run_under_lock(connection: socket, fence: bytes, *command: bytes) -> int:
+def _pass_input_and_run_under_lock(
+    connection: socket, fence: bytes, input_mode: bytes, *command: bytes
+) -> int:
+    from typing import cast
+
+    from waggle.base.utils.shared_input import InputMode, hand_over_input
+
+    def warn(message: str) -> None:
+        _write_all(2, f"waggle: warning: {message}\n".encode())
+
+    with hand_over_input(0, cast("InputMode", input_mode.decode()), warn) as stdin_fd:
+        return _run_under_lock(connection, fence, command, stdin_fd)
+
+
+def _run_under_lock(
+    connection: socket, fence: bytes, command: Sequence[bytes], stdin_fd: int
+) -> int:
     """Run a command while the broker holds a lock for it, and kill it if the lock is lost.
 
     The command inherits the connection, so the lock is held until it exits even if this process is
@@ -149,7 +165,9 @@ def _run_under_lock(connection: socket, fence: bytes, *command: bytes) -> int:
     environ = {**os.environb, b"WAGGLE_FENCE": fence}
     try:
         with defer_interrupts():
-            process = subprocess.Popen(command, env=environ, pass_fds=[connection.fileno()])
+            process = subprocess.Popen(
+                command, env=environ, stdin=stdin_fd, pass_fds=[connection.fileno()]
+            )
             watcher = threading.Thread(target=kill_on_lock_loss, args=(process,))
             watcher.start()
         status = process.wait()

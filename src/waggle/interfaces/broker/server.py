@@ -199,13 +199,20 @@ async def _hold_lock_if_requested(
     writer: asyncio.StreamWriter,
 ) -> bool:
     """Hold a lock until the agent or the race ends. Return False if `argv` requests none."""
+    from waggle.base.errors import WaggleError
+    from waggle.base.utils.shared_input import select_input_mode
     from waggle.interfaces.cli.click_app import try_parse_command
 
     parsed = try_parse_command(argv)
     if parsed is None or parsed.values["space"] not in {None, agent.space}:
         return False
     values = parsed.values
+    try:
+        input_mode = select_input_mode(stdin=values["stdin"], no_stdin=values["no_stdin"])
+    except WaggleError:
+        return False  # the refusal shows the form that works
     options = (
+        "--stdin",
         "--space",
         agent.space,
         "--wait",
@@ -228,7 +235,7 @@ async def _hold_lock_if_requested(
         writer.write(_encode_response(holder.returncode or 1, fence + stdout, stderr))
         return True
     command = map(os.fsencode, values["command"])
-    writer.write(_encode_response(0, b"\0".join((fence, *command)), b""))
+    writer.write(_encode_response(0, b"\0".join((fence, input_mode.encode(), *command)), b""))
     waiters = [asyncio.create_task(awaitable) for awaitable in (reader.read(), holder.wait())]
     try:
         await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from waggle.base.errors import NotRunError
+from waggle.base.utils import streams
 from waggle.core.ledger import command_input
 from waggle.core.ledger.command_input import InputGuard, InputSupplier
 
@@ -20,8 +21,8 @@ from waggle.core.ledger.command_input import InputGuard, InputSupplier
 class Call:
     """Both sides of one call of `once`, in one process."""
 
-    def __init__(self, stack: ExitStack, directory: Path, source_fd: int) -> None:
-        self.supplier = stack.enter_context(closing(InputSupplier(source_fd)))
+    def __init__(self, stack: ExitStack, directory: Path, source_fd: int, mode="pass") -> None:
+        self.supplier = stack.enter_context(closing(InputSupplier(source_fd, mode)))
         self.guard = InputGuard(self.supplier.input, str(directory / "input"))
 
     def launch(self) -> int:
@@ -54,7 +55,7 @@ def test_file_is_read_from_its_position_and_not_used_up(stack, tmp_path, monkeyp
     assert file.read() == b"b"
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux can reopen a pipe")
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux can peek into a pipe")
 @pytest.mark.parametrize("data", [b"", b"x" * 4096])
 def test_ended_pipe_is_not_used_up(stack, tmp_path, data):
     read_fd, writer = open_pipe(stack)
@@ -81,6 +82,26 @@ def test_retry_is_refused_on_a_pipe_that_was_read(stack, tmp_path, is_late):
     with pytest.raises(NotRunError, match="may have read"):
         retry.launch()
     Call(stack, tmp_path, open_pipe(stack)[0]).launch()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux can peek into a pipe")
+def test_retry_gets_all_of_a_shared_pipe_and_a_stopped_caller_is_noticed(
+    stack, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(streams, "may_have_other_reader", lambda _fd: True)
+    read_fd, writer = open_pipe(stack)
+    writer.write(b"ab")
+    first = Call(stack, tmp_path, read_fd, "auto")
+    assert os.read(first.launch(), 9) == b"ab"
+    assert (first.guard.was_cut_off(), first.guard.finish()) == (False, "")
+
+    retry = Call(stack, tmp_path, read_fd, "auto")
+    fd = retry.launch()
+    retry.supplier._own_fds.close()  # the caller is stopped, and its pipeline with it
+    writer.close()
+    assert (os.read(fd, 9), os.read(fd, 9)) == (b"ab", b"")
+    assert retry.guard.was_cut_off()
+    retry.guard.finish()
 
 
 def test_idle_pipe_or_socket_delays_and_prevents_nothing(stack, tmp_path):

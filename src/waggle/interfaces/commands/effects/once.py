@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 from waggle.base import errors
@@ -26,6 +27,8 @@ _UNIT_SECONDS = {"s": 1, "m": 60, "h": HOUR_S, "d": 24 * HOUR_S}
 WaitOption = Annotated[
     float, opt("seconds to wait if another device is running it or holds the lock", "S", minimum=0)
 ]
+StdinOption = Annotated[bool, opt("the standard input is meant for the command alone")]
+NoStdinOption = Annotated[bool, opt("keep the standard input from the command, as in a loop")]
 CommandArg = Annotated[tuple[str, ...], arg("-- COMMAND...", "the command to run, after --")]
 
 
@@ -85,6 +88,8 @@ def once(
             "TIME",
         ),
     ] = None,
+    stdin: StdinOption = False,
+    no_stdin: NoStdinOption = False,
 ) -> Once:
     """Run a command at most once across all devices.
 
@@ -92,7 +97,8 @@ def once(
     its environment. Exit status 0 means that the action happened, 75 means that nothing happened,
     and any other status leaves it in doubt.
 
-    The command gets your standard input, and keeps running if you exit.
+    The command gets your standard input, and keeps running if you exit. A loop that reads the same
+    input still gets every line; where that is impossible, a warning says so.
     """
     if context.in_race:
         raise WaggleError(
@@ -115,8 +121,11 @@ def once(
     if stored is not None and not stored.kept:
         context.on_output(1, stored.out.encode())
         return _build_once_result(effect, stored, ran=False)
-    from waggle.core.ledger import command  # imported lazily: most calls are repeats
+    # These are imported lazily, because most calls are repeats.
+    from waggle.base.utils.shared_input import select_input_mode
+    from waggle.core.ledger import command
 
+    input_mode = select_input_mode(stdin=stdin, no_stdin=no_stdin)
     job = command.CommandJob(
         request=request,
         argv=command_,
@@ -125,7 +134,11 @@ def once(
         space=context.space_name,
         probe=probe,
     )
-    outcome = command.run_command_once(job, context.on_output, stdin_fd=context.stdin_fd)
+    outcome = command.run_command_once(
+        job, context.on_output, stdin_fd=context.stdin_fd, input_mode=input_mode
+    )
+    if outcome.input_warning:
+        context.emit("warning", outcome.input_warning)
     _warn_about_doubtful_success(context, effect, outcome.effect)
     return _build_once_result(
         effect, outcome.effect, ran=outcome.ran_now, note=outcome.ledger_warning
@@ -222,6 +235,8 @@ def lock(
             maximum=LEASE_S_MAX,
         ),
     ] = LEASE_S,
+    stdin: StdinOption = False,
+    no_stdin: NoStdinOption = False,
 ) -> Locked:
     """Run a command while holding a cross-device lock.
 
@@ -229,17 +244,26 @@ def lock(
 
     The command gets WAGGLE_FENCE in its environment, a fencing token that increases with each
     holder. The resource that you change should reject smaller tokens.
+
+    The command takes what it reads from your standard input, so pass `--no-stdin` in a loop that
+    reads the same input.
     """
     if not command_:
         raise WaggleError(
             "usage", "no command was specified", "Put it last: `waggle lock NAME -- COMMAND`."
         )
-    from waggle.core.ledger.locked_command import run_with_lock  # `once` need not load `subprocess`
+    # `once` need not load `subprocess`.
+    from waggle.base.utils.shared_input import hand_over_input, select_input_mode
+    from waggle.core.ledger.locked_command import run_with_lock
 
+    input_mode = select_input_mode(stdin=stdin, no_stdin=no_stdin)
     held_lock = Lock(*open_space_and_ledger(lambda: context.space), name, context.agent.name)
     fence = held_lock.acquire(lease, wait)
     try:
-        status = run_with_lock(held_lock, lease, fence, command_, context.cwd, context.environ)
+        with hand_over_input(0, input_mode, partial(context.emit, "warning")) as stdin_fd:
+            status = run_with_lock(
+                held_lock, lease, fence, command_, context.cwd, context.environ, stdin_fd
+            )
     finally:
         held_lock.release()
     return Locked(lock=name, fence=fence, exit=status)
