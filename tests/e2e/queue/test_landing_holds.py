@@ -15,8 +15,10 @@ from waggle.interfaces.registry import REGISTRY
 from waggle.workqueue.integration.target import Target, move_target
 from waggle.workqueue.landing import landing
 
+REFUSAL = "the log could not be fetched from log"
 
-def test_nothing_lands_while_only_the_fetch_of_the_log_fails(team):
+
+def finish_task_and_lose_log_remote(team):
     log = team.directory / "log.git"
     team.git("init", "-q", "--bare", str(log))
     team.git("remote", "add", "log", log.as_uri())
@@ -24,14 +26,37 @@ def test_nothing_lands_while_only_the_fetch_of_the_log_fails(team):
     record_finished_task(team, "first")
     team.git("config", "remote.log.uploadpack", "false")
 
-    refusal = "the log could not be fetched from log"
-    assert refusal in team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
-    ran = team.waggle("land")
-    assert (ran.status, team.list_changes()) == (7, set())
-    assert refusal in ran.err
 
+def test_a_worker_waits_while_only_the_fetch_of_the_log_fails(team):
+    finish_task_and_lose_log_remote(team)
+    assert REFUSAL in team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
     team.git("config", "--unset", "remote.log.uploadpack")
     team.work("--land")
+    assert team.list_changes() == {"first"}
+
+
+def test_a_person_on_a_lone_device_lands_while_the_log_is_away(team):
+    finish_task_and_lose_log_remote(team)
+    assert (team.waggle("land", env={"WAGGLE_RUN": "run-1"}).status, team.list_changes()) == (
+        7,
+        set(),
+    )
+    assert f"Warning: {REFUSAL}" in team.waggle("land").out
+    assert team.list_changes() == {"first"}
+
+
+@pytest.mark.parametrize("peer", ["device", "invitation"])
+def test_only_a_person_can_land_without_the_entries_of_other_devices(team, peer):
+    if peer == "device":
+        team.add_device()
+    else:
+        team.json("members", "invite", "--pool", "ci")
+    finish_task_and_lose_log_remote(team)
+    ran = team.waggle("land")
+    assert (ran.status, REFUSAL in ran.err, "--allow-stale-log" in ran.err) == (7, True, True)
+    _, error = team.expect_error("land", "--allow-stale-log", env={"WAGGLE_RUN": "run-1"})
+    assert (error["code"], team.list_changes()) == ("not_allowed", set())
+    assert "rejection" in team.json("land", "--allow-stale-log")["stale_log"]
     assert team.list_changes() == {"first"}
 
 

@@ -939,6 +939,7 @@ class MethodGroup:
         as_: str | None = ...,
         no_verify: bool = ...,
         onto: str | None = ...,
+        allow_stale_log: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Landed:

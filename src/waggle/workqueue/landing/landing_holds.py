@@ -8,6 +8,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.pools import list_invitations
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.votes.candidates import get_task_id
 from waggle.workqueue.integration.landing_rules import LandingRules
@@ -17,14 +18,46 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 UNBLOCK_STEP = "Revert it manually with `git revert`, or approve the candidate again."
 
 
-def require_fetched_log(failed_fetch: str) -> None:
+def require_fetched_log(failed_fetch: str, other_step: str = "") -> None:
     """Raise `unreachable` if there is a `failed_fetch`, which says why the last sync had one."""
     if failed_fetch:
         raise WaggleError(
             "unreachable",
             f"nothing landed, because a rejection may be missing here: {failed_fetch}",
-            "`waggle sync` shows more. Once that works, land again.",
+            f"`waggle sync` shows more. Once that works, land again. {other_step}".rstrip(),
         )
+
+
+def accept_stale_log(space: LocalSpace, failed_fetch: str, *, is_allowed: bool) -> str:
+    """Return what a person who lands after `failed_fetch` has not seen, or "" if nothing failed.
+
+    Raise `unreachable` if another device has a say, unless the person has said that it `is_allowed`.
+    """
+    if not failed_fetch:
+        return ""
+    if not _has_trusted_peers(space):
+        return (
+            f"{failed_fetch}. This device trusts no other, so it went by its own log. Newer "
+            "entries that a copy of this clone has sent, including trust decisions, were not seen."
+        )
+    if not is_allowed:
+        require_fetched_log(
+            failed_fetch,
+            "If you know that nobody has rejected these changes, pass --allow-stale-log.",
+        )
+    return (
+        f"{failed_fetch}. What other devices have sent there since the last sync, such as a "
+        "rejection or a failed review, was not seen."
+    )
+
+
+def _has_trusted_peers(space: LocalSpace) -> bool:
+    """Return whether the entries of any other device would count here."""
+    view = space.read_snapshot()
+    if view.has_peers or space.view.policy.trusted - {space.replica}:
+        return True
+    # A worker may have joined since the last sync, and its results count even after the expiry.
+    return any(invitation.revoked_ms is None for invitation in list_invitations(view.db))
 
 
 def require_no_hold(space: LocalSpace, *, is_unattended: bool) -> None:

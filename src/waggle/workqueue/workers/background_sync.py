@@ -41,6 +41,8 @@ _LFS_KEY = "Git LFS"
 """The key in `remote_errors` for uploads. No remote's name contains a space."""
 _FETCH_KEY = "last fetch"
 """The key in `remote_errors` for why the last sync could not read a remote. A send leaves it."""
+_REJECTED_KEY = "last rejected log"
+"""The key in `remote_errors` for a trusted device's log that the last sync could not accept."""
 
 
 class SyncOutcome(Struct, frozen=True, kw_only=True):
@@ -79,6 +81,7 @@ class BackgroundSync(Struct, frozen=True):
             remotes = space.list_log_remotes()
             if not remotes:
                 self.remote_errors.pop(_FETCH_KEY, None)
+                self.remote_errors.pop(_REJECTED_KEY, None)
                 return SyncOutcome(has_remote=False)  # this device works alone
             report, _ = self._exchange_logs(space, remotes, TIMEOUT_S)
             self.remove_duplicate_tasks(space)
@@ -109,6 +112,10 @@ class BackgroundSync(Struct, frozen=True):
     def get_failed_fetch(self) -> str:
         """Return why the last sync could not read one of the remotes, or "" if it read them all."""
         return self.remote_errors.get(_FETCH_KEY, "")
+
+    def get_rejected_log(self) -> str:
+        """Return which trusted device's log the last sync fetched but rejected, or ""."""
+        return self.remote_errors.get(_REJECTED_KEY, "")
 
     def send_own_log(self, timeout_s: float = TIMEOUT_S) -> bool:
         """Send this device's log without receiving; return whether every remote has all of it."""
@@ -182,6 +189,7 @@ class BackgroundSync(Struct, frozen=True):
         else:
             report = git_sync.sync(remotes)
             self.remote_errors[_FETCH_KEY] = explain_incomplete_fetch(space, report.remotes)
+            self.remote_errors[_REJECTED_KEY] = _explain_rejected_log(space, report.remotes)
             for message in archive_when_due(space, transport, remotes, report):
                 self.emit("remote", message)
         self._report_changed_errors(report)
@@ -213,6 +221,11 @@ def explain_incomplete_fetch(space: LocalSpace, exchanges: Sequence[Exchanged]) 
             if exchange.trouble.kind == "denied":  # waiting does not help, so say what does
                 reason += f". {exchange.trouble.next_step.removesuffix('.')}"
             return reason
+    return _explain_rejected_log(space, exchanges)
+
+
+def _explain_rejected_log(space: LocalSpace, exchanges: Sequence[Exchanged]) -> str:
+    for exchange in exchanges:
         for replica in exchange.untaken:
             if has_authority(space, replica):
                 return f"the log of device {shorten_id(replica)} on {exchange.remote} was rejected"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Annotated
@@ -69,7 +69,7 @@ from waggle.workqueue.landing.landing import (
     land_commits,
     rewrite_with_hooks_and_signing,
 )
-from waggle.workqueue.landing.landing_holds import require_fetched_log
+from waggle.workqueue.landing.landing_holds import accept_stale_log, require_fetched_log
 from waggle.workqueue.landing.pull_request_branch import (
     require_overwritable_branch,
     require_valid_branch_name,
@@ -175,6 +175,8 @@ class Landed(Model, frozen=True, kw_only=True):
     """The candidates that landed although a reviewer graded their risk as high."""
     host_notice: HostNotice | None = None
     """What the host said when it accepted the push of the target."""
+    stale_log: str = ""
+    """Which remote of the log was away, and what was therefore not seen."""
 
 
 def _format_landed(result: Landed) -> Iterator[str]:
@@ -204,6 +206,8 @@ def _format_landed(result: Landed) -> Iterator[str]:
             yield f"Your local branch has not moved. To update it, run `{result.update_command}`."
     if result.host_notice:
         yield from format_host_notice(result.host_notice)
+    if result.stale_log:
+        yield f"Warning: {result.stale_log}"
     yield from _format_what_did_not_land(result)
     if result.text:
         yield from ("Text for its pull request:", "", *result.text.splitlines())
@@ -243,6 +247,9 @@ def land(
     ] = None,
     no_verify: Annotated[bool, opt("skip your commit hooks")] = False,
     onto: OntoOpt = None,
+    allow_stale_log: Annotated[
+        bool, opt("land although a remote of the log is away and may have a rejection")
+    ] = False,
 ) -> Landed:
     """Move your branch to the tested waggle/next, or push it.
 
@@ -254,9 +261,10 @@ def land(
     """
     if as_ is not None:
         require_valid_branch_name(context.repository, as_)
-    _sync_before_landing(context, moves_target=as_ is None)
-    if as_ is not None:
+        _sync_logs(context)
         return _push_branch(context, as_, what, onto or "", run_hooks=not no_verify)
+    sync = _LandingSync(context, allows_stale_log=allow_stale_log)
+    sync.run()
     if what and _ID.fullmatch(what):
         with suppress(NotFoundError, AmbiguousError):  # then it names a branch
             refuse_text(load_candidate(context, what), "nothing landed")
@@ -266,7 +274,7 @@ def land(
         if has_forge_tasks(context.space.refresh_view())
         else None
     )
-    snapshot = _take_tested_snapshot(context, onto, moves_target=True)
+    snapshot = _take_tested_snapshot(context, onto, sync.run, moves_target=True)
     report = _build_empty_report(snapshot)
     notices = snapshot.list_notices()
     if snapshot.branch.commits:
@@ -279,15 +287,43 @@ def land(
         untrusted=count_untrusted_candidates(context.space),
         notices=build_notices(context.space, notices),
         other_targets=count_tasks_of_other_targets(context.space, snapshot.target.name),
+        stale_log=sync.stale_log,
     )
 
 
-def _sync_before_landing(context: Context, *, moves_target: bool) -> None:
-    """Sync, because a candidate that was rejected on another device must not land."""
-    sync = build_background_sync(context)
-    sync.sync_and_get_next_delay()
-    if moves_target:  # a person still has to merge a branch for a pull request
-        require_fetched_log(sync.get_failed_fetch())
+class _LandingSync:
+    """The syncs before a target moves, so that what another device has rejected does not land."""
+
+    def __init__(self, context: Context, *, allows_stale_log: bool) -> None:
+        self._is_person = not (context.in_race or context.space.is_enrolled)
+        if allows_stale_log and not self._is_person:
+            raise WaggleError(
+                "not_allowed",
+                "nothing landed: an agent or an invited worker cannot use --allow-stale-log",
+                "Ask the operator to land.",
+            )
+        self._context = context
+        self._allows_stale_log = allows_stale_log
+        self._sync = build_background_sync(context)
+        self.stale_log = ""
+        """What the last sync has not seen."""
+
+    def run(self) -> None:
+        """Sync, and raise `unreachable` if the log is too incomplete to land."""
+        self._sync.sync_logs()
+        # Those entries are known to exist, so nobody can vouch that nothing is missing.
+        require_fetched_log(self._sync.get_rejected_log())
+        failed_fetch = self._sync.get_failed_fetch()
+        if not self._is_person:
+            require_fetched_log(failed_fetch)
+        self.stale_log = accept_stale_log(
+            self._context.space, failed_fetch, is_allowed=self._allows_stale_log
+        )
+
+
+def _sync_logs(context: Context) -> None:
+    """Sync if possible. That is enough for a pull request, which a person still has to merge."""
+    build_background_sync(context).sync_logs()
 
 
 def _choose_branch_argument(argument: str | None, option: str | None) -> str:
@@ -356,7 +392,9 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
     )
 
 
-def _take_tested_snapshot(context: Context, onto: str, *, moves_target: bool = False) -> Snapshot:
+def _take_tested_snapshot(
+    context: Context, onto: str, sync: Callable[[], None], *, moves_target: bool = False
+) -> Snapshot:
     def refresh() -> Snapshot:
         snapshot = refresh_queue_snapshot(context, onto)
         return snapshot.for_landing() if moves_target else snapshot
@@ -368,7 +406,7 @@ def _take_tested_snapshot(context: Context, onto: str, *, moves_target: bool = F
         refresh=refresh,
         load_settings=partial(load_or_create_work_settings, context.checkout, context.space, onto),
         run_tests=partial(_run_and_record_tests, context),
-        sync=partial(_sync_before_landing, context, moves_target=moves_target),
+        sync=sync,
         may_be_behind=may_be_behind,
     )
 
@@ -451,7 +489,7 @@ def _push_branch(
     """Push `candidate` and its dependencies, or else all candidates, to the branch `name`."""
     repository = context.repository
     if candidate is None:
-        snapshot = _take_tested_snapshot(context, onto)
+        snapshot = _take_tested_snapshot(context, onto, partial(_sync_logs, context))
         planned = _build_branch_report(context, snapshot)
     else:
         candidate = context.resolve_candidate(candidate)
