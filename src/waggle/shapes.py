@@ -16,7 +16,7 @@ from waggle.agents.races.race import Failure
 from waggle.agents.races.running import RunningAgent
 from waggle.agents.records.agent_questions import RunAnswer, RunQuestion
 from waggle.agents.records.costs import Cost
-from waggle.agents.records.file_drafts import FileDraft
+from waggle.agents.records.file_drafts import FileCheckpoint, FileDraft
 from waggle.agents.records.query_costs import AskEnd, ReviewFailure
 from waggle.agents.records.remarks import Remark
 from waggle.agents.records.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
@@ -361,6 +361,7 @@ __all__ = [
     "FailedCheck",
     "Failure",
     "FailureRate",
+    "FileCheckpoint",
     "FileDoubts",
     "FileDraft",
     "FileHit",

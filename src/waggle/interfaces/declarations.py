@@ -52,7 +52,13 @@ FOLDS = (
         "run.answer run.question",
         "agents.records.agent_questions:AGENT_QUESTION_FOLD",
     ),
-    ("file_drafts", 1, "6ea3e148", "file.draft", "agents.records.file_drafts:FILE_DRAFT_FOLD"),
+    (
+        "file_drafts",
+        2,
+        "28b0887b",
+        "file.checkpoint file.draft",
+        "agents.records.file_drafts:FILE_DRAFT_FOLD",
+    ),
     (
         "asks",
         2,

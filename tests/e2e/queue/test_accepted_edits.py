@@ -117,18 +117,43 @@ def test_a_repair_keeps_the_edits_of_the_candidate_that_it_continues(team):
     assert (team.count_marks("a"), read_memory(team)) == (2, f"{START}- a\n")
 
 
-def test_a_checkpoint_brings_its_edits_to_another_device(team):
+def list_refs_with_text(team, text, repository):
+    refs = team.git("for-each-ref", "--format=%(refname)", cwd=repository).split()
+    return [ref for ref in refs if team.git("log", "--format=%h", "-S", text, ref, cwd=repository)]
+
+
+def test_a_checkpoint_brings_its_edits_to_another_device_and_then_disappears(team):
     other = team.add_device()
     team.json("share", "MEMORY.md", cwd=other)
     wait = f"open({str(team.marks / 'wrote')!r}, 'w'), __import__('time').sleep(90)"
-    team.add_task(f"a: os.path.exists({str(team.marks / 'wrote')!r}) or ({LEARN}, {wait})")
+    scribble = "open('MEMORY.md', 'a').write('- scr' + 'atch\\n')"
+    erase = "(t := open('MEMORY.md').read()), open('MEMORY.md', 'w').write(t.split('- scr')[0])"
+    is_second = f"os.path.exists({str(team.marks / 'wrote')!r})"
+    team.add_task(f"a: ({erase}) if {is_second} else ({LEARN}, {scribble}, {wait})")
     running = team.start("work", "--agent", team.agent)
     wait_until((team.marks / "wrote").exists, "the agent's edit")
     running.process.terminate()
     running.finish()
     team.sync_all()
+    (ref,) = list_refs_with_text(team, "scratch", team.hub)
+    assert ref.startswith("refs/waggle-work/")
     team.work("--land", cwd=other)
     assert read_memory(team, other) == f"{START}- a\n"
+    team.sync_all()
+    assert list_refs_with_text(team, "scratch", team.hub) == []
+    assert team.git("for-each-ref", "refs/waggle-checkpoint,*", cwd=other) == ""
+
+
+def test_the_edits_of_an_agent_that_asked_reach_the_device_that_continues(team):
+    other = team.add_device()
+    team.json("share", "MEMORY.md", cwd=other)
+    ask = f"{LEARN}, os.remove(name + '.txt'), print('QUESTION: Which one?')"
+    task = team.add_task(f"a: os.path.getsize({str(team.marks / 'a')!r}) > 4 or ({ask})")
+    team.work(statuses=(0, 10))
+    team.sync_all()
+    team.json("answer", task, "The first.", cwd=other)
+    team.work("--land", cwd=other)
+    assert (team.list_changes(), read_memory(team, other)) == ({"a"}, f"{START}- a\n")
 
 
 def test_an_untrusted_devices_edit_gets_in_only_if_a_person_applies_it(team):

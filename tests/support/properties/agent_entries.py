@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from tests.support.properties.sample_ids import TREES, UNKNOWN_ID
 
 from waggle.agents.records.agent_questions import RunAnswer, RunQuestion
-from waggle.agents.records.file_drafts import FileDraft
+from waggle.agents.records.file_drafts import FileCheckpoint, FileDraft
 from waggle.agents.records.query_costs import AskEnd, ReviewFailure
 from waggle.agents.records.remarks import Remark
 from waggle.agents.records.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
@@ -111,6 +111,9 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     ReviewFailure: _review_failure,
     Remark: _remark,
     FileDraft: _file_draft,
+    FileCheckpoint: lambda world: FileCheckpoint(
+        task=world.task(), run="run-1", commit=world.random.choice((None, *TREES))
+    ),
     AgentMessage: lambda world: AgentMessage(task=world.task(), text="use the parser"),
     AgentStop: lambda world: AgentStop(task=world.task(), to=world.random.choice((None, "a"))),
     MessageReceipt: lambda world: MessageReceipt(task=world.task(), slot=1, messages=(UNKNOWN_ID,)),

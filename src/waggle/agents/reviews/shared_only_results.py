@@ -12,10 +12,11 @@ from collections.abc import Awaitable, Callable, Iterable
 from waggle.agents.records.runs import Run, RunEnd, list_runs
 from waggle.agents.reviews import hidden_tests
 from waggle.agents.reviews.reviewer import ReviewerVote
-from waggle.agents.runs import edit_offers, reports
+from waggle.agents.runs import edit_checkpoints, edit_offers, reports
 from waggle.agents.runs.attempt import read_shared_only_mark, remove_shared_only_mark
 from waggle.agents.runs.edit_offers import FileEdits
 from waggle.agents.runs.run_context import build_agent_identity
+from waggle.base.errors import NotFoundError
 from waggle.base.utils.text import format_test_names, shorten_id
 from waggle.core.events import Event
 from waggle.core.log.format.entry import Agent
@@ -52,7 +53,12 @@ async def finish_shared_only_task(
     run = _find_shared_only_run(space, task_id)
     if run is None:
         return
-    edits = edit_offers.read_run_edits(space, task_id, run.label, space.replica)
+    try:
+        edits = edit_checkpoints.read_run_edits(space, task_id, run.label, space.replica)
+    except NotFoundError as error:
+        message = f"the edits of {run.name} to shared files are not applied: {error.message}"
+        on_event(Event(event="warning", task=task_id, message=message))
+        return
     if not edits:
         return
     task = find_task(space.refresh_view(), task_id)
@@ -106,6 +112,7 @@ def _publish_result(
     over = tuple(head.id for head in heads)
     done = TaskEdit(task=task.id, over=over, state="done", result=candidate)
     space.append_all([Draft(body=done), Draft(body=_build_run_end(run, candidate))], _BOOKKEEPER)
+    edit_checkpoints.drop_run_edits(space, task.id, run.label)
     on_event(Event(event="notice", task=task.id, message=f"the task is done: {run.name} {summary}"))
 
 

@@ -32,6 +32,7 @@ publish             publishes work as a candidate
 change_warnings     the warnings that a candidate gets for what its change contains
 query               asks an agent a question and discards its changes
 agent_edits         an agent's copies of shared files, and what it changes in them
+edit_checkpoints    saves its unfinished edits where they can be deleted
 inherited_edits     the edits that it takes over from earlier work
 edit_offers         offers those edits with a candidate, and saves them once
 prompt_parts        the parts of a prompt that quote other people's text

@@ -1,7 +1,8 @@
 """A run's own copies of the shared files, and its agent's edits to them.
 
 The initial content of the copies is saved where the agent cannot reach it, so its own changes can
-be identified however long it works. edit_offers.py takes them to the log.
+be identified however long it works. edit_checkpoints.py saves them while it works, and
+edit_offers.py takes those of a result to the log.
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.runs import edit_offers
+from waggle.agents.runs import edit_checkpoints
 from waggle.agents.runs.edit_offers import FileEdits, format_edited_paths
-from waggle.base.errors import WaggleError
+from waggle.base.errors import NotFoundError, WaggleError
 from waggle.base.utils.files import remove_if_present, write_file
 from waggle.base.utils.spelling import StoredNames
 from waggle.core.files.disk import SharedFiles, UnshareableFileError, find_shared_root, is_shareable
@@ -64,7 +65,7 @@ class RunCopies(Struct, kw_only=True):
     by: Agent
     warn: Callable[[str], None]
     _recorded: FileEdits = {}
-    """The edits that the log has for this run."""
+    """The edits in this run's checkpoint."""
 
     def provide(self, tree: Worktree, inherited: FileEdits, *, is_fresh: bool) -> None:
         """Give `tree` the current shared files with the `inherited` edits, unless it has them.
@@ -80,11 +81,16 @@ class RunCopies(Struct, kw_only=True):
             _save_base_copies(tree, shared_paths)
             if is_fresh:
                 _merge_edits_into_run(tree, shared_paths, inherited)
-        if is_fresh:  # the log carries the edits to files that this device does not share
+        if is_fresh:  # the checkpoint carries the edits to files that this device does not share
             self._record(inherited)
 
     def _read_recorded_edits(self) -> FileEdits:
-        return edit_offers.read_run_edits(self.space, self.task, self.run, self.space.replica) or {}
+        space = self.space
+        try:
+            return edit_checkpoints.read_run_edits(space, self.task, self.run, space.replica) or {}
+        except NotFoundError as error:
+            self.warn(f"its recorded edits to shared files are left out: {error.message}")
+            return {}
 
     def _copy_user_files(self, tree: Worktree, shared_paths: list[str]) -> None:
         """Write the user's shared files into `tree`, whatever its sandbox has provided.
@@ -113,7 +119,7 @@ class RunCopies(Struct, kw_only=True):
                 _write_copy(tree, path, texts.get(path))
 
     def record_progress(self, tree: Worktree) -> None:
-        """Log the edits in `tree` if they have changed, so that they outlive the run."""
+        """Save the edits in `tree` if they have changed, so that they outlive the run."""
         if os.path.exists(get_base_dir(tree)):
             self._record(self.collect(tree).edits)
 
@@ -121,7 +127,7 @@ class RunCopies(Struct, kw_only=True):
         if edits == self._recorded:
             return
         try:
-            edit_offers.publish_run_edits(self.space, edits, self.task, self.run, self.by)
+            edit_checkpoints.save_run_edits(self.space, edits, self.task, self.run, self.by)
         except WaggleError as error:
             self.warn(f"its edits to shared files were not recorded: {error.message}")
         else:

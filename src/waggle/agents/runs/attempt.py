@@ -8,7 +8,14 @@ import os
 from collections.abc import Collection
 
 from waggle.agents.records.runs import Run
-from waggle.agents.runs import author_reports, edit_offers, reports, run_answers, uncaptured_files
+from waggle.agents.runs import (
+    author_reports,
+    edit_checkpoints,
+    edit_offers,
+    reports,
+    run_answers,
+    uncaptured_files,
+)
 from waggle.agents.runs.agent_run import SUCCESS, AgentRun
 from waggle.agents.runs.change_warnings import iter_change_warnings
 from waggle.agents.runs.checkpointer import NotSavedError
@@ -113,7 +120,7 @@ class AttemptRunner(AgentRun):
         said = await asyncio.to_thread(run_answers.load_model_reply, self)
         if self.task.body.wants_answer:
             self._end_with_answer(report, said, status, process_end)
-            self.checkpointer.drop_checkpoint()
+            self._drop_checkpoints()
             return
         is_unchanged = not await asyncio.to_thread(self._has_changes, full_commit or self.base)
         message = self._drop_echo(said.select(answer_text.find_author_mark).text)
@@ -156,6 +163,7 @@ class AttemptRunner(AgentRun):
         else:
             note += self._describe_last_message()
         self._record_failure("empty" if status == "done" else status, process_end, note)
+        self._drop_spent_edits()
 
     def _end_with_answer(
         self, report: AgentReport, said: ModelReply, status: EndStatus, process_end: ProcessEnd
@@ -285,7 +293,16 @@ class AttemptRunner(AgentRun):
             note = f"{delivered.note}\n{self._read_last_message()}".strip()
             self._record_failure(status, process_end, note, candidate)
         if not oversized:  # otherwise only the last checkpoint has all the files
-            self.checkpointer.drop_checkpoint()
+            self._drop_checkpoints()
+
+    def _drop_checkpoints(self) -> None:
+        self.checkpointer.drop_checkpoint()
+        self._drop_spent_edits()
+
+    def _drop_spent_edits(self) -> None:
+        # The run that gets an answer continues the edits, and a note may yet finish its task.
+        if not (self._question or self.is_shared_only):
+            edit_checkpoints.drop_run_edits(self.space, self.task.id, self.run.label)
 
     async def _publish_candidate(self, submission: Submission) -> DeliveryResult:
         written = publish_commit(

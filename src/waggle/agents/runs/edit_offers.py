@@ -10,7 +10,7 @@ from hashlib import sha256
 
 from msgspec import Struct
 
-from waggle.agents.records.file_drafts import FileDraft, list_latest_drafts
+from waggle.agents.records.file_drafts import FileDraft, FileEdit
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import format_truncated_list
@@ -58,21 +58,13 @@ def read_candidate_edits(space: LocalSpace, candidate: str) -> FileEdits:
     if not offers:
         return {}
     author = candidates.get_origin(view.db, candidate).author
-    return _read_edits(space, offers, get_writer_replica(author))
+    return read_edits(space, offers, get_writer_replica(author))
 
 
-def read_run_edits(space: LocalSpace, task: str, run: str, replica: str) -> FileEdits | None:
-    """Return the latest edits that a `run` on a trusted device has recorded. Raise as above."""
-    view = space.read_snapshot()
-    drafts = list_latest_drafts(view.db, task, run, replica)
-    if not drafts or not view.trusts(replica):
-        return None
-    return _read_edits(space, drafts, replica)
-
-
-def _read_edits(
-    space: LocalSpace, offers: Sequence[FileOffer | FileDraft], replica: str
+def read_edits(
+    space: LocalSpace, offers: Sequence[FileOffer | FileDraft | FileEdit], replica: str
 ) -> FileEdits:
+    """Return the texts of the `offers` of `replica`. Raise `not_found` if they are unreadable."""
     device = replica[:DEVICE_CHARS]
     try:
         return {
@@ -86,7 +78,7 @@ def _read_edits(
         ) from error
 
 
-def _read_texts(space: LocalSpace, offer: FileOffer | FileDraft) -> tuple[Text, Text]:
+def _read_texts(space: LocalSpace, offer: FileOffer | FileDraft | FileEdit) -> tuple[Text, Text]:
     return read_blob_text(space, offer.base), read_blob_text(space, offer.text)
 
 
@@ -107,17 +99,6 @@ def publish_edits(space: LocalSpace, edits: FileEdits, candidate: str, by: Agent
     """Log the edits that belong to `candidate`, once. Raises like `LocalSpace.append_all`."""
     make_offer = partial(FileOffer, candidate=candidate)
     space.append_all(_build_redacted_drafts(space, make_offer, edits, f"offer/{candidate}"), by)
-
-
-def publish_run_edits(space: LocalSpace, edits: FileEdits, task: str, run: str, by: Agent) -> None:
-    """Log the `edits` that `run` has made so far, for whoever continues its work."""
-    latest = list_latest_drafts(space.refresh_view(), task, run, space.replica)
-    version = latest[0].version + 1 if latest else 0
-    if not edits:  # a version needs an entry to say that the earlier edits are undone
-        edits = {draft.path: (None, None) for draft in latest[:1]}
-    make_draft = partial(FileDraft, task=task, run=run, version=version)
-    key_prefix = f"draft/{task}/{run}/{version}"
-    space.append_all(_build_redacted_drafts(space, make_draft, edits, key_prefix), by)
 
 
 def combine_edits(space: LocalSpace, parts: Sequence[str]) -> FileEdits:

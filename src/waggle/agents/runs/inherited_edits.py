@@ -6,8 +6,9 @@ from msgspec import Struct
 
 from waggle.agents.records.agent_questions import AgentQuestion, find_question_that_started_run
 from waggle.agents.records.runs import Run, list_latest_checkpoints
-from waggle.agents.runs import edit_offers
+from waggle.agents.runs import edit_checkpoints, edit_offers
 from waggle.agents.runs.edit_offers import FileEdits
+from waggle.base.errors import NotFoundError
 from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes.candidates import get_origin
@@ -41,7 +42,12 @@ def read_inherited_edits(
         if checkpoint.commit == continued.commit and not is_candidate:
             earlier_runs.append((checkpoint.run, get_writer_replica(checkpoint.writer)))
     for label, replica in earlier_runs:
-        edits = edit_offers.read_run_edits(space, run.task, label, replica)
+        try:
+            edits = edit_checkpoints.read_run_edits(space, run.task, label, replica)
+        except NotFoundError:
+            if not (candidate and edit_offers.list_offers(view, candidate)):
+                raise
+            break  # the checkpoint is gone, but the candidate's edits are in the log
         if edits is not None:
             return edits
     if candidate:

@@ -12,7 +12,7 @@ import msgspec
 from waggle.agents import command_lines
 from waggle.agents.records import query_costs, runs, steering
 from waggle.agents.records.agent_questions import list_questions
-from waggle.agents.records.file_drafts import list_latest_drafts
+from waggle.agents.records.file_drafts import has_edited_shared_files, map_latest_edit_commits
 from waggle.agents.records.runs import PlannedRun
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.grouping import group_by
@@ -432,6 +432,7 @@ def _load_attempts(
             view.db, {run.task for run in planned}
         )
     }
+    edit_commits = map_latest_edit_commits(view.db, {run.task for run in planned})
     vendors = {command: get_vendor(command) for command in {run.command for run in planned}}
     questions = {(item.task, item.replica, item.slot): item for item in list_questions(view)}
     attempts = []
@@ -443,7 +444,8 @@ def _load_attempts(
             candidate = _find_revision_candidate(run, queued_candidates)
         outcome = "asked" if question and run.status else _classify_outcome(run, candidate)
         rejected = candidate if candidate and candidate.accepted and candidate.rejected else None
-        last_checkpoint = checkpoints.get((run.task, run.replica, f"run-{run.slot}"))
+        run_key = (run.task, run.replica, f"run-{run.slot}")
+        last_checkpoint = checkpoints.get(run_key)
         note = run.note
         if not note and outcome == "spent" and candidate and candidate.verdict:
             note = candidate.verdict.reason
@@ -470,6 +472,7 @@ def _load_attempts(
                 until_ms=run.until or 0,
                 rebases=run.rebases,
                 checkpoint=intern(last_checkpoint.commit) if last_checkpoint else None,
+                edits_checkpoint=edit_commits.get(run_key),
                 candidate=candidate.id if candidate else None,
                 changed_nothing=run.status == "empty",
                 revises=revision.candidate if revision else None,
@@ -502,7 +505,7 @@ def _ended_early_without_change(db: sqlite3.Connection, run: PlannedRun) -> bool
     changed_nothing = run.status in {"empty", "crashed"} and run.candidate is None
     if not (changed_nothing and run.duration_ms < EARLY_EXIT_MS):
         return False
-    if list_latest_drafts(db, run.task, f"run-{run.slot}", run.replica):
+    if has_edited_shared_files(db, run.task, f"run-{run.slot}", run.replica):
         return False
     # An endpoint's limit has a status of its own, so it need not be guessed.
     return not command_lines.resolve_logged_spec(run.command).endpoint

@@ -279,6 +279,8 @@ class Attempt(Struct, frozen=True, kw_only=True, gc=False):
     """The candidate that it was asked to rebase onto the branch."""
     checkpoint: str | None = None
     """The commit with its progress so far."""
+    edits_checkpoint: str | None = None
+    """The commit with its edits to shared files so far."""
     question: AgentQuestion | None = None
     is_unfinished: bool = False
     """Whether its agent crashed or ran out of time."""

@@ -31,7 +31,7 @@ class CheckpointRef(Struct, frozen=True):
     remote: Remote
     name: str
     checkpoints: dict[str, str] = {}
-    """The commit of each attempt in the last push. It is empty if no push is on record."""
+    """The commit of each checkpoint in the last push. It is empty if no push is on record."""
     is_confirmed: bool = False
     """Whether the remote accepted that push."""
 

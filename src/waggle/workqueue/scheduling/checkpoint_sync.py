@@ -2,7 +2,8 @@
 
 Each device has one ref, which exists only on the remotes and is overwritten by each push, so it
 leaves no history. It points at a commit whose parents are the latest checkpoints of the unfinished
-attempts of all its workers. A device without such checkpoints deletes the ref.
+attempts of all its workers, including those of their edits to shared files. A device without such
+checkpoints deletes the ref.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.records.runs import Checkpoint
+from waggle.agents.runs import edit_checkpoints
 from waggle.base.errors import WaggleError
 from waggle.base.git.commit_objects import NEUTRAL_AUTHOR
 from waggle.base.git.remote import Remote, is_among_remotes, list_project_remotes
@@ -49,6 +51,8 @@ CHECKPOINT_BYTES_MAX = 10 * 1024 * 1024
 FETCH_TIMEOUT_S = 60.0
 SEARCHED_ENTRIES_MAX = 5000
 """How far back a device's log is searched for the last checkpoint that it pushed."""
+_EDITS_SUFFIX = "/files"
+"""Follows an attempt's name in the name of the checkpoint of its edits to shared files."""
 
 
 class CheckpointUpdate(Struct):
@@ -63,7 +67,7 @@ class CheckpointUpdate(Struct):
 
 
 def find_unfinished_checkpoints(queue: QueueState, replica: str) -> dict[str, str]:
-    """Return the checkpoints of `replica` that another agent might continue from, by attempt."""
+    """Return the checkpoints of `replica` that another agent might continue from, by name."""
     solved_at = {
         candidate.task: candidate.at
         for candidate in sorted(queue.candidates.values(), key=lambda candidate: candidate.at)
@@ -76,11 +80,30 @@ def find_unfinished_checkpoints(queue: QueueState, replica: str) -> dict[str, st
         if is_open and attempt.at > solved_at.get(attempt.task, 0):
             attempts_by_task.setdefault(attempt.task, []).append(attempt)
     return {
-        f"{attempt.task}/{attempt.slot}": attempt.checkpoint
+        name: commit
         for attempts in attempts_by_task.values()
-        for attempt in list_interrupted_attempts(attempts)
-        if attempt.replica == replica and attempt.checkpoint
+        for attempt in list_unfinished_attempts(attempts)
+        if attempt.replica == replica
+        for name, commit in get_checkpoints(attempt).items()
     }
+
+
+def list_unfinished_attempts(attempts: Sequence[Attempt]) -> list[Attempt]:
+    """Return those of a task's `attempts` that were interrupted, or ended with a question."""
+    asking = [attempt for attempt in attempts if attempt.outcome == "asked"]
+    return list_interrupted_attempts(attempts) + asking
+
+
+def get_checkpoints(attempt: Attempt) -> dict[str, str]:
+    """Return the commits that an agent needs in order to continue `attempt`, by name."""
+    name = f"{attempt.task}/{attempt.slot}"
+    has_asked = attempt.outcome == "asked"
+    checkpoints = {}
+    if attempt.checkpoint and not has_asked:  # the change that came with a question is a candidate
+        checkpoints[name] = attempt.checkpoint
+    if attempt.edits_checkpoint and (attempt.checkpoint or has_asked):
+        checkpoints[name + _EDITS_SUFFIX] = attempt.edits_checkpoint
+    return checkpoints
 
 
 def _load_unlanded_queue(space: LocalSpace) -> QueueState:
@@ -208,13 +231,13 @@ class _RefUpdater:
         unfinished = find_unfinished_checkpoints(_load_unlanded_queue(space), space.replica)
         chosen = {}
         withheld_count = 0
-        for attempt, checkpoint in unfinished.items():
-            if _is_shareable(space, checkpoint):
-                chosen[attempt] = checkpoint
+        for name, checkpoint in unfinished.items():
+            if _is_shareable(space, name, checkpoint):
+                chosen[name] = checkpoint
                 continue
             withheld_count += 1
-            if attempt in pushed and _is_shareable(space, pushed[attempt]):
-                chosen[attempt] = pushed[attempt]
+            if name in pushed and _is_shareable(space, name, pushed[name]):
+                chosen[name] = pushed[name]
         if withheld_count:
             withheld = format_count(withheld_count, "checkpoint")
             self._outcome.push_error = f"{withheld} too large, or with a possible secret"
@@ -222,7 +245,7 @@ class _RefUpdater:
 
     def _push(self, ref: CheckpointRef) -> None:
         arguments = ["commit-tree", EMPTY_TREE, "-m", "checkpoints of running attempts"]
-        for checkpoint in ref.checkpoints.values():
+        for checkpoint in dict.fromkeys(ref.checkpoints.values()):
             arguments += ["-p", checkpoint]
         git = commits.open_common_git(self._space.repository)
         commit = git.run_text(*arguments, env=NEUTRAL_AUTHOR)
@@ -276,28 +299,33 @@ class _RefUpdater:
         save_record(self._space, list(self._record.values()))
 
 
-def _is_shareable(space: LocalSpace, commit: str) -> bool:
+def _is_shareable(space: LocalSpace, name: str, commit: str) -> bool:
     size = space.objects.measure_new_objects([commit])
     if size is None or size > CHECKPOINT_BYTES_MAX:
         return False
+    if name.endswith(_EDITS_SUFFIX):
+        return not edit_checkpoints.has_possible_secret(space, commit)
     text = commits.build_contextless_diff(space.repository, f"{commit}^", commit)
     return not space.scan_for_secrets(text, place="checkpoint")
 
 
 def fetch_checkpoint(space: LocalSpace, attempt: Attempt, environ: Mapping[str, str]) -> None:
-    """Fetch an attempt's checkpoint, if it is missing locally and its device has pushed it."""
+    """Fetch an attempt's checkpoints, if one is missing locally and its device has pushed it."""
     git = Git(space.repository.common_dir, environ=build_noninteractive_env(environ))
-    if attempt.checkpoint is None:
+    wanted = get_checkpoints(attempt).values()
+    if not wanted:
         return
     arguments = ("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
     ref = get_checkpoint_ref(space, attempt.replica)
     # Earlier versions push to the project's remote, wherever the log goes.
     remotes = (*space.list_log_remotes(), *list_project_remotes(git, space.config.prefix))
     for source in dict.fromkeys(remote.location for remote in remotes):
-        status, *_ = git.run_with_status(
-            "cat-file", "-e", attempt.checkpoint, ok_statuses=(0, 1, 128)
-        )
-        if status == 0:
+        if all(_has_commit(git, commit) for commit in wanted):
             return
         with create_remote_job(git, FETCH_TIMEOUT_S) as job:
             job.run(git.build_command((*arguments, "--refmap=", source, ref)))
+
+
+def _has_commit(git: Git, commit: str) -> bool:
+    status, *_ = git.run_with_status("cat-file", "-e", commit, ok_statuses=(0, 1, 128))
+    return status == 0

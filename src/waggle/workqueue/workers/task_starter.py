@@ -488,8 +488,8 @@ class TaskStarter:
         self._spread = 1
         self._take_task(snapshot, task.id)
         if not (joined_attempt or self._transfers.is_stalled):
-            earlier = (item for item in snapshot.queue.attempts if item.task == task.id)
-            for attempt in checkpoint_sync.list_interrupted_attempts(earlier):
+            earlier = [item for item in snapshot.queue.attempts if item.task == task.id]
+            for attempt in checkpoint_sync.list_unfinished_attempts(earlier):
                 fetch = checkpoint_sync.fetch_checkpoint
                 await asyncio.to_thread(fetch, space, attempt, self._worker.context.environ)
         busy = [item.plan.agent for item in self._running.list_working()]

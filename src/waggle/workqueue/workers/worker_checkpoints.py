@@ -25,7 +25,9 @@ class CheckpointPusher:
         self._job: asyncio.Task[None] | None = None
         self._due_ms = 0
         self._spent: set[str] | None = None
-        """This device's attempts whose checkpoints nobody needed at the last update."""
+        """This device's checkpoints that nobody needed at the last update."""
+        self._questions = 0
+        """The number of its attempts that had left a checkpoint with a question by then."""
         self._retry_ms: int | None = None
         """When to repeat an update that left a ref to delete."""
 
@@ -53,20 +55,24 @@ class CheckpointPusher:
             self._job.cancel()
 
     async def push_if_due(self, snapshot: Snapshot, replica: str) -> None:
-        """Update the remotes at the start, once a checkpoint is spent, and at intervals.
+        """Update the remotes at the start, after an attempt with a checkpoint, and at intervals.
 
         `snapshot` decides only when to push, because it may lack other workers' attempts.
         """
         now_ms = self._context.now_ms()
         unfinished = checkpoint_sync.find_unfinished_checkpoints(snapshot.queue, replica)
         own_attempts = [item for item in snapshot.queue.attempts if item.replica == replica]
-        saved = {f"{item.task}/{item.slot}" for item in own_attempts if item.checkpoint}
+        saved = {name for item in own_attempts for name in checkpoint_sync.get_checkpoints(item)}
         spent = saved - unfinished.keys()
+        # A question may be answered at any moment, and any device may then continue its attempt.
+        questions = sum(item.outcome == "asked" for item in own_attempts if item.edits_checkpoint)
+        has_changed = spent != self._spent or questions != self._questions
         is_push_due = bool(unfinished) and now_ms >= self._due_ms
         is_retry_due = self._retry_ms is not None and now_ms >= self._retry_ms
-        if not (is_push_due or is_retry_due or spent != self._spent):
+        if not (is_push_due or is_retry_due or has_changed):
             return
         self._spent = spent
+        self._questions = questions
         if unfinished:
             self._due_ms = now_ms + checkpoint_sync.PUSH_INTERVAL_MS
         self.warn(await asyncio.to_thread(self.push_latest))
