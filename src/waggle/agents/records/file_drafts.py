@@ -99,7 +99,7 @@ def list_edit_commits(
 def map_latest_edit_commits(
     db: sqlite3.Connection, tasks: Iterable[str]
 ) -> dict[tuple[str, str, str], str | None]:
-    """Return the commit of the latest checkpoint of each run of `tasks`, by task, replica and run."""
+    """Return the latest commit of each run of `tasks`, by task, replica and run."""
     condition, ids = build_filter_sql("task", tasks)
     rows = db.execute(
         f"SELECT task, replica, run, commit_id FROM file_checkpoint WHERE {condition}"

@@ -31,7 +31,7 @@ def require_fetched_log(failed_fetch: str, other_step: str = "") -> None:
 def accept_stale_log(space: LocalSpace, failed_fetch: str, *, is_allowed: bool) -> str:
     """Return what a person who lands after `failed_fetch` has not seen, or "" if nothing failed.
 
-    Raise `unreachable` if another device has a say, unless the person has said that it `is_allowed`.
+    Raise `unreachable` if another device has a say, unless such a landing `is_allowed`.
     """
     if not failed_fetch:
         return ""

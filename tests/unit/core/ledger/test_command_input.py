@@ -9,6 +9,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -97,7 +98,8 @@ def test_retry_gets_all_of_a_shared_pipe_and_a_stopped_caller_is_noticed(
 
     retry = Call(stack, tmp_path, read_fd, "auto")
     fd = retry.launch()
-    retry.supplier._own_fds.close()  # the caller is stopped, and its pipeline with it
+    with mock.patch.object(retry.supplier, "_runner_fds"):  # the runner would have its own copies
+        retry.supplier.close()  # the caller is stopped, and its pipeline with it
     writer.close()
     assert (os.read(fd, 9), os.read(fd, 9)) == (b"ab", b"")
     assert retry.guard.was_cut_off()

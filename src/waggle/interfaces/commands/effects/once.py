@@ -67,7 +67,7 @@ def _get_once_status(result: Once) -> int:
     status=_get_once_status,
     race_refusal=EFFECT_REFUSAL,
 )
-def once(
+def once(  # noqa: PLR0913 - one for each option
     context: Context,
     effect: Annotated[str, arg("KEY", "identifies the action; use the same key for every attempt")],
     command_: CommandArg,
