@@ -27,7 +27,7 @@ class FileCheckpoint(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The commit with the texts, which is not attached. Absent if the run has undone its edits."""
 
 
-class FileEdit(Struct, frozen=True, kw_only=True):
+class StoredEdit(Struct, frozen=True, kw_only=True):
     """One edit in the commit of a checkpoint, with the blobs of its texts."""
 
     path: SharedPath

@@ -13,7 +13,7 @@ import msgspec
 
 from waggle.agents.records.file_drafts import (
     FileCheckpoint,
-    FileEdit,
+    StoredEdit,
     list_edit_commits,
     list_latest_drafts,
 )
@@ -75,7 +75,7 @@ def has_possible_secret(space: LocalSpace, commit: str) -> bool:
     """Return whether the edits in the local `commit` cannot be shown to pass the scan now."""
     try:
         edits = _read_commit(space, commit, space.replica)
-    except WaggleError:
+    except WaggleError:  # what cannot be scanned must stay on this device
         return True
     return _redact(space, edits) != edits
 
@@ -106,7 +106,7 @@ def _write_commit(space: LocalSpace, edits: FileEdits) -> str:
         return blob
 
     index = [
-        FileEdit(path=path, base=add_text(base), text=add_text(text))
+        StoredEdit(path=path, base=add_text(base), text=add_text(text))
         for path, (base, text) in edits.items()
     ]
     files[_INDEX_FILE] = msgspec.json.encode(index)
@@ -120,7 +120,7 @@ def _write_commit(space: LocalSpace, edits: FileEdits) -> str:
 
 def _read_commit(space: LocalSpace, commit: str, replica: str) -> FileEdits:
     try:
-        index = decode_json(space.objects.read_file(commit, _INDEX_FILE), list[FileEdit])
+        index = decode_json(space.objects.read_file(commit, _INDEX_FILE), list[StoredEdit])
     except (MissingObjectError, TooLargeError, msgspec.DecodeError) as error:
         raise _build_missing_error(replica) from error
     return read_edits(space, index, replica)

@@ -10,7 +10,7 @@ from hashlib import sha256
 
 from msgspec import Struct
 
-from waggle.agents.records.file_drafts import FileDraft, FileEdit
+from waggle.agents.records.file_drafts import FileDraft, StoredEdit
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import format_truncated_list
@@ -62,7 +62,7 @@ def read_candidate_edits(space: LocalSpace, candidate: str) -> FileEdits:
 
 
 def read_edits(
-    space: LocalSpace, offers: Sequence[FileOffer | FileDraft | FileEdit], replica: str
+    space: LocalSpace, offers: Sequence[FileOffer | FileDraft | StoredEdit], replica: str
 ) -> FileEdits:
     """Return the texts of the `offers` of `replica`. Raise `not_found` if they are unreadable."""
     device = replica[:DEVICE_CHARS]
@@ -78,7 +78,7 @@ def read_edits(
         ) from error
 
 
-def _read_texts(space: LocalSpace, offer: FileOffer | FileDraft | FileEdit) -> tuple[Text, Text]:
+def _read_texts(space: LocalSpace, offer: FileOffer | FileDraft | StoredEdit) -> tuple[Text, Text]:
     return read_blob_text(space, offer.base), read_blob_text(space, offer.text)
 
 

@@ -20,12 +20,24 @@ from waggle.interfaces.commands.operation import arg, operation, opt
 
 if TYPE_CHECKING:
     from waggle.core.ledger.base import Ledger
+    from waggle.core.ledger.command import EffectCommandResult
     from waggle.core.log.space import LocalSpace
 
 HOUR_S = 3600
 _UNIT_SECONDS = {"s": 1, "m": 60, "h": HOUR_S, "d": 24 * HOUR_S}
 WaitOption = Annotated[
     float, opt("seconds to wait if another device is running it or holds the lock", "S", minimum=0)
+]
+ProbeOption = Annotated[
+    str | None, opt("a command that exits with 0 if the action happened and 1 if it did not", "CMD")
+]
+IdempotentOption = Annotated[
+    str | None,
+    opt(
+        "retry safely for this long (such as 24h), because the external system deduplicates "
+        "by WAGGLE_KEY",
+        "TIME",
+    ),
 ]
 StdinOption = Annotated[bool, opt("the standard input is meant for the command alone")]
 NoStdinOption = Annotated[bool, opt("keep the standard input from the command, as in a loop")]
@@ -76,18 +88,8 @@ def once(  # noqa: PLR0913 - one for each option
     timeout: Annotated[
         float, opt("seconds until the command is stopped (0 for no limit)", "S", minimum=0)
     ] = 0.0,
-    probe: Annotated[
-        str | None,
-        opt("a command that exits with 0 if the action happened and 1 if it did not", "CMD"),
-    ] = None,
-    idempotent: Annotated[
-        str | None,
-        opt(
-            "retry safely for this long (such as 24h), because the external system deduplicates "
-            "by WAGGLE_KEY",
-            "TIME",
-        ),
-    ] = None,
+    probe: ProbeOption = None,
+    idempotent: IdempotentOption = None,
     stdin: StdinOption = False,
     no_stdin: NoStdinOption = False,
 ) -> Once:
@@ -137,16 +139,17 @@ def once(  # noqa: PLR0913 - one for each option
     outcome = command.run_command_once(
         job, context.on_output, stdin_fd=context.stdin_fd, input_mode=input_mode
     )
-    if outcome.input_warning:
-        context.emit("warning", outcome.input_warning)
-    _warn_about_doubtful_success(context, effect, outcome.effect)
+    _emit_warnings(context, effect, outcome)
     return _build_once_result(
         effect, outcome.effect, ran=outcome.ran_now, note=outcome.ledger_warning
     )
 
 
-def _warn_about_doubtful_success(context: Context, key: str, effect: Effect) -> None:
-    """Say why `effect` is in doubt if its command exited with 0, and so has shown no error."""
+def _emit_warnings(context: Context, key: str, outcome: EffectCommandResult) -> None:
+    """Say what a command that exited with 0 does not show: missed input, or a doubtful effect."""
+    if outcome.input_warning:
+        context.emit("warning", outcome.input_warning)
+    effect = outcome.effect
     if effect.state == "in doubt" and effect.exit == 0:
         context.emit(
             "warning",
