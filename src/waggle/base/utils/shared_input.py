@@ -203,7 +203,7 @@ class _RelayedStream(DirectInput):
         """Send the rest of `data`. Return False if the command ends first."""
         size = len(self._sent)
         while size < len(data) and self._wait(self._write_fd, select.POLLOUT):
-            with suppress(BlockingIOError):
+            with suppress(BlockingIOError):  # the wait is repeated
                 size += os.write(self._write_fd, memoryview(data)[size:])
         self._sent = data[:size]
         return size == len(data)
