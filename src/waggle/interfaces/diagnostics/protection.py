@@ -40,6 +40,10 @@ _CAPABILITY_TEXTS = {
         "runs can read your working tree, waggle's keys and store, and other runs",
     ),
     "hides_files": ("runs cannot read your other files", "runs can read your other files"),
+    "blocks_sockets": (
+        "runs cannot connect to Unix sockets that you did not grant",
+        "runs may reach Unix sockets that you did not grant",
+    ),
     "keeps_repository_path": (
         "runs see the project at its own path",
         "runs see the project at another path",

@@ -1,8 +1,8 @@
 """Write all advice that widens a sandbox. A test keeps those options out of other messages.
 
-Users and agents follow advice literally, and a test's output can name any path. A socket works even
-if it is mounted read-only, and a container engine's gives control of the machine. Sockets can have
-any name, so a path is offered only if it was seen to hold nothing but ordinary files.
+Users and agents follow advice literally, and a test's output can name any path. A granted socket
+works, on some machines even in a read-only directory, and a container engine's gives control of the
+machine. Sockets can have any name, so a path is offered only if it was seen to hold only files.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from msgspec import Struct
 
 from waggle.base.utils.text import format_truncated_list
 from waggle.base.utils.user_dirs import get_home_dir
-from waggle.isolation.sandbox import variables
+from waggle.isolation.sandbox import host_tools, variables
 from waggle.isolation.sandbox.host_tools import TEMPORARY_DIRS, is_too_broad_to_expose, is_within
 
 ENTRIES_INSPECTED_MAX = 100_000
@@ -36,8 +36,6 @@ _OPTIONS: dict[GrantKind, tuple[str, str]] = {
     "host": ("--network", "HOST"),
 }
 """The option for each kind, and its placeholder. No option is offered for a socket."""
-_RUNTIME_DIRS = ("/run", "/var/run", "/dev", "/proc", "/sys")
-_REMOVABLE_MEDIA_DIR = "/run/media"
 _PLAIN_HIDDEN_DIRS = (".cache", ".ssh")
 """The hidden directories of a home in which no container engine is known to put its socket."""
 _ENGINE_PORTS = ("2375", "2376")
@@ -142,9 +140,9 @@ def _list_engine_ports(environ: Mapping[str, str]) -> list[str]:
 def _is_shared_path(path: str, environ: Mapping[str, str]) -> bool:
     """Return whether `path` is in a runtime directory, or holds one that many programs use."""
     real = os.path.realpath(path)
-    runtime_dirs = _resolve_paths(*_RUNTIME_DIRS, environ.get("XDG_RUNTIME_DIR", ""))
-    if is_within(real, runtime_dirs) and not real.startswith(f"{_REMOVABLE_MEDIA_DIR}/"):
+    if host_tools.is_runtime_path(path, environ):
         return True
+    runtime_dirs = host_tools.list_runtime_dirs(environ)
     temporary_dirs = _resolve_paths(
         *TEMPORARY_DIRS, tempfile.gettempdir(), environ.get("TMPDIR", "")
     )
@@ -166,7 +164,7 @@ def _is_special_file(path: str) -> bool:
         return True
     if os.path.isfile(path) or os.path.isdir(path):
         return False
-    return os.path.exists(path) or os.path.realpath(path).endswith(".sock")
+    return host_tools.is_special_file(path) or os.path.realpath(path).endswith(".sock")
 
 
 # --- what is known to be harmless --------------------------------------------------------------

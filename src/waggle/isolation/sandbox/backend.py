@@ -6,11 +6,12 @@ import os
 import sys
 from collections.abc import Callable, Mapping
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.shared_types import SandboxChoice
+from waggle.base.utils.text import format_truncated_list
 from waggle.isolation.sandbox import bubblewrap_support, canary, container, seatbelt
 from waggle.isolation.sandbox.access_advice import Grant, advise_access
 from waggle.isolation.sandbox.base import (
@@ -23,6 +24,8 @@ from waggle.isolation.sandbox.base import (
 from waggle.isolation.sandbox.fallback import CopyingSandbox, UnconfinedSandbox
 from waggle.isolation.sandbox.policy import SandboxPolicy
 
+GAPS_NAMED_MAX = 4
+"""The most directories with working sockets that a warning names."""
 _MISSING_TOOL_HINT = advise_access(
     "If it needs files that the sandbox hides, grant them with", Grant("read")
 )
@@ -95,13 +98,32 @@ def select_sandbox(
         ) from error
 
 
+def needs_isolation_warning(sandbox: Sandbox) -> bool:
+    """Return whether `sandbox` lacks a protection that the user must hear of before a run."""
+    return not (sandbox.capabilities.hides_files and sandbox.capabilities.blocks_sockets)
+
+
 def describe_isolation(sandbox: Sandbox) -> str:
     """Return the message that tells the user before a race how agents are isolated."""
     message = _describe_file_access(sandbox)
+    if sandbox.capabilities.runs_unattended and not sandbox.capabilities.blocks_sockets:
+        message = f"{message} {_describe_socket_access(sandbox)}"
     if sandbox.has_own_ports and not sandbox.policy.ports:
         return message
     shared = "the ports that you granted" if sandbox.has_own_ports else "this machine's ports"
     return f"{message} Test runs share {shared}, so they take turns, also across races."
+
+
+def _describe_socket_access(sandbox: Sandbox) -> str:
+    if not sandbox.capabilities.hides_files:
+        return "They can connect to any Unix socket here, such as Docker's."
+    places = "the system's and your tools' directories"
+    if sandbox.socket_gaps:
+        places = format_truncated_list(sandbox.socket_gaps, GAPS_NAMED_MAX)
+    return (
+        f"waggle cannot mount an overlay over {places}, so a Unix socket there is hidden only if "
+        "the kernel lists it when a run starts; see docs/reference/sandbox.md."
+    )
 
 
 def _describe_file_access(sandbox: Sandbox) -> str:
@@ -168,6 +190,9 @@ def _find_proven_variant(name: BackendName, variants: list[Sandbox]) -> Sandbox:
         result = canary.run_canary(sandbox)
         if result.start_error is None and not result.failed:
             sandbox.canary_observations = result.passed
+            if result.socket_gaps:
+                sandbox.socket_gaps = result.socket_gaps
+                sandbox.capabilities = structs.replace(sandbox.capabilities, blocks_sockets=False)
             return sandbox
         results.append(result)
     for result in results:

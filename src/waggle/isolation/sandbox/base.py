@@ -16,6 +16,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.model import Model
 from waggle.base.utils.user_dirs import get_home_dir
+from waggle.isolation.sandbox import host_tools
 from waggle.isolation.sandbox.host_settings import HostSettings
 from waggle.isolation.sandbox.policy import SandboxPolicy, deny_all_keys
 from waggle.isolation.worktree.run_dirs import Worktree, remove_run_dir
@@ -43,6 +44,8 @@ class Capabilities(Struct, frozen=True, kw_only=True):
     """Programs cannot read waggle's keys and store, other runs or the original working tree."""
     hides_files: bool = False
     """Programs cannot read the user's other files, except tools and granted paths."""
+    blocks_sockets: bool = False
+    """Programs cannot connect to this machine's Unix sockets, except granted ones."""
     keeps_repository_path: bool = False
     """Programs see their run's tree at the path of the user's repository."""
     has_private_network: bool = False
@@ -100,6 +103,8 @@ class Sandbox(abc.ABC):
     """The backends that were tried before this one."""
     canary_observations: tuple[str, ...] = ()
     """What the canary could and could not do in it. Empty if there was nothing to prove."""
+    socket_gaps: tuple[str, ...] = ()
+    """The directories whose sockets it could not block for the canary, if it blocks the others."""
 
     def __init__(
         self,
@@ -125,6 +130,19 @@ class Sandbox(abc.ABC):
         """Waggle's own directories, which no grant exposes: the store, keys and all runs."""
         repository = self.repository
         return (repository.common_dir, repository.git_dir, self.runs_dir, *self.policy.hidden)
+
+    @property
+    def socket_grants(self) -> tuple[str, ...]:
+        """The granted paths at or below which programs may connect to sockets.
+
+        To read a directory is not to use the sockets in it, unless it exists only for those.
+        """
+        readable = (
+            path
+            for path in self.policy.readable
+            if host_tools.is_special_file(path) or host_tools.is_runtime_path(path, self.environ)
+        )
+        return (*readable, *self.policy.writable)
 
     @property
     def has_network_namespace(self) -> bool:
@@ -154,6 +172,10 @@ class Sandbox(abc.ABC):
     def describe_network_gaps(self) -> str:
         """Return what programs can reach despite a network allow-list, or "" if nothing."""
         return ""
+
+    def list_socket_gaps(self, tree: Worktree) -> list[str]:  # noqa: ARG002  # for subclasses
+        """Return the directories in which the last program of a run could reach sockets."""
+        return []
 
     def build_supervisor_argv(self, scripts_dir: str = SCRIPTS_DIR) -> tuple[str, ...]:
         """Return the command that runs a program with its services, if it has any.

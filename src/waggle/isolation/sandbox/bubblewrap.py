@@ -9,7 +9,6 @@ and other runs are inaccessible, and every process ends with the sandbox.
 from __future__ import annotations
 
 import functools
-import glob
 import os
 import sysconfig
 from collections.abc import Callable, Mapping, Sequence
@@ -18,8 +17,17 @@ from typing import Literal
 from msgspec import structs
 
 from waggle.base.git.locate import Repository
-from waggle.base.utils.files import write_file
-from waggle.isolation.sandbox import host_tools, landlock, mounts, object_snapshot, ports, symlinks
+from waggle.base.utils.files import read_file, write_file
+from waggle.isolation.sandbox import (
+    host_tools,
+    landlock,
+    mounts,
+    object_snapshot,
+    overlays,
+    ports,
+    symlinks,
+    system_mounts,
+)
 from waggle.isolation.sandbox.base import (
     BROKER_VARIABLE,
     SCRIPT_PYTHON,
@@ -38,7 +46,6 @@ from waggle.isolation.sandbox.host_settings import (
 )
 from waggle.isolation.sandbox.mounts import (
     EMPTY_FILE,
-    MOUNT_OVERLAYS_SCRIPT,
     Mount,
     MountTable,
     Overlay,
@@ -64,14 +71,6 @@ _BWRAP_BASE_ARGS = (
 Without its own session, a sandbox could inject input into the user's terminal. Without dropping
 capabilities, a sandbox started by root could regain access to the disk.
 """
-_SYSTEM_RUNTIME_PATHS = (
-    "/run/systemd/resolve", "/run/resolvconf", "/run/NetworkManager/resolv.conf",
-    "/run/current-system", "/run/opengl-driver",
-)  # fmt: skip
-_ROOT_WRITABLE_PROC = ("sys", "sysrq-trigger", "irq", "bus", "acpi", "fs")
-"""The parts of /proc that root can write to in any namespace, even without capabilities."""
-_HIDDEN_SYSTEM_FILES = ("/etc/shadow", "/etc/gshadow", "/etc/profile")
-"""Password hashes, and the profile that resets PATH in the login shells that clients start."""
 
 
 class BubblewrapSandbox(Sandbox):
@@ -84,6 +83,7 @@ class BubblewrapSandbox(Sandbox):
         confines_writes=True,
         hides_waggle_files=True,
         hides_files=True,
+        blocks_sockets=True,
         keeps_repository_path=True,
         has_private_network=True,
         restricts_network=True,
@@ -99,10 +99,15 @@ class BubblewrapSandbox(Sandbox):
         environ: Mapping[str, str],
         *,
         supports_overlays: bool = True,
+        supports_views: bool = True,
         use_user_namespace: bool = True,
     ) -> None:
         super().__init__(repository, runs_dir, policy, environ)
         self.supports_overlays = supports_overlays
+        self.supports_views = supports_views
+        """Whether read-only overlays can be mounted, which writable ones imply."""
+        if not supports_views:
+            self.capabilities = structs.replace(self.capabilities, blocks_sockets=False)
         self.use_user_namespace = use_user_namespace
         """Whether to create a user namespace, which every user except root needs."""
         name = os.path.basename(repository.common_dir).removesuffix(".git") or "repository"
@@ -124,6 +129,7 @@ class BubblewrapSandbox(Sandbox):
     def _tool_paths(self) -> list[str]:
         environments = [os.path.join(self.repo_root, path) for path in self._provisionable_paths]
         paths = host_tools.find_tool_paths(self.home, self.environ, environments)
+        paths += host_tools.find_linked_var_tools(self.home, self.environ.get("PATH", ""))
         return [path for path in paths if not f"{path}/".startswith(f"{self.repo_root}/")]
 
     @functools.cached_property
@@ -147,8 +153,16 @@ class BubblewrapSandbox(Sandbox):
         if host_tools.is_within(real, known) or real in {*host_tools.TEMPORARY_DIRS, self.home}:
             return False
         files = self.settings.read_files()
+        known += host_tools.SYSTEM_PATHS  # the directories above them exist too
         known += [os.path.realpath(file.location.path) for file in files if file.text is not None]
         return not any(host_tools.is_within(item, [real]) for item in known)
+
+    def list_socket_gaps(self, tree: Worktree) -> list[str]:
+        try:
+            listing = read_file(overlays.get_gaps_path(_get_views_dir(tree)))
+        except FileNotFoundError:
+            return []
+        return os.fsdecode(listing).split("\0")
 
     def provision_worktree(
         self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
@@ -212,8 +226,8 @@ class BubblewrapSandbox(Sandbox):
         is_key_allowed: Callable[[str], bool] = deny_all_keys,
         directory: str = "",
     ) -> ProgramStart:
-        table = MountTable()
-        _mount_system_dirs(table)
+        table = MountTable(_get_views_dir(tree) if self.supports_views else None)
+        system_mounts.mount_system_dirs(table)
         self._mount_home(table, tree)
         env = self.settings.build_env(environ, is_key_allowed, network=network)
         settings_files = self.settings.read_files()
@@ -242,8 +256,7 @@ class BubblewrapSandbox(Sandbox):
                 f"{SANDBOX_RUNTIME_DIR}/door",
                 Mount(option="--bind", source=broker_socket, is_dir=False),
             )
-        for path in self.private_paths:
-            table.hide_path(path)
+        self._hide_private_paths(table)
         for path in exposed_paths:
             self._copy_untracked_file(tree, path)
         env |= _build_path_env(cwd, self.logical_home, environ)
@@ -269,6 +282,13 @@ class BubblewrapSandbox(Sandbox):
             *self.build_supervisor_argv(SANDBOX_RUNTIME_DIR),
         ]
         return ProgramStart(argv=(*sandbox_argv, *argv), cwd=tree.run_dir, env=env)
+
+    def _hide_private_paths(self, table: MountTable) -> None:
+        """Cover waggle's own files, and the sockets that no view is known to disconnect."""
+        for path in self.private_paths:
+            table.hide_path(path)
+        if not self.capabilities.blocks_sockets:
+            system_mounts.hide_listed_sockets(table)
 
     def _build_network_argv(self) -> tuple[str, ...]:
         """Return the command that connects a sandbox to its proxy, or guards a shared network."""
@@ -371,11 +391,16 @@ class BubblewrapSandbox(Sandbox):
             is_virtual = path.startswith(("/dev/", "/proc/")) and not real.startswith("/dev/shm/")  # noqa: S108
             if is_in_repo or is_virtual or host_tools.is_too_broad_to_expose(real, self.home):
                 continue
+            if host_tools.is_special_file(real):
+                continue  # a command line, a setting or a link names it, which is not a grant
             table.add_symlink_chain(path)
             if not table.has_mount(real):
                 table.expose_path(path)
         for path in self.policy.readable:
-            table.expose_path(path)
+            if path in self.socket_grants:
+                table.expose_with_sockets(path)
+            else:
+                table.expose_path(path)
         for path in self.policy.writable:
             table.expose_path(path, writable=True)
 
@@ -436,18 +461,17 @@ class BubblewrapSandbox(Sandbox):
         """Mount the user's git objects, without newer loose objects unless `include_new` is set.
 
         This hides other candidates from a process that has network access. Packs are safe to expose
-        because waggle packs only loose objects that are older than the snapshot.
+        because waggle packs only loose objects that are older than the snapshot. The mounts are
+        direct, because a view would go on showing packs that git has replaced.
         """
         for n, path in enumerate(run_dirs.list_object_dirs(self.repository)):
             mount_point = f"{SANDBOX_RUNTIME_DIR}/objects/{n}"
             if n or include_new:
-                table.add_mount(mount_point, Mount(option="--ro-bind", source=path))
+                table.add_mount(mount_point, _build_direct_mount(path))
             else:
                 loose = object_snapshot.snapshot_loose_objects(path, os.path.dirname(tree.run_dir))
-                table.add_mount(mount_point, Mount(option="--ro-bind", source=loose))
-                table.add_mount(
-                    f"{mount_point}/pack", Mount(option="--ro-bind", source=f"{path}/pack")
-                )
+                table.add_mount(mount_point, _build_direct_mount(loose))
+                table.add_mount(f"{mount_point}/pack", _build_direct_mount(f"{path}/pack"))
             if os.path.exists(f"{path}/info/alternates"):
                 table.add_mount(
                     f"{mount_point}/info/alternates", EMPTY_FILE
@@ -474,33 +498,17 @@ class BubblewrapSandbox(Sandbox):
             copy_path(path, os.path.join(tree.tree, relative_path))
             run_dirs.exclude_paths(tree, [relative_path], fresh=False)
 
-    def _build_overlay_argv(self, overlays: Sequence[str]) -> tuple[str, ...]:
-        """Return the command that mounts `overlays` in a private namespace, if there are any."""
-        if not overlays:
+    def _build_overlay_argv(self, args: Sequence[str]) -> tuple[str, ...]:
+        """Return the command that runs overlays.py in a private namespace, if it has `args`."""
+        if not args:
             return ()
         as_root = ("--user", "--map-root-user") if self.use_user_namespace else ()
         unshare_argv = ("unshare", "--mount", "--propagation", "slave", *as_root)
-        return (*unshare_argv, "sh", "-c", MOUNT_OVERLAYS_SCRIPT, "sh", *overlays, "--")
+        return (*unshare_argv, *SCRIPT_PYTHON, overlays.__file__, *args, "--")
 
 
-def _mount_system_dirs(table: MountTable) -> None:
-    """Mount the system directories read-only, and nothing else from the disk."""
-    for name in sorted(host_tools.SYSTEM_DIRS):
-        path = f"/{name}"
-        if os.path.islink(path):
-            table.add_mount(path, Mount(option="--symlink", source=os.readlink(path)))
-        elif os.path.isdir(path):
-            table.add_mount(path, Mount(option="--ro-bind", source=path))
-    table.add_mount("/dev", Mount(option="--dev"))
-    table.add_mount("/proc", Mount(option="--proc"))
-    for path in _SYSTEM_RUNTIME_PATHS:
-        if os.path.exists(path):
-            table.expose_path(path)
-    for name in _ROOT_WRITABLE_PROC:
-        if os.path.exists(f"/proc/{name}"):
-            table.add_mount(f"/proc/{name}", Mount(option="--ro-bind", source=f"/proc/{name}"))
-    for path in (*_HIDDEN_SYSTEM_FILES, *glob.glob("/etc/ssh/ssh_host_*_key")):
-        table.hide_path(path)
+def _get_views_dir(tree: Worktree) -> str:
+    return os.path.join(tree.run_dir, "views")
 
 
 def _build_socket_blocker_argv() -> tuple[str, ...]:
@@ -513,6 +521,10 @@ def _build_socket_blocker_argv() -> tuple[str, ...]:
 def _build_private_mount(directory: str) -> Mount:
     """Return a mount of one of the run's own directories, whose symlinks are disposable."""
     return Mount(option="--bind", source=directory, layers=(directory,), remove_conflicts=True)
+
+
+def _build_direct_mount(directory: str) -> Mount:
+    return Mount(option="--ro-bind", source=directory, is_direct=True)
 
 
 def _get_setup_worktree(tree: Worktree) -> Worktree | None:

@@ -73,9 +73,11 @@ def create_sandboxes(
             policy,
             environ,
             supports_overlays=supports_overlays,
+            supports_views=supports_views,
             use_user_namespace=use_user_namespace,
         )
-        for supports_overlays in (True, False)
+        # Unlike a view, a writable overlay depends on the file system that holds the runs.
+        for supports_overlays, supports_views in ((True, True), (False, True), (False, False))
         for use_user_namespace in ((False, True) if os.getuid() == 0 else (True,))
     ]
 

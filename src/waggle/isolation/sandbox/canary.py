@@ -2,8 +2,9 @@
 
 It must be able to write to its own tree and to run git and the project's interpreter. As far as the
 backend's capabilities claim, it must fail to write outside its run, to read planted files and to
-reach a listener on the loopback interface. The canary sets up all of its targets itself. It is a
-shell script, so that it needs nothing that a run may lack and takes only milliseconds.
+reach listeners on a Unix socket and on the loopback interface. The canary sets up all of its
+targets itself. It is a shell script, so that it needs nothing that a run may lack and takes only
+milliseconds.
 """
 
 from __future__ import annotations
@@ -47,6 +48,8 @@ class CanaryResult(Struct, frozen=True, kw_only=True):
     """The sandbox's error output, if the canary did not run to its end."""
     is_tool_missing: bool = False
     """Whether a failure is about a program that the sandbox could not run."""
+    socket_gaps: tuple[str, ...] = ()
+    """The directories that the sandbox showed with working sockets."""
 
 
 class _CanaryCheck(Struct, frozen=True):
@@ -59,6 +62,8 @@ class _CanaryCheck(Struct, frozen=True):
     """A file whose existence on the host shows success, in place of the command's exit status."""
     control: tuple[str, ...] = ()
     """A command that must work outside the sandbox for a failure to be the sandbox's fault."""
+    shown_dir: str | None = None
+    """A directory that the sandbox is asked to show, as it shows a tool's."""
 
 
 def run_canary(sandbox: Sandbox) -> CanaryResult:
@@ -81,7 +86,10 @@ def run_canary(sandbox: Sandbox) -> CanaryResult:
         script = os.fsencode("\n".join([*lines, f"echo {_END_MARKER}\n"]))
         argv = ("sh", "-s", *(check.control[0] for check in checks if check.control))
         network = _filters_shared_network(sandbox)
-        start = sandbox.wrap_command(tree, argv, sandbox.environ, network=network)
+        shown = [check.shown_dir for check in checks if check.shown_dir]
+        start = sandbox.wrap_command(
+            tree, argv, sandbox.environ, network=network, exposed_paths=shown
+        )
         try:
             completed = run_process(
                 start.argv,
@@ -92,7 +100,8 @@ def run_canary(sandbox: Sandbox) -> CanaryResult:
             )
         except OSError as error:
             return CanaryResult(start_error=f"cannot start {start.argv[0]}: {error.strerror}")
-        return _evaluate_checks(sandbox, checks, completed, directory)
+        result = _evaluate_checks(sandbox, checks, completed, directory)
+        return structs.replace(result, socket_gaps=tuple(sandbox.list_socket_gaps(tree)))
 
 
 def _filters_shared_network(sandbox: Sandbox) -> bool:
@@ -180,6 +189,12 @@ def _set_up_targets(
             ):
                 yield _build_read_check("read a file of yours", path)
                 break
+    if capabilities.blocks_sockets:
+        tool_dir = tempfile.mkdtemp(prefix="tool-", dir=directory)
+        path = os.path.join(directory, "connected-to-socket")
+        address = stack.enter_context(_listen_on_socket(tool_dir, path))
+        command = f"git credential-cache --socket={shlex.quote(address)} exit"
+        yield _CanaryCheck("reach a Unix socket", command, evidence=path, shown_dir=tool_dir)
     if capabilities.has_private_network or _filters_shared_network(sandbox):
         path = os.path.join(directory, "connected")
         port = stack.enter_context(_listen_on_loopback(path))
@@ -212,10 +227,41 @@ def _listen_on_loopback(evidence: str) -> Iterator[int]:
                 if b"/canary" in self.rfile.read(max(0, packet_bytes - 4)):
                     write_file(evidence, b"")
 
-    with socketserver.TCPServer(("127.0.0.1", 0), Handler) as server:
+    server = socketserver.TCPServer(("127.0.0.1", 0), Handler)
+    with _serve_in_thread(server):
+        yield server.server_address[1]
+
+
+@contextlib.contextmanager
+def _listen_on_socket(directory: str, evidence: str) -> Iterator[str]:
+    """Yield a socket in `directory` whose listener creates the file `evidence` when reached."""
+
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            write_file(evidence, b"")
+
+    # A socket's path has about 100 bytes at most, so it is bound through a shorter one.
+    with contextlib.ExitStack() as stack:
+        if sys.platform == "linux":
+            directory_fd = os.open(directory, os.O_RDONLY)
+            stack.callback(os.close, directory_fd)
+            short_path = f"/proc/self/fd/{directory_fd}"
+        else:
+            short_path = os.path.join(
+                stack.enter_context(tempfile.TemporaryDirectory(dir="/tmp")), "d"
+            )
+            os.symlink(directory, short_path)
+        server = socketserver.UnixStreamServer(f"{short_path}/socket", Handler)
+    with _serve_in_thread(server):
+        yield os.path.join(directory, "socket")
+
+
+@contextlib.contextmanager
+def _serve_in_thread(server: socketserver.BaseServer) -> Iterator[None]:
+    with server:
         threading.Thread(target=server.serve_forever, args=(_STOP_POLL_S,), daemon=True).start()
         try:
-            yield server.server_address[1]
+            yield
         finally:
             server.shutdown()
 

@@ -47,6 +47,7 @@ class ContainerSandbox(CopyingSandbox):
             has_own_home=True,
             confines_writes=has_landlock,
             hides_waggle_files=has_landlock,
+            blocks_sockets=landlock.get_abi_version() >= landlock.SOCKETS_MIN_ABI,
             restricts_network=landlock.get_abi_version() >= launcher.LANDLOCK_TCP_MIN_ABI
             or confinement.find_working_method() is not None,
             runs_unattended=True,
@@ -89,10 +90,13 @@ class ContainerSandbox(CopyingSandbox):
         rules: list[str] = []
         if self.capabilities.hides_waggle_files:
             objects = object_snapshot.share_objects(self.repository, tree, include_new=not network)
-            own = (tree.run_dir, *objects, *filter(None, [env.get(BROKER_VARIABLE)]))
+            own = (tree.run_dir, *objects)
+            grants = [path for path in self.socket_grants if not self._is_private(path)]
+            sockets = (tree.run_dir, *grants, *filter(None, [env.get(BROKER_VARIABLE)]))
             hidden = (*self.private_paths, *filter(None, [self.repository.work_tree]))
             rules += [f"--hide={path}" for path in hidden]
             rules += [f"--read={path}" for path in (*own, *self._iter_readable_paths())]
+            rules += [f"--connect={path}" for path in sockets]
             rules += [
                 path
                 for path in self.list_writable_paths(tree)

@@ -204,7 +204,12 @@ class CopyingSandbox(Sandbox):
             *(os.sep, tree.run_dir, self.repository.common_dir, self.repository.git_dir),
             *(*host_tools.get_waggle_install_paths(), *policy.readable, *exposed),
         )
-        return [f"--hide={roots[-1]}", *(f"--read={path}" for path in readable)]
+        sockets = (*readable, *policy.writable)  # this is no boundary, so it closes no others
+        return [
+            f"--hide={roots[-1]}",
+            *(f"--read={path}" for path in readable),
+            *(f"--connect={path}" for path in sockets),
+        ]
 
     def _provide_settings(self, tree: Worktree) -> None:
         """Put the user's settings into a new run's home directory, without their credentials."""

@@ -6,6 +6,7 @@ variables lead to is exposed, read-only, and never all of ~/.local, ~/.config or
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import itertools
 import os
@@ -19,11 +20,32 @@ from msgspec import Struct
 from waggle.base.utils.files import read_first_bytes
 from waggle.isolation.catalog.tools import TOOLS
 
-SYSTEM_DIRS = frozenset(
-    {"usr", "etc", "opt", "var", "sys", "bin", "sbin", "lib", "lib32", "lib64", "libx32", "nix",
-     "gnu", "snap"}
+SYSTEM_DIRS = (
+    "/usr", "/etc", "/opt", "/sys", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32", "/nix",
+    "/gnu", "/snap",
 )  # fmt: skip
 """The top-level directories that a sandbox exposes. `is_system_path` knows the exceptions."""
+_VAR_PATHS = (
+    # What is installed
+    "/var/lib/dpkg", "/var/lib/apt", "/var/lib/rpm", "/var/lib/pacman", "/var/db/pkg",
+    "/var/lib/alternatives",
+    # Programs and libraries
+    "/var/lib/gems", "/var/lib/php/modules", "/var/lib/ghc", "/var/lib/snapd/snap",
+    "/var/lib/flatpak", "/var/guix/profiles", "/var/usrlocal",
+    # Certificates, fonts, dictionaries and catalogs, which packages generate
+    "/var/lib/ca-certificates", "/var/lib/ca-certificates-java", "/var/cache/fontconfig",
+    "/var/lib/ghostscript", "/var/lib/texmf", "/var/cache/man", "/var/lib/locales",
+    "/var/lib/aspell", "/var/lib/ispell", "/var/lib/mecab", "/var/cache/postgresql",
+    "/var/lib/sgml-base", "/var/lib/xml-core",
+    # The names of the machine and its users. SSSD's socket only looks up users and groups.
+    "/var/lib/dbus/machine-id", "/var/lib/extrausers", "/var/lib/sss/mc", "/var/lib/sss/pipes/nss",
+    "/var/empty",
+)  # fmt: skip
+"""The parts of /var that tools need. The rest holds servers' data, logs, mail and other homes."""
+SYSTEM_PATHS = (*SYSTEM_DIRS, *_VAR_PATHS)
+_SHARED_VAR_DIRS = ("/var", "/var/lib", "/var/cache")
+_RUNTIME_DIRS = ("/run", "/var/run", "/dev", "/proc", "/sys")
+_REMOVABLE_MEDIA_DIR = "/run/media"
 TEMPORARY_DIRS = ("/tmp", "/var/tmp")  # noqa: S108 - a sandbox replaces them with its own
 CACHE_DIRS = tuple(name for tool in TOOLS.values() for name in (*tool.caches, *tool.package_dirs))
 STORE_DIRS = tuple(name for tool in TOOLS.values() for name in tool.stores)
@@ -126,6 +148,24 @@ def is_within(path: str, directories: Iterable[str]) -> bool:
     return any(f"{path}/".startswith(f"{directory.rstrip('/')}/") for directory in directories)
 
 
+def is_special_file(path: str) -> bool:
+    """Return whether `path` leads to a socket, a pipe or a device."""
+    return os.path.exists(path) and not (os.path.isfile(path) or os.path.isdir(path))
+
+
+def list_runtime_dirs(environ: Mapping[str, str]) -> list[str]:
+    """Return the real paths of the directories that exist to hold sockets and devices."""
+    paths = (*_RUNTIME_DIRS, environ.get("XDG_RUNTIME_DIR", ""))
+    return [os.path.realpath(path) for path in paths if os.path.isabs(path)]
+
+
+def is_runtime_path(path: str, environ: Mapping[str, str]) -> bool:
+    """Return whether `path` is in one of the runtime directories."""
+    real = os.path.realpath(path)
+    is_removable = real.startswith(f"{_REMOVABLE_MEDIA_DIR}/")
+    return is_within(real, list_runtime_dirs(environ)) and not is_removable
+
+
 def has_private_key(path: str) -> bool:
     """Return whether `path` is a file with a private key, as a client certificate may be."""
     if not os.path.isfile(path) or not os.access(path, os.R_OK):
@@ -181,6 +221,20 @@ def find_tool_paths(
     )
 
 
+@functools.lru_cache(maxsize=1)
+def find_linked_var_tools(home: str, search_path: str) -> tuple[str, ...]:
+    """Return the installations in /var to which links in the system's PATH directories lead."""
+    entries = [entry for entry in search_path.split(os.pathsep) if is_system_path(entry, home)]
+    paths = set()
+    for directory in filter(os.path.isdir, set(map(os.path.realpath, entries))):
+        with contextlib.suppress(PermissionError):  # what cannot be listed stays hidden
+            links = [item.path for item in os.scandir(directory) if item.is_symlink()]
+            for target in itertools.chain.from_iterable(map(_follow_symlink_chain, links)):
+                if target.startswith("/var/") and os.path.isfile(target):
+                    paths.add(_find_exposable_installation(target, target, home))
+    return tuple(sorted(paths))
+
+
 def find_command_installations(argv: Sequence[str], directory: str, home: str) -> list[str]:
     """Return the installations of the programs that `argv` names by path.
 
@@ -215,18 +269,25 @@ def _is_program(path: str) -> bool:
 
 def is_system_path(path: str, home: str) -> bool:
     """Return whether a sandbox has the absolute `path` without exposing it explicitly."""
-    if path.split(os.sep)[1] not in SYSTEM_DIRS:
+    system_paths = _list_real_system_paths()
+    if not is_within(path, system_paths) or not is_within(os.path.realpath(path), system_paths):
         return False
-    # A run has its own home and temporary directories, even below /var, as in /var/lib/jenkins.
+    # A run has its own home and temporary directories, even in a place such as /opt/home.
     covered = {os.path.realpath(directory) for directory in (home, *TEMPORARY_DIRS)}
     covered.discard(os.sep)  # a user without a home directory
     return not is_within(os.path.realpath(path), covered)
 
 
+@functools.cache
+def _list_real_system_paths() -> frozenset[str]:
+    """Return the system's paths and where they lead, as /opt does to /var/opt on some systems."""
+    return frozenset((*SYSTEM_PATHS, *map(os.path.realpath, SYSTEM_PATHS)))
+
+
 def is_too_broad_to_expose(path: str, home: str) -> bool:
     """Return whether `path` holds much besides tools, like the home directory and its parents."""
     real = os.path.realpath(path)
-    return real in _list_mixed_dirs(home) or is_within(home, [real])
+    return real in _SHARED_VAR_DIRS or real in _list_mixed_dirs(home) or is_within(home, [real])
 
 
 @functools.lru_cache(maxsize=1)

@@ -1,11 +1,11 @@
 """A script that runs a command under Linux Landlock restrictions.
 
-    python landlock.py [--hide=PATH ...] [--read=PATH ...] [DIRECTORY ...] -- COMMAND ...
+    python landlock.py [--hide=PATH | --read=PATH | --connect=PATH | DIRECTORY] ... -- COMMAND ...
 
 If any directories are given, the command can write only below them. If any paths are hidden, it can
-read every file except those below them, and connect only to the sockets that it was given. Where
-paths are nested, the innermost one decides. File names stay visible, because many tools list the
-directories above their own.
+read every file except those below them, and connect only to its own sockets and to those at or
+below a `--connect` path. Where paths are nested, the innermost one decides. File names stay
+visible, because many tools list the directories above their own.
 
 The command cannot inspect outside processes, or reach them through signals or abstract sockets
 (which X11 and D-Bus use). This needs neither namespaces nor privileges, and applies to every
@@ -83,7 +83,10 @@ def drop_privileges() -> None:
 
 
 def restrict_process(
-    writable: Sequence[str], hidden: Sequence[str] = (), readable: Sequence[str] = ()
+    writable: Sequence[str],
+    hidden: Sequence[str] = (),
+    readable: Sequence[str] = (),
+    sockets: Sequence[str] = (),
 ) -> None:
     """Permanently restrict this process and its descendants. Raise OSError on failure."""
     abi_version = get_abi_version()
@@ -98,9 +101,9 @@ def restrict_process(
     ruleset_fd = _syscall(_CREATE_RULESET, fields, ctypes.c_size_t(len(fields)), 0)
     hidden = [os.path.realpath(path) for path in hidden]
     for roots, rights in (
-        ([os.sep], read_rights & _READ_FILE),
-        (readable, read_rights),
-        ([*writable, *DEVICES], handled),
+        ([os.sep, *readable], handled & _READ_FILE),
+        (sockets, handled & _CONNECT_SOCKET),
+        ([*writable, *DEVICES], handled & ~_CONNECT_SOCKET),
     ):
         for root in roots if rights else ():
             for path in _iter_paths_around(os.path.realpath(root), hidden):
@@ -146,12 +149,13 @@ def main(args: list[str]) -> None:
     """Restrict this process and exec the command."""
     separator = args.index("--")
     rules, command = args[:separator], args[separator + 1 :]
-    hidden, readable = (
+    hidden, readable, sockets = (
         [rule.removeprefix(option) for rule in rules if rule.startswith(option)]
-        for option in ("--hide=", "--read=")
+        for option in ("--hide=", "--read=", "--connect=")
     )
     drop_privileges()
-    restrict_process([rule for rule in rules if not rule.startswith("--")], hidden, readable)
+    writable = [rule for rule in rules if not rule.startswith("--")]
+    restrict_process(writable, hidden, readable, sockets)
     try:
         os.execvp(command[0], command)  # noqa: S606
     except OSError as error:

@@ -21,23 +21,11 @@ from waggle.base.git.lookups import list_submodules
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_file, write_file
 from waggle.base.utils.parsing import decode_json
-from waggle.isolation.sandbox import file_trees, host_tools
+from waggle.isolation.sandbox import file_trees, host_tools, overlays
 from waggle.isolation.sandbox.cloning import copy_path
 from waggle.isolation.sandbox.symlinks import is_package_environment, resolve_provisioned_link
 from waggle.isolation.worktree import run_dirs
 from waggle.isolation.worktree.run_dirs import TreeGit, Worktree, is_path_free, remove_run_dir
-
-MOUNT_OVERLAYS_SCRIPT = (
-    'while [ "$1" != -- ]; do cd "$1" && mount -t overlay overlay'
-    ' -o "lowerdir=$2,upperdir=up,workdir=work,volatile,userxattr" all || exit; shift 2; done;'
-    ' shift; cd /; unset OLDPWD; exec "$@"'
-)
-"""Mounts the overlays given before `--` (directory, lower layers), then runs the remaining command.
-
-The layers have neutral names in that directory, so no user path ends up in a mount option. The
-mounts are volatile because any other mount syncs the whole file system when it is unmounted, which
-costs seconds per start.
-"""
 
 
 class Mount(Struct, frozen=True, kw_only=True):
@@ -51,6 +39,15 @@ class Mount(Struct, frozen=True, kw_only=True):
     is_dir: bool = True
     remove_conflicts: bool = False
     """Whether to remove agents' symlinks in this mount if they are in the way of another mount."""
+    is_direct: bool = False
+    """Whether a read-only directory is shown as it is, so that the sockets in it work."""
+
+    @property
+    def needs_view(self) -> bool:
+        """Whether `source` is shown through a read-only overlay; see overlays.py."""
+        if self.option != "--ro-bind" or not self.is_dir or self.is_direct:
+            return False
+        return not host_tools.is_within(self.source or "", overlays.KERNEL_DIRS)
 
 
 EMPTY_FILE = Mount(option="--ro-bind", source=os.devnull, is_dir=False)
@@ -73,7 +70,10 @@ class Overlay:
         return os.path.join(self.directory, "all")
 
     def create_dirs_and_get_mount_args(self) -> tuple[str, str]:
-        """Create the overlay's directories and return its arguments for `MOUNT_OVERLAYS_SCRIPT`."""
+        """Create the overlay's directories and return its arguments for overlays.py.
+
+        The layers get neutral names there, so that no user path ends up in a mount option.
+        """
         work = os.path.join(self.directory, "work")
         remove_run_dir(work)  # a volatile mount rejects a work directory that was used before
         for path in (self.merged_dir, work, self.upper):
@@ -94,7 +94,9 @@ class Overlay:
 class MountTable:
     """The mounts of one sandbox, by mount point."""
 
-    def __init__(self) -> None:
+    def __init__(self, views_dir: str | None = None) -> None:
+        self._views_dir = views_dir
+        """Where the views of read-only directories are mounted. Without it, there are none."""
         self._mounts: dict[str, Mount] = {}
         self._overlays: list[Overlay] = []
 
@@ -112,6 +114,13 @@ class MountTable:
             layers = (real,) if writable else ()
             mount = Mount(option=option, source=real, layers=layers, is_dir=os.path.isdir(real))
             self.add_mount(real, mount)
+
+    def expose_with_sockets(self, path: str) -> None:
+        """Expose a host path read-only such that sockets work, even inside a view."""
+        real = os.path.realpath(path)
+        self.add_symlink_chain(path)
+        mount = Mount(option="--ro-bind", source=real, is_dir=os.path.isdir(real), is_direct=True)
+        self.add_mount(real, mount)
 
     def add_symlink_chain(self, path: str) -> None:
         """Recreate the symlinks along `path`, and the directories before each `..`."""
@@ -141,6 +150,11 @@ class MountTable:
         """Return whether the host's own file or directory is visible at `path`."""
         mount_point = self.find_enclosing_mount(path)
         return mount_point is not None and self._mounts[mount_point].source == mount_point
+
+    def is_in_view(self, path: str) -> bool:
+        """Return whether `path` is in a directory whose sockets must not work."""
+        mount_point = self.find_enclosing_mount(path)
+        return mount_point is not None and self._mounts[mount_point].needs_view
 
     def hide_path(self, path: str) -> None:
         """Cover `path` if the host's version of it is visible."""
@@ -176,6 +190,7 @@ class MountTable:
     def build_bwrap_args(self) -> list[str]:
         """Return bwrap's mount options, outermost mount points first."""
         args = []
+        views = self._map_views()
         for mount_point in sorted(self._mounts, key=lambda path: path.split("/")):
             mount = self._mounts[mount_point]
             # A symlink that was added before its parent directory was exposed is now already
@@ -184,14 +199,28 @@ class MountTable:
                 os.path.dirname(mount_point)
             )
             if not is_redundant and self._try_clear_mount_point(mount_point, mount):
-                args += [mount.option, *([mount.source] if mount.source else []), mount_point]
+                source = views.get(mount_point, mount.source)
+                args += [mount.option, *([source] if source else []), mount_point]
         return args
 
     def create_overlay_dirs_and_get_args(self) -> list[str]:
-        """Prepare the overlays and return the arguments for `MOUNT_OVERLAYS_SCRIPT`."""
-        return [
-            arg for overlay in self._overlays for arg in overlay.create_dirs_and_get_mount_args()
-        ]
+        """Prepare the overlays and return the arguments of overlays.py that precede `--`."""
+        if self._views_dir is None:
+            return []
+        os.makedirs(self._views_dir, exist_ok=True)
+        args = [self._views_dir]
+        for mount_point in self._map_views():
+            args += ["view", self._mounts[mount_point].source or mount_point]
+        for overlay in self._overlays:
+            args += ["writable", *overlay.create_dirs_and_get_mount_args()]
+        return args
+
+    def _map_views(self) -> dict[str, str]:
+        """Return the path of the view for each mount point that gets one."""
+        if self._views_dir is None:
+            return {}
+        points = (point for point, mount in self._mounts.items() if mount.needs_view)
+        return {point: overlays.get_view_path(self._views_dir, n) for n, point in enumerate(points)}
 
     def _try_clear_mount_point(self, mount_point: str, mount: Mount) -> bool:
         """Return whether no file left by an agent blocks a mount, removing it if allowed."""

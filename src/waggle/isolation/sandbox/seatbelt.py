@@ -37,10 +37,7 @@ from waggle.isolation.worktree.run_dirs import Worktree
 
 SYSTEM_PROGRAM = "/usr/bin/sandbox-exec"
 XCRUN_TIMEOUT_S = 20.0
-_SYSTEM_PATHS = (
-    *(f"/{name}" for name in sorted(host_tools.SYSTEM_DIRS)),
-    "/System", "/Library", "/Applications",
-)  # fmt: skip
+_SYSTEM_PATHS = (*host_tools.SYSTEM_DIRS, "/var", "/System", "/Library", "/Applications")
 """The system and its tools. Homebrew is in /opt or /usr, and Xcode in /Library or /Applications."""
 _USER_DATA_PATHS = ("/var/folders", "/var/tmp", "/var/root", "/Library/Logs")  # noqa: S108
 """The parts of the system's directories that hold users' files."""
@@ -105,6 +102,7 @@ class SeatbeltSandbox(CopyingSandbox):
             confines_writes=True,
             hides_waggle_files=True,
             hides_files=True,
+            blocks_sockets=True,
             restricts_network=True,
             runs_unattended=True,
         )
@@ -235,8 +233,7 @@ class SeatbeltSandbox(CopyingSandbox):
                 *(path for path in user_data if path != os.sep),
                 *_resolve_paths(file.location.path for file in files if file.is_redacted),
             ),
-            # A socket is granted by its own name, or with a writable directory.
-            sockets=(*writable, *(path for path in readable if not os.path.isdir(path))),
+            sockets=_resolve_paths(self.socket_grants, outside=private),
         )
 
     def _find_programs(self, tree: Worktree, start: ProgramStart) -> list[str]:

@@ -30,7 +30,10 @@ def test_links_expose_their_installations_but_not_the_home_directory(tmp_path: P
         ("/home/ann/bin", "/home/ann", False),
         ("/var/tmp/venv", "/home/ann", False),  # noqa: S108 - it is only compared
         ("/var/lib/jenkins/.cargo", "/var/lib/jenkins", False),
-        ("/var/lib/jenkins-tools", "/var/lib/jenkins", True),
+        ("/opt/jenkins/.cargo", "/opt/jenkins", False),
+        ("/opt/jenkins-tools", "/opt/jenkins", True),
+        ("/var/lib/gems/3.1.0", "/home/ann", True),
+        ("/var/lib/gemstone", "/home/ann", False),
     ],
 )
 def test_home_and_temporary_directories_are_not_the_systems(path, home, expected) -> None:

@@ -33,7 +33,7 @@ from waggle.interfaces.commands.race.request import (
     anchor_agent_specs,
     merge_saved_request,
 )
-from waggle.isolation.sandbox.backend import describe_isolation
+from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.project import allow_list
 from waggle.workqueue.project.policy_sources import read_checkout_policy
@@ -87,7 +87,7 @@ def announce_runs(
 ) -> None:
     """Report weak isolation and the web UI's link, and log the events of `task` from now on."""
     os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
-    if has_programs and not test_env.sandbox.capabilities.hides_files:
+    if has_programs and needs_isolation_warning(test_env.sandbox):
         context.emit("warning", describe_isolation(test_env.sandbox), task.id)
     context.emit_web_link(task.id)
     listen = wrap_with_event_log(context.space, context.on_event)

@@ -24,7 +24,7 @@ from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import arg, operation
 from waggle.interfaces.commands.results import lookup
-from waggle.isolation.sandbox.backend import describe_isolation
+from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
 from waggle.isolation.sandbox.service_spec import TrySettings
 from waggle.isolation.sandbox.services import checks, host
@@ -140,7 +140,7 @@ def _set_up_task(context: Context, task_id: str, directory: str) -> _TaskSetup:
             context.emit("warning", warning)
     else:
         allow_list.announce_allow_list(context.checkout, sandbox)
-    if not sandbox.capabilities.hides_files:
+    if needs_isolation_warning(sandbox):
         context.emit("warning", f"Applications run like agents. {describe_isolation(sandbox)}")
     for port in sandbox.policy.ports:
         context.emit(

@@ -32,7 +32,7 @@ from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.sandbox_options import SandboxOpt
 from waggle.interfaces.commands.taskfile.import_tasks import import_queue_file
 from waggle.interfaces.commands.taskfile.planned_goals import PLANS_DIR, save_goal
-from waggle.isolation.sandbox.backend import describe_isolation
+from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.workqueue.goals.rounds import DEFAULT_ROUNDS, GoalTerms
 from waggle.workqueue.project import allow_list
@@ -298,7 +298,7 @@ def _request_proposal(
     test_env = build_test_environment(context.checkout, context.runtime, options)
     spec = run_planning.anchor_command_paths(agent, context.repository, base, context.cwd)
     allow_list.announce_allow_list(context.checkout, test_env.sandbox)
-    if not test_env.sandbox.capabilities.hides_files:
+    if needs_isolation_warning(test_env.sandbox):
         context.emit("warning", describe_isolation(test_env.sandbox))
     context.emit(
         "planning", f"{command_lines.resolve_agent_spec(spec).name} is inspecting the repository"

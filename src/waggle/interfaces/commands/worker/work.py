@@ -65,7 +65,7 @@ from waggle.interfaces.commands.worker.config import (
     resolve_policy,
 )
 from waggle.interfaces.commands.worker.departure import Departure
-from waggle.isolation.sandbox.backend import describe_isolation
+from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.remote_branches import STALL_S
@@ -231,7 +231,7 @@ def _process_queue(
     config = resolve_test_config(context.checkout, context.space, settings, onto.commit)
     test_env = build_environment(context.checkout, context.space, config)
     allow_list.announce_allow_list(context.checkout, test_env.sandbox)
-    if not test_env.sandbox.capabilities.hides_files:
+    if needs_isolation_warning(test_env.sandbox):
         context.emit("warning", describe_isolation(test_env.sandbox))
     context.emit_web_link()
     with acquire_worker_name(repository.store_dir) as name:

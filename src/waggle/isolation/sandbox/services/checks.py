@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 
 from waggle.base.errors import WaggleError
-from waggle.isolation.sandbox import landlock
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.service_spec import Service
 from waggle.isolation.sandbox.services import host, presets
@@ -65,10 +64,7 @@ def list_service_warnings(sandbox: Sandbox) -> list[str]:
             else f"Nothing keeps runs from your own servers: a program that ignores `env` in "
             f"[services] connects to port {ports} and can change your data there."
         )
-    is_socket_hidden = sandbox.capabilities.hides_files or (
-        sandbox.capabilities.hides_waggle_files
-        and landlock.get_abi_version() >= landlock.SOCKETS_MIN_ABI
-    )
+    is_socket_hidden = sandbox.capabilities.hides_files or sandbox.capabilities.blocks_sockets
     for name, service in declared.items():
         if service.kind != "postgres":
             continue
