@@ -287,6 +287,10 @@ TOOLS: Mapping[str, HostTool] = {
         ),
         registry_variables=("GRADLE_", "ORG_GRADLE_"),
     ),
+    "bazelisk": HostTool(
+        package_dirs=(".cache/bazelisk",),
+        moving_variables={"BAZELISK_HOME": ".cache/bazelisk"},
+    ),
     "sbt": HostTool(
         settings_files={
             "lines": (".sbt/repositories",),

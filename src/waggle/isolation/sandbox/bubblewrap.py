@@ -9,6 +9,7 @@ and other runs are inaccessible, and every process ends with the sandbox.
 from __future__ import annotations
 
 import functools
+import hashlib
 import os
 import sysconfig
 from collections.abc import Callable, Mapping, Sequence
@@ -19,6 +20,7 @@ from msgspec import structs
 from waggle.base.git.locate import Repository
 from waggle.base.utils.files import read_file, write_file
 from waggle.isolation.sandbox import (
+    bazel,
     host_tools,
     landlock,
     mounts,
@@ -247,6 +249,7 @@ class BubblewrapSandbox(Sandbox):
         if not network or self.policy.registry_credentials:
             self._mask_client_settings(table, tree)
         self._mount_moved_dirs(table, tree, env)
+        self._mount_bazel_roots(table, tree)
         self._mount_git_objects(table, tree, include_new=not network)
         self._mount_symlink_targets(table, tree)
         if network and self.policy.proxy and (handover := self.policy.proxy.handover_socket):
@@ -368,20 +371,36 @@ class BubblewrapSandbox(Sandbox):
 
     def _mount_moved_dirs(self, table: MountTable, tree: Worktree, env: Mapping[str, str]) -> None:
         """Give the run its own directory wherever a variable such as XDG_CACHE_HOME points."""
-        prepared = _get_setup_worktree(tree)
         for name, path in host_tools.list_moved_dirs(env).items():
             real = os.path.realpath(path)
             is_provided = table.find_enclosing_mount(real) not in {None, *host_tools.TEMPORARY_DIRS}
             if is_provided or table.has_mount(real) or real == os.sep:
                 continue
-            table.add_symlink_chain(path)
-            upper = mounts.get_overlay_upper_dir(tree, name)
-            os.makedirs(upper, exist_ok=True)
-            table.add_mount(real, _build_private_mount(upper))
-            if prepared is not None and self.supports_overlays:
-                lower = mounts.get_overlay_upper_dir(prepared, name)
-                overlay = Overlay(os.path.dirname(upper), [lower])
-                table.add_overlay(overlay, {real: "."}, remove_conflicts=True)
+            self._mount_own_dir(table, tree, name, path)
+
+    def _mount_bazel_roots(self, table: MountTable, tree: Worktree) -> None:
+        """Replace Bazel's output roots with the run's own, which hold the user's downloads."""
+        for root in bazel.find_output_roots(self.home, self.environ):
+            real = os.path.realpath(root)
+            if host_tools.is_within(real, [self.repo_root, *self.policy.writable]):
+                continue  # the run has its own copy, or may use the user's
+            self._mount_own_dir(table, tree, _name_bazel_overlay(real), root)
+            if self.supports_overlays and not self.policy.withholds_caches:
+                for path in bazel.list_download_dirs(real, self.repo_root):
+                    self._mount_overlay(table, tree, _name_bazel_overlay(path), path, {path: "."})
+
+    def _mount_own_dir(self, table: MountTable, tree: Worktree, name: str, path: str) -> None:
+        """Mount a directory of the run at `path`, which starts with what setup wrote there."""
+        prepared = _get_setup_worktree(tree)
+        real = os.path.realpath(path)
+        table.add_symlink_chain(path)
+        upper = mounts.get_overlay_upper_dir(tree, name)
+        os.makedirs(upper, exist_ok=True)
+        table.add_mount(real, _build_private_mount(upper))
+        if prepared is not None and self.supports_overlays:
+            lower = mounts.get_overlay_upper_dir(prepared, name)
+            overlay = Overlay(os.path.dirname(upper), [lower])
+            table.add_overlay(overlay, {real: "."}, remove_conflicts=True)
 
     def _mount_exposed_paths(self, table: MountTable, exposed_paths: Sequence[str]) -> None:
         for path in exposed_paths:
@@ -505,6 +524,10 @@ class BubblewrapSandbox(Sandbox):
         as_root = ("--user", "--map-root-user") if self.use_user_namespace else ()
         unshare_argv = ("unshare", "--mount", "--propagation", "slave", *as_root)
         return (*unshare_argv, *SCRIPT_PYTHON, overlays.__file__, *args, "--")
+
+
+def _name_bazel_overlay(path: str) -> str:
+    return f"bazel-{hashlib.sha256(os.fsencode(path)).hexdigest()[:16]}"
 
 
 def _get_views_dir(tree: Worktree) -> str:

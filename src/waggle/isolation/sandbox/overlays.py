@@ -12,6 +12,7 @@ The script does not import waggle, so that it starts quickly.
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import os
 import signal
@@ -110,6 +111,11 @@ class _Mounter:
                 # The entry has the type of the covered file, if another one is mounted over it.
                 if os.path.isfile(entry.path):
                     self._mount(entry.path, path, flags=_BIND)
+        # The copy must not open a directory that the original keeps closed.
+        status = os.stat(source)
+        os.chmod(target, status.st_mode)
+        with contextlib.suppress(OSError):  # only root can, and others have just listed it
+            os.chown(target, status.st_uid, status.st_gid)
 
     def _mount(
         self, source: str, target: str, kind: str = "", flags: int = 0, options: str = ""

@@ -48,8 +48,10 @@ def find_containing_worktree(repository: Repository, path: str) -> str | None:
         return None
     is_same = os.path.realpath(containing.common_dir) == os.path.realpath(repository.common_dir)
     is_store = f"{path}/".startswith(f"{os.path.realpath(repository.common_dir)}/")
-    return (
-        os.path.realpath(containing.work_tree)
-        if is_same and containing.work_tree and not is_store
-        else None
-    )
+    if not is_same or is_store or containing.work_tree is None:
+        return None
+    # Bazel builds in a directory of links to everything in the project, including its .git. A run
+    # that was led from there to its own tree would replace its files with those links.
+    if os.path.islink(os.path.join(containing.work_tree, ".git")):
+        return None
+    return os.path.realpath(containing.work_tree)

@@ -117,6 +117,27 @@ class _Make(Ecosystem):
             "the Makefile has no target `{0}`",
             TEST_OPTION_HINT,
         ),
+        # conda-forge's Bazel finds its libraries only from the output root in its installation.
+        ErrorPattern(
+            r"FATAL: mkdir\('(/[^']*/share/bazel)'",
+            "Bazel cannot create {0} in the sandbox",
+            "Run `bazel info` once yourself, which creates it.",
+        ),
+        ErrorPattern(
+            r"FATAL: (?:mkdir|lstat)\('(/[^']*)'",
+            "Bazel cannot write to {0} in the sandbox",
+            "In the test command, add --output_user_root=$HOME/bazel directly after `bazel`.",
+        ),
+        ErrorPattern(
+            r"FATAL: Output base directory '(/[^']*)'",
+            "Bazel cannot write to {0} in the sandbox",
+            "In the test command, add --output_base=$HOME/bazel directly after `bazel`.",
+        ),
+        ErrorPattern(
+            r"An error occurred during the fetch of repository '([^']+)'",
+            "Bazel could not fetch the repository {0}, and tests have no network",
+            "Download it first with --setup 'bazel fetch //...'.",
+        ),
     )
     test_declaration_pattern = r"\bTEST"
     summaries = (

@@ -30,10 +30,14 @@ SECRET = "planted-secret"  # noqa: S105
 
 _WITH_LANDLOCK = {"container", "copies"} if landlock.get_abi_version() else set()
 _WITH_NETWORK_RULES = {"container"} if confinement.find_working_method() else set()
+_WITH_SOCKET_RULES = (
+    {"container"} if landlock.get_abi_version() >= landlock.SOCKETS_MIN_ABI else set()
+)
 BACKENDS_BY_CAPABILITY = {
     "has_own_home": {"bubblewrap", "seatbelt", "container", *_WITH_LANDLOCK},
     "confines_writes": {"bubblewrap", "seatbelt", *_WITH_LANDLOCK},
     "hides_waggle_files": {"bubblewrap", "seatbelt", *(_WITH_LANDLOCK - {"copies"})},
+    "blocks_sockets": {"bubblewrap", "seatbelt", *_WITH_SOCKET_RULES},
     "has_private_network": {"bubblewrap"},
     "restricts_network": {"bubblewrap", "seatbelt", *_WITH_NETWORK_RULES},
     "ends_processes": {"bubblewrap"},
@@ -135,6 +139,25 @@ def test_granted_paths_are_usable(subject: Subject) -> None:
 
 
 # --- By capability -------------------------------------------------------------------------------
+
+
+@for_backends_with("blocks_sockets")
+def test_socket_works_only_if_it_is_granted_or_the_runs_own(
+    subject: Subject, socket_dir: str
+) -> None:
+    subject.grant(readable=(socket_dir, f"{socket_dir}/granted"))
+    code = (
+        "import socket\n"
+        "own = socket.create_server('own', family=socket.AF_UNIX)\n"
+        f"for path in 'own', '{socket_dir}/granted', '{socket_dir}/other':\n"
+        "    print(not socket.socket(socket.AF_UNIX).connect_ex(path))"
+    )
+    with (
+        socket.create_server(f"{socket_dir}/granted", family=socket.AF_UNIX),
+        socket.create_server(f"{socket_dir}/other", family=socket.AF_UNIX),
+    ):
+        completed = subject.run(build_python_script(code), network=False)
+    assert completed.stdout.split() == ["True", "True", "False"], completed
 
 
 def test_secret_variables_are_withheld_unless_passed(subject: Subject) -> None:

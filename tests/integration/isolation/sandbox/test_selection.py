@@ -59,6 +59,7 @@ def put_on_path(host: Host, name: str, script: str) -> None:
         ("hides_waggle_files", "could read another run"),
         ("hides_waggle_files", "could read your .git directory"),
         ("hides_files", "could read a file of yours"),
+        ("blocks_sockets", "could reach a Unix socket"),
         ("has_private_network", "could reach a local port"),
         ("restricts_network", "could reach a local port"),
     ],
