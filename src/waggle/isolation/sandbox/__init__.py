@@ -12,6 +12,9 @@ seatbelt            the macOS sandbox, on top of copies
 seatbelt_profile    the rules that it gives to sandbox-exec
 object_snapshot     the user's git objects, without other candidates
 mounts              the mount table, and the untracked files provided to a run
+overlays            mounts its overlays, in which the machine's sockets do not work
+system_mounts       the system's directories in that table
+bazel               Bazel's output roots, and the downloads in them that a run gets
 host_tools          the tools and caches that a sandbox exposes, as `catalog/tools.py` declares them
 host_settings       the settings of those tools, with credentials only for the setup command
 variables           the environment variables that a program gets

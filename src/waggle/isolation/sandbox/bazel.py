@@ -39,7 +39,7 @@ def find_output_roots(home: str, environ: Mapping[str, str]) -> list[str]:
 
 
 def list_download_dirs(root: str, repo_root: str) -> list[str]:
-    """Return the directories in `root` with what Bazel fetched for the workspaces in `repo_root`."""
+    """Return the parts of `root` that hold what Bazel fetched for workspaces in `repo_root`."""
     paths = [os.path.join(root, name) for name in _SHARED_DIRS]
     for file in glob.glob(os.path.join(glob.escape(root), "*", _WORKSPACE_FILE)):
         try:

@@ -101,7 +101,10 @@ def run_canary(sandbox: Sandbox) -> CanaryResult:
         except OSError as error:
             return CanaryResult(start_error=f"cannot start {start.argv[0]}: {error.strerror}")
         result = _evaluate_checks(sandbox, checks, completed, directory)
-        return structs.replace(result, socket_gaps=tuple(sandbox.list_socket_gaps(tree)))
+        granted = [os.path.realpath(path) for path in policy.writable]
+        gaps = sandbox.list_socket_gaps(tree)
+        ungranted = tuple(path for path in gaps if not host_tools.is_within(path, granted))
+        return structs.replace(result, socket_gaps=ungranted)
 
 
 def _filters_shared_network(sandbox: Sandbox) -> bool:

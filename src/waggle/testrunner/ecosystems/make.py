@@ -135,8 +135,8 @@ class _Make(Ecosystem):
         ),
         ErrorPattern(
             r"An error occurred during the fetch of repository '([^']+)'",
-            "Bazel could not fetch the repository {0}, and tests have no network",
-            "Download it first with --setup 'bazel fetch //...'.",
+            "Bazel could not fetch the repository {0}",
+            "Tests may have no network, so download it first with --setup 'bazel fetch //...'.",
         ),
     )
     test_declaration_pattern = r"\bTEST"

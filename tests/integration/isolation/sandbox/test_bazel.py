@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 
 import pytest
 from tests.support.sandbox.bubblewrap import host
 from tests.support.sandbox.host import Host
+
+from waggle.testrunner.runs.environment_errors import find_blocker
 
 __all__ = ["host"]
 
@@ -33,3 +36,19 @@ def test_run_gets_the_downloads_but_not_the_server_or_the_results(host: Host, pl
     assert (outcome.status, outcome.out.split()) == (0, shared), outcome
     assert (root / "mine/external/dep").read_text() == "user's\n"
     assert host.git("diff", "--name-only", host.base, outcome.tree) == ""
+
+
+@pytest.mark.parametrize(
+    ("output", "advice"),
+    [
+        ("FATAL: mkdir('/opt/e/share/bazel'): (error: 30): Read-only file system", "bazel info"),
+        ("FATAL: mkdir('/srv/out'): (error: 30): Read-only file system", "--output_user_root"),
+        ("FATAL: Output base directory '/opt/b' must be readable and writable.", "--output_base"),
+        ("ERROR: An error occurred during the fetch of repository 'dep':", "bazel fetch"),
+    ],
+)
+def test_bazel_that_cannot_work_stops_the_race(tmp_path: Path, output: str, advice: str) -> None:
+    blocker = find_blocker("bazel test //...", 36, output, str(tmp_path))
+    assert blocker is not None
+    assert blocker.is_fatal
+    assert advice in blocker.next_step
