@@ -149,6 +149,7 @@ class BubblewrapSandbox(Sandbox):
             "/proc",
             *(self.repo_root, *self._tool_paths, *self.policy.readable, *self.policy.writable),
             *host_tools.list_cache_dirs(self.home, self.environ).values(),
+            *bazel.find_output_roots(self.home, self.environ),
             *self._link_targets,
         ]
         known = [os.path.realpath(item) for item in (*visible, *self.private_paths)]
