@@ -386,6 +386,8 @@ class BubblewrapSandbox(Sandbox):
             if host_tools.is_within(real, [self.repo_root, *self.policy.writable]):
                 continue  # the run has its own copy, or may use the user's
             self._mount_own_dir(table, tree, _name_bazel_overlay(real), root)
+            for path in bazel.list_install_dirs(real):
+                table.expose_path(path)
             if self.supports_overlays and not self.policy.withholds_caches:
                 for path in bazel.list_download_dirs(real, self.repo_root):
                     self._mount_overlay(table, tree, _name_bazel_overlay(path), path, {path: "."})

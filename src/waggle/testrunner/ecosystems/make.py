@@ -117,17 +117,12 @@ class _Make(Ecosystem):
             "the Makefile has no target `{0}`",
             TEST_OPTION_HINT,
         ),
-        # conda-forge's Bazel finds its libraries only from the output root in its installation.
-        ErrorPattern(
-            r"FATAL: mkdir\('(/[^']*/share/bazel)'",
-            "Bazel cannot create {0} in the sandbox",
-            "Run `bazel info` once yourself, which creates it.",
-        ),
         ErrorPattern(
             r"FATAL: (?:mkdir|lstat)\('(/[^']*)'",
             "Bazel cannot write to {0} in the sandbox",
             "In the test command, add --output_user_root=$HOME/bazel directly after `bazel`.",
         ),
+        # The root stays as it is, because conda-forge's Bazel works only in its own.
         ErrorPattern(
             r"FATAL: Output base directory '(/[^']*)'",
             "Bazel cannot write to {0} in the sandbox",

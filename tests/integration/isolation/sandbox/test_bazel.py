@@ -22,7 +22,7 @@ def test_run_gets_the_downloads_but_not_the_server_or_the_results(host: Host, pl
     (host.home / "conda/bin/bazel").chmod(0o755)
     host.env["PATH"] += f"{os.pathsep}{host.home}/conda/bin"
     host.env.pop("XDG_CACHE_HOME", None)
-    shared = ["cache/archive", "install/jar", "mine/external/dep"]
+    shared = ["cache/archive", "install/7/jar", "mine/external/dep"]
     private = ["mine/server/request_cookie", "mine/execroot/_main/out/x", "other/external/dep"]
     host.write(dict.fromkeys([*shared, *private], "user's\n"), root)
     host.write({"mine/DO_NOT_BUILD_HERE": str(host.repo_root)}, root)
@@ -41,7 +41,6 @@ def test_run_gets_the_downloads_but_not_the_server_or_the_results(host: Host, pl
 @pytest.mark.parametrize(
     ("output", "advice"),
     [
-        ("FATAL: mkdir('/opt/e/share/bazel'): (error: 30): Read-only file system", "bazel info"),
         ("FATAL: mkdir('/srv/out'): (error: 30): Read-only file system", "--output_user_root"),
         ("FATAL: Output base directory '/opt/b' must be readable and writable.", "--output_base"),
         ("ERROR: An error occurred during the fetch of repository 'dep':", "bazel fetch"),
