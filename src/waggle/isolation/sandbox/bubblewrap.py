@@ -422,7 +422,7 @@ class BubblewrapSandbox(Sandbox):
             if path in self.socket_grants:
                 table.expose_with_sockets(path)
             else:
-                table.expose_path(path)
+                table.expose_live(path)
         for path in self.policy.writable:
             table.expose_path(path, writable=True)
 

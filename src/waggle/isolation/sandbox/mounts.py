@@ -99,6 +99,7 @@ class MountTable:
         """Where the views of read-only directories are mounted. Without it, there are none."""
         self._mounts: dict[str, Mount] = {}
         self._overlays: list[Overlay] = []
+        self._live_paths: list[str] = []
 
     def add_mount(self, mount_point: str, mount: Mount) -> None:
         """Add `mount` at `mount_point`, replacing any previous one."""
@@ -114,6 +115,14 @@ class MountTable:
             layers = (real,) if writable else ()
             mount = Mount(option=option, source=real, layers=layers, is_dir=os.path.isdir(real))
             self.add_mount(real, mount)
+
+    def expose_live(self, path: str) -> None:
+        """Expose a host path read-only such that a run also sees later changes in it."""
+        self.expose_path(path)
+        real = os.path.realpath(path)
+        if os.path.isdir(real) and self.is_in_view(real):  # refreshing all of /usr would be slow
+            self.add_mount(real, Mount(option="--ro-bind", source=real))
+        self._live_paths.append(real)
 
     def expose_with_sockets(self, path: str) -> None:
         """Expose a host path read-only such that sockets work, even inside a view."""
@@ -210,7 +219,8 @@ class MountTable:
         os.makedirs(self._views_dir, exist_ok=True)
         args = [self._views_dir]
         for mount_point in self._map_views():
-            args += ["view", self._mounts[mount_point].source or mount_point]
+            kind = "live" if host_tools.is_within(mount_point, self._live_paths) else "view"
+            args += [kind, self._mounts[mount_point].source or mount_point]
         for overlay in self._overlays:
             args += ["writable", *overlay.create_dirs_and_get_mount_args()]
         return args

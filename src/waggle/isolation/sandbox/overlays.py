@@ -1,11 +1,14 @@
 """A script that mounts a sandbox's overlays in a private mount namespace, and then runs a command.
 
-    python overlays.py VIEWS_DIR [view DIRECTORY | writable DIRECTORY LAYERS] ... -- COMMAND ...
+    python overlays.py VIEWS_DIR [view DIR | live DIR | writable DIR LAYERS] ... -- COMMAND ...
 
 A read-only mount does not stop `connect`. But Linux finds a socket's server by the file's inode,
 and an overlay has inodes of its own. So a sandbox gets a *view* of each directory: a read-only
 overlay, in which every socket and named pipe leads nowhere, even one that is created later.
 Landlock can do the same since Linux 7.1, but then forbids mounts, which nested sandboxes need.
+
+An overlay remembers each name that was looked up, so it misses a file that is later created or
+replaced. A *live* view is therefore remounted at intervals, which makes it forget them.
 
 The script does not import waggle, so that it starts quickly.
 """
@@ -17,12 +20,16 @@ import ctypes
 import os
 import signal
 import sys
+import time
 
 SPLIT_ENTRIES_MAX = 1000
 """The most entries that a directory may have for its view to be put together from theirs."""
 KERNEL_DIRS = ("/proc", "/sys")
 """File systems that hold no sockets, and that an overlay cannot show."""
-_READ_ONLY, _BIND, _RECURSIVE = 1, 1 << 12, 1 << 14
+REFRESH_INTERVAL_S = 0.25
+"""How long a live view can lag behind its directory."""
+_READ_ONLY, _REMOUNT, _BIND, _RECURSIVE = 1, 1 << 5, 1 << 12, 1 << 14
+_SET_PARENT_DEATH_SIGNAL = 1
 _MOUNT_POINT_FIELD = 4
 _EMPTY_LAYER = "empty"
 """A directory in VIEWS_DIR. A read-only overlay needs two layers."""
@@ -55,6 +62,8 @@ class _Mounter:
     def __init__(self, views_dir: str) -> None:
         self.views_dir = views_dir
         self.gaps: list[str] = []
+        self.overlay_targets: list[str] = []
+        """Where it has mounted read-only overlays."""
         self._libc = ctypes.CDLL(None, use_errno=True)
         self._mount_points = parse_mount_points(_read_file("/proc/self/mountinfo"))
         self._mount("tmpfs", views_dir, "tmpfs")
@@ -87,12 +96,28 @@ class _Mounter:
             self._mount(source, target, flags=_BIND | _RECURSIVE)
             self.gaps.append(source)
 
+    def start_refreshing(self, targets: list[str]) -> None:
+        """Fork a process that remounts the overlays at `targets` until this one has ended."""
+        parent_pid = os.getpid()
+        if os.fork():
+            return
+        try:
+            self._libc.prctl(_SET_PARENT_DEATH_SIGNAL, ctypes.c_ulong(signal.SIGKILL))
+            os.closerange(0, os.sysconf("SC_OPEN_MAX"))  # or it would keep the run's pipes open
+            while os.getppid() == parent_pid:
+                time.sleep(REFRESH_INTERVAL_S)
+                for target in targets:
+                    self._mount("overlay", target, "overlay", _READ_ONLY | _REMOUNT)
+        finally:
+            os._exit(0)
+
     def _mount_read_only(self, source: str, target: str) -> None:
         os.chdir(source)  # a comma or a colon in its path must not end up in an option
         views_fd = os.open(self.views_dir, os.O_PATH)
         try:
             options = f"lowerdir=.:/proc/self/fd/{views_fd}/{_EMPTY_LAYER}"
             self._mount("overlay", target, "overlay", _READ_ONLY, options)
+            self.overlay_targets.append(target)
         finally:
             os.close(views_fd)
 
@@ -134,13 +159,20 @@ def _read_file(path: str) -> bytes:
 def _mount_all(views_dir: str, requests: list[str]) -> None:
     mounter = _Mounter(views_dir)
     view_count = 0
+    live_targets = []
     words = iter(requests)
     for kind in words:
-        if kind == "view":
-            mounter.mount_view(next(words), get_view_path(views_dir, view_count))
-            view_count += 1
-        else:
+        if kind == "writable":
             mounter.mount_writable(next(words), next(words))
+            continue
+        overlay_count = len(mounter.overlay_targets)
+        mounter.mount_view(next(words), get_view_path(views_dir, view_count))
+        view_count += 1
+        if kind == "live":
+            live_targets += mounter.overlay_targets[overlay_count:]
+    if live_targets:
+        os.chdir(os.sep)
+        mounter.start_refreshing(live_targets)
     if mounter.gaps:
         with open(get_gaps_path(views_dir), "wb") as file:
             file.write(os.fsencode("\0".join(mounter.gaps)))

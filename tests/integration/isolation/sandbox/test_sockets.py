@@ -109,6 +109,23 @@ def test_socket_that_appears_during_a_run_does_not_work(host: Host, listen: List
         assert '"out": "end\\n"' in process.communicate()[0]
 
 
+def test_run_sees_later_changes_in_a_readable_directory(host: Host) -> None:
+    data, signals = host.home / "data", host.home / "signals"
+    host.write({"state": "old\n", "next": "new\n"}, data)
+    signals.mkdir()
+    os.mkfifo(signals / "pipe")
+    script = (
+        f"cat {data}/state; test -e {data}/go; cat {signals}/pipe; "
+        f"timeout 60 sh -c 'until test -e {data}/go; do :; done'; cat {data}/state {data}/go"
+    )
+    process = host.start(script, readable=(str(data),), writable=(str(signals),))
+    with process:
+        with (signals / "pipe").open("w"):  # this returns once the run has looked up both names
+            (data / "next").replace(data / "state")
+            (data / "go").write_text("go\n")
+        assert '"out": "old\\nnew\\ngo\\n"' in process.communicate()[0]
+
+
 def test_directory_with_mounts_below_it_is_shown_whole(host: Host, listen: Listen) -> None:
     """A user's overlay cannot have such a layer, as in /snap or a container's /etc."""
     data, volume = host.home / "my data", host.home / "volume"
