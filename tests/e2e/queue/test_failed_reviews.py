@@ -3,10 +3,17 @@
 from __future__ import annotations
 
 import pytest
-from tests.support.queue.reviewers import Critic, exhaust_model, install_claude, skip_waits
+from tests.support.queue.reviewers import (
+    Critic,
+    add_afterword,
+    exhaust_model,
+    install_claude,
+    skip_waits,
+)
 
 from waggle.agents.reviews.pair_review import review_pairs
 from waggle.base.errors import EXIT_FAILED
+from waggle.workqueue.scheduling import usage_limits
 from waggle.workqueue.workers import delivery
 
 HOLD_RISK = 'tests = ["true"]\nplaceholder_tests = true\nhold_risk = "high"\n'
@@ -21,6 +28,22 @@ def critic(team, monkeypatch):
 def list_unreviewed(team):
     changes = team.json("status")["work"]["unreviewed"]
     return [(change["title"], change["landed"]) for change in changes]
+
+
+@pytest.mark.usefixtures("without_remote")
+def test_a_reviewer_that_goes_on_is_asked_for_its_final_decision(team, monkeypatch):
+    monkeypatch.setattr(usage_limits, "QUICK_RETRIES_MS", ())
+    install_claude(team)
+    add_afterword(team, "Careful: this leaks the API key", final="As I said.")
+    team.add_task("first")
+    options = ("--reviewer=claude:opus", "--land")
+    ran = team.waggle("work", "--agent=claude:sonnet", *options)
+    assert (team.list_changes(), team.count_marks("opus-review")) == (set(), 2)
+    assert "went on after its decision" in ran.out
+
+    add_afterword(team, "The list is complete.", final="APPROVE")
+    team.waggle("work", "--agent=claude:sonnet", *options)
+    assert (team.list_changes(), team.count_marks("opus-review")) == ({"first"}, 4)
 
 
 @pytest.mark.usefixtures("without_remote")

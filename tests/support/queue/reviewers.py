@@ -68,6 +68,10 @@ if role == "work":
     name, text = prompt.split()[0], "Done."
     open(name + ".txt", "w").write(name)
 emit(type="assistant", message=dict(content=[dict(type="text", text=text)]))
+if role == "review" and os.path.exists(marks + "afterword"):
+    afterword, final = open(marks + "afterword").read().split("|")
+    text = final if "> " + afterword in prompt else afterword
+    emit(type="assistant", message=dict(content=[dict(type="text", text=text)]))
 emit(type="result", subtype="success", result=text)
 """
 
@@ -107,6 +111,11 @@ def install_claude(team):
     path.write_text(_CLAUDE.format(python=sys.executable, marks=f"{team.marks}/"))
     path.chmod(0o755)
     team.env["PATH"] = f"{team.agents}{os.pathsep}{team.env['PATH']}"
+
+
+def add_afterword(team, afterword, *, final):
+    """Make `claude` say `afterword` after its approval, or `final` if its prompt quotes that."""
+    (team.marks / "afterword").write_text(f"{afterword}|{final}")
 
 
 def exhaust_model(team, model, *, seconds):

@@ -6,6 +6,7 @@ comparison         compares a task's passing candidates with each other
 hidden_tests       tests that agents cannot see
 judge              asks an agent which of several values is correct
 reviewer           asks an agent whether a candidate solves its task
+final_decision     asks again if a reviewer or judge has gone on after its decision
 prompt_diff        a change as a reviewer's prompt shows it
 pair_review        asks the reviewer which of two candidates is better
 answer_jury        checks answers, has judges vote, and records the winner

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from msgspec import Struct
 
+from waggle.agents.reviews.final_decision import ask_for_final_decision
 from waggle.agents.reviews.reviewer import describe_output
 from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
 from waggle.base.errors import WaggleError
@@ -78,19 +80,20 @@ async def ask_judge(  # noqa: PLR0913 - the arguments are independent
     )
     access = describe_access(spec, _ACCESS)
     judge_prompt = _PROMPT.format(task=prompt, call=question.call, values=value_list, access=access)
-    answer = await query_agent(
+    ask = partial(
+        query_agent,
         test_env,
         base,
         spec,
-        judge_prompt,
-        directory,
-        log_path,
+        directory=directory,
+        log_path=log_path,
         timeout_s=JUDGE_TIMEOUT_S,
         run_label="judge",
         attachments=attachments,
         find_mark=_find_number_mark,
         on_answer=on_answer,
     )
+    answer = await ask_for_final_decision(ask, judge_prompt, log_path)
     command, summary = answer.command, answer.summary
     match = _FINAL_NUMBER.search(answer.final_message)
     has_failed = answer.process_end.exit or answer.process_end.timed_out

@@ -11,12 +11,14 @@ import os
 import re
 import tempfile
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.reviews import reviewer as single_review
+from waggle.agents.reviews.final_decision import ask_for_final_decision
 from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, load_prompt_diff
 from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
 from waggle.agents.runs.task_text import list_answer_files
@@ -191,15 +193,15 @@ async def _ask_for_choice(
     log_path = space.get_run_path(task.id, f"review-{pair[0].id[:12]}-{pair[1].id[:12]}.log")
     for directory in (reviewer.directory, os.path.dirname(log_path)):
         os.makedirs(directory, exist_ok=True)
-    answer = await query_agent(
+    task_text = single_review.load_task_text(space, task)
+    prompt = _PROMPT.format(task=task_text, changes=changes, access=access)
+    ask = partial(
+        query_agent,
         await reviewer.environments.prepare(base),
         base,
         reviewer.spec,
-        _PROMPT.format(
-            task=single_review.load_task_text(space, task), changes=changes, access=access
-        ),
-        tempfile.mkdtemp(prefix="review-", dir=reviewer.directory),
-        log_path,
+        directory=tempfile.mkdtemp(prefix="review-", dir=reviewer.directory),
+        log_path=log_path,
         timeout_s=single_review.REVIEW_TIMEOUT_S,
         run_label="review",
         find_mark=_find_choice_mark,
@@ -208,6 +210,7 @@ async def _ask_for_choice(
             Draft(body=answer.build_cost_entry("reviewer", task.id)), reviewer.by
         ),
     )
+    answer = await ask_for_final_decision(ask, prompt, log_path)
     parsed = parse_pair_answer(answer.final_message, [item.name for item in pair])
     has_failed = answer.process_end.exit or answer.process_end.timed_out
     if parsed is None and not has_failed and _is_review_by_script(answer):

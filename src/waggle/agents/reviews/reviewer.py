@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from msgspec import Struct
 
 from waggle.agents import command_lines
 from waggle.agents.records.agent_questions import list_questions
 from waggle.agents.records.steering import list_task_messages
+from waggle.agents.reviews.final_decision import ask_for_final_decision
 from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.reviews.prompt_diff import load_prompt_diff
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX
@@ -244,19 +246,20 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
         verdict,
         approved,
     )
-    answer = await query_agent(
+    ask = partial(
+        query_agent,
         test_env,
         commit,
         spec,
-        request,
-        directory,
-        log_path,
+        directory=directory,
+        log_path=log_path,
         timeout_s=REVIEW_TIMEOUT_S,
         run_label="review",
         attachments=attachments,
         find_mark=find_review_mark,
         on_answer=on_answer,
     )
+    answer = await ask_for_final_decision(ask, request, log_path)
     command, process_end = answer.command, answer.process_end
     parsed = read_review(answer)
     rejects = parsed.rejects
@@ -315,13 +318,24 @@ def _describe_missing_decision(answer: ClientAnswer) -> str:
         return "it ran out of time"
     if answer.process_end.exit:
         return f"it ended with {format_exit_status(answer.process_end.exit)}"
+    if answer.unsettled_text:
+        return "it went on after its decision, and did so again when asked for its final one"
+    if _has_approval_on_stderr(answer):
+        return "its APPROVE was on standard error, which cannot approve"
     return "its reply does not end with one"
+
+
+def _has_approval_on_stderr(answer: ClientAnswer) -> bool:
+    return any(parse_rejection_and_reason(line)[0] is False for line in answer.stderr.splitlines())
 
 
 def describe_output(answer: ClientAnswer, log_path: str) -> str:
     """Return the next step after an `answer` without a decision, whose log is at `log_path`."""
     next_step = f"Its full output is in {log_path}."
-    if answer.stderr and not (answer.final_message or answer.process_end.exit):
+    if answer.unsettled_text:
+        return f"Turn off what makes it speak again, such as a Stop hook. {next_step}"
+    used_only_stderr = answer.stderr and not answer.final_message
+    if (used_only_stderr or _has_approval_on_stderr(answer)) and not answer.process_end.exit:
         return f"It has to print its decision on standard output, not standard error. {next_step}"
     return next_step
 

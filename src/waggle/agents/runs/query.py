@@ -62,6 +62,8 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
     """Whether `text` is only the start of the answer, which exceeds ANSWER_BYTES_MAX."""
     final_message: str = ""
     """The message that counts: the last one with the requested marker, or else the last one."""
+    unsettled_text: str = ""
+    """A decision and what the agent went on to say. There is no `final_message` then."""
     stderr: str = ""
     """What a plain command printed on standard error. Nothing there can approve or vote."""
     denied_hosts: tuple[str, ...] = ()
@@ -331,6 +333,9 @@ def build_answer(
     """Return the answer of the agent `spec`, given its `summary` and its `reply`."""
     content = reply.whole.encode(errors="replace")
     has_lost_text = any(message.chars > WHOLE_MESSAGE_CHARS_MAX for message in reply.messages)
+    unsettled_text = "\n\n".join(reply.list_unsettled_texts(find_mark))
+    # What follows a decision must not be mistaken for one, as "I ran test 2" would be for a choice.
+    final_message = "" if unsettled_text else reply.select(find_mark).text
     return ClientAnswer(
         spec=spec,
         command=command_lines.resolve_agent_spec(spec),
@@ -338,5 +343,6 @@ def build_answer(
         process_end=process_end,
         text=content[:ANSWER_BYTES_MAX].decode(errors="replace"),
         is_too_long=len(content) > ANSWER_BYTES_MAX or has_lost_text or reply.is_incomplete,
-        final_message=reply.select(find_mark).text,
+        final_message=final_message,
+        unsettled_text=unsettled_text,
     )

@@ -28,19 +28,6 @@ KEPT_CHARS_MAX = 2 * WHOLE_MESSAGE_CHARS_MAX
 """Beyond this total, the earliest messages are forgotten."""
 _MESSAGE_OVERHEAD_CHARS = 100
 """What a message counts for besides its text, so that short ones cannot fill the memory."""
-_SECOND_THOUGHTS = re.compile(
-    r"\b(?:reject|refus|retract|withdr[ae]w|revok|rescind|revis|reconsider|disregard|overlook"
-    r"|mistak|incorrect|invalid|wrong|correction|regress|broke|break|crash|fail)"
-    r"|\b(?:actually|however|instead|sorry|oops|no longer|second thought|turns out|hold (?:on|off)"
-    r"|wait[,.!:]|(?:take|took) (?:\w+ ){0,2}back|(?:scratch|ignore) (?:that|my)|changed? my"
-    r"|(?:a|the|one) (?:\w+ )?(?:bug|defect|problem|flaw)|needs? (?:\w+ )?(?:changes|work|fix)"
-    r"|(?-i:QUESTION))(?!\w)"
-    r"|(?:\bnot|\bnever|\bcannot|n['\u2019]t) (?:\w+ ){0,2}"
-    r"(?:approv|accept|merg|land|ship|pass|work|hold|stand|correct|right|true|safe|sure|ready)",
-    re.IGNORECASE,
-)
-"""Finds what may take an approval back. A false alarm only leaves a review without a decision."""
-_NO_FAILURES = re.compile(r"\b(?:0|no|nothing|none|without) (?:\w+ )?fail\w*", re.IGNORECASE)
 
 Sequel = Literal["", "tool", "stop"]
 """What directly followed a message: a tool call, or the agent's attempt to end its turn."""
@@ -49,16 +36,17 @@ Sequel = Literal["", "tool", "stop"]
 class Mark(Struct, frozen=True, kw_only=True):
     """When a message with a marker still counts although the agent has spoken again."""
 
-    is_revocable: bool
-    """Whether second thoughts in a later message cancel it."""
+    must_be_last: bool
+    """Whether any later message cancels it, since that may take it back."""
     must_end_turn: bool
     """Whether it is only a draft if the agent went straight on to call a tool."""
 
 
-STATEMENT = Mark(is_revocable=False, must_end_turn=False)
+STATEMENT = Mark(must_be_last=False, must_end_turn=False)
 """An answer, a ballot, a commit message or a rejection. Only another marker replaces it."""
-APPROVAL = Mark(is_revocable=True, must_end_turn=True)
-QUESTION = Mark(is_revocable=False, must_end_turn=True)
+APPROVAL = Mark(must_be_last=True, must_end_turn=True)
+"""An approval, or the choice of a change or a value."""
+QUESTION = Mark(must_be_last=False, must_end_turn=True)
 
 FindMark = Callable[[str], Mark | None]
 """Returns the kind of the requested marker that a message has, or None if it has none."""
@@ -107,18 +95,24 @@ class ModelReply(Struct, frozen=True):
 
         A client lets its model speak again after a hook or a background task.
         """
-        is_revoked = False
         value = None
-        for message in reversed(self.messages):
+        for index, message in enumerate(reversed(self.messages)):
             mark = find_mark(message.text)
             if message.value:
                 value = value or message
-            elif mark and _still_counts(mark, message, is_revoked=is_revoked):
+            elif mark and _still_counts(mark, message, is_last=index == 0):
                 # A client demands a value even after a question, and then the model guesses.
                 return message if value is None or mark == QUESTION else value
-            else:
-                is_revoked |= bool(mark) or _has_second_thoughts(message)
         return value or (self.messages[-1] if self.messages else ReplyMessage())
+
+    def list_unsettled_texts(self, find_mark: FindMark) -> list[str]:
+        """Return the last decision and the messages after it, if they have left none in force."""
+        if find_mark(self.select(find_mark).text):
+            return []
+        for index in reversed(range(len(self.messages))):
+            if find_mark(self.messages[index].text) == APPROVAL:
+                return [message.text for message in self.messages[index:]]
+        return []
 
     def list_closing_texts(self, has_marker: Callable[[str], object]) -> list[str]:
         """Return the messages that ended a turn, starting with the last that `has_marker`.
@@ -135,15 +129,10 @@ class ModelReply(Struct, frozen=True):
         return texts[::-1]
 
 
-def _still_counts(mark: Mark, message: ReplyMessage, *, is_revoked: bool) -> bool:
+def _still_counts(mark: Mark, message: ReplyMessage, *, is_last: bool) -> bool:
     if mark.must_end_turn and message.sequel == "tool":
         return False
-    return not (mark.is_revocable and is_revoked)
-
-
-def _has_second_thoughts(message: ReplyMessage) -> bool:
-    text = _NO_FAILURES.sub("", message.text)
-    return message.is_cut_off or bool(_SECOND_THOUGHTS.search(text))
+    return is_last or not mark.must_be_last
 
 
 class _RawMessage(Struct):

@@ -148,17 +148,26 @@ def test_the_last_marked_message_of_the_main_agent_counts(events, expected):
 @pytest.mark.parametrize(
     ("events", "expected"),
     [
-        ([say("APPROVE"), HOOK, call(), say("The list is complete.")], "APPROVE"),
-        ([say("APPROVE"), call(parent="toolu_1"), finish(), say("Done.")], "APPROVE"),
-        ([say("APPROVE"), call(), say("I see.")], "I see."),
+        ([say("APPROVE"), HOOK, call(), say("The list is complete.")], None),
+        ([say("APPROVE"), call(parent="toolu_1"), finish()], "APPROVE"),
+        ([say("APPROVE"), HOOK, say("Careful: this leaks the API key")], None),
+        ([say("APPROVE"), HOOK, say("Still fine.\nAPPROVE")], "Still fine.\nAPPROVE"),
+        ([say("APPROVE"), HOOK, say("<think>But")], None),
+        ([say("APPROVE"), call(), say("I see.")], None),
         ([say("APPROVE"), HOOK, say("REJECT\nIt leaks."), HOOK, say("Ok")], "REJECT\nIt leaks."),
-        ([say("APPROVE"), HOOK, say("I withdraw that."), HOOK, say("Done.")], "Done."),
-        ([say("APPROVE"), finish(), say("Don't merge it.")], "Don't merge it."),
+        ([say("APPROVE"), HOOK, say("I withdraw that."), HOOK, say("Done.")], None),
+        ([say("APPROVE"), finish(), say("Don't merge it.")], None),
         ([say("REJECT"), call(), say("Sorry, that took long.")], "REJECT"),
     ],
 )
-def test_only_a_rejection_survives_second_thoughts(events, expected):
-    assert read(*events).select(find_review_mark).text == expected
+def test_only_a_rejection_survives_a_later_message(events, expected):
+    reply = read(*events)
+    unsettled = reply.list_unsettled_texts(find_review_mark)
+    if expected is None:
+        assert unsettled == [message.text for message in reply.messages]
+        assert reply.select(find_review_mark) == reply.messages[-1]
+    else:
+        assert (unsettled, reply.select(find_review_mark).text) == ([], expected)
 
 
 def test_a_later_partial_ballot_replaces_a_whole_one():
