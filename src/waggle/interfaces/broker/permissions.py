@@ -253,6 +253,14 @@ class BrokerContext(Context):
             bytes_max,
         )
 
+    def has_path(self, path: str) -> bool:
+        """Return whether the agent may read a file at `path`. A link must not reveal the host's."""
+        try:
+            self.read_file(path, 0)
+        except WaggleError as error:
+            return error.code == "limit"
+        return True
+
     def snapshot_work_tree(self, base: str) -> str:
         """Return the id of the agent's tree, excluding the files that were mounted into it."""
         run = Worktree(run_dir=os.path.dirname(self.sandboxed_agent.tree), base=base)

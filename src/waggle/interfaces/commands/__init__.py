@@ -2,6 +2,7 @@
 
   operation        how a command is declared
   context          one invocation: the caller, the directory and the space
+  file_arguments   reads an `@FILE` argument
   idempotency      decides whether a repeated key asks for the same write
   registry         the module that defines each command
   edit_upkeep      applies accepted edits to shared files after every command

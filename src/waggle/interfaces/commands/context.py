@@ -255,18 +255,22 @@ class Context:
 
         return read_user_file(os.path.join(self.cwd, path), bytes_max)
 
+    def has_path(self, path: str) -> bool:
+        """Return whether there is a file, directory or link at a `path` that the caller named."""
+        return os.path.lexists(os.path.join(self.cwd, path))
+
     def expand_file_argument(self, text: str) -> str:
         """Return `text`, or the file's content if it is `@FILE`; raise `not_found`, `invalid`."""
-        if not text.startswith("@") or any(map(str.isspace, text)):
+        if not text.startswith("@"):
             return text
-        try:
-            return self.read_file(text[1:], TEXT_FILE_BYTES_MAX).decode()
-        except UnicodeDecodeError as error:
-            raise WaggleError(
-                "invalid",
-                f"{text[1:]} is not UTF-8 text",
-                "Nothing was started. Specify a text file.",
-            ) from error
+        from waggle.interfaces.commands.file_arguments import read_file_argument
+
+        return read_file_argument(
+            text,
+            read_file=lambda path: self.read_file(path, TEXT_FILE_BYTES_MAX),
+            exists=self.has_path,
+            warn=lambda message: self.emit("warning", message),
+        )
 
     @property
     def checkout(self) -> Checkout:
