@@ -18,6 +18,7 @@ from waggle.core.log.format.entry import Entry
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_upsert_sql, encode_json_array
 from waggle.core.votes.candidates import Candidate
+from waggle.core.votes.verdicts import OPENED_BY_TASK, read_verdicts
 from waggle.core.votes.votes import NEUTRAL_SCORE, Vote
 
 Risk = Literal["low", "medium", "high"]
@@ -164,3 +165,16 @@ def read_highest_risks(view: ViewSnapshot, candidates: Collection[str]) -> dict[
         if risk and view.trusts(replica):
             risks[candidate] = max(risk, risks.get(candidate, risk), key=RISKS.index)
     return risks
+
+
+def select_unreviewed(view: ViewSnapshot, candidates: Collection[str]) -> list[str]:
+    """Return those of `candidates` that no agent has reviewed, in their order."""
+    briefings = read_briefings(view, candidates)
+    verdicts = read_verdicts(view, candidates)
+    unreviewed = []
+    for candidate in candidates:
+        # Early versions recorded a reviewer's approval only in the verdict.
+        approver = verdicts[candidate].approved_by if candidate in verdicts else ""
+        if briefings[candidate].review is None and approver in {"", OPENED_BY_TASK}:
+            unreviewed.append(candidate)
+    return unreviewed

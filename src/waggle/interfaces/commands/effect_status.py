@@ -41,12 +41,15 @@ class EffectTask(Model, frozen=True, kw_only=True):
     """When it did. A device reports only while it runs `work` or `up`."""
     answers: tuple[CoveredAnswer, ...] = ()
     """The texts that an approval of `request` covers."""
+    warning: str = ""
+    """What to know before approving, such as a change of unreviewed prose. `why` has it too."""
 
 
 class _Standing(Struct, frozen=True):
     state: TaskEffectState
     why: str
     answers: tuple[CoveredAnswer, ...] = ()
+    warning: str = ""
 
 
 def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
@@ -56,7 +59,7 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
     rows = []
     for report in {report.body.task: report for report in reports}.values():
         task = find_task(db, report.body.task)
-        standing = _apply_later_decision(space, report)
+        standing = _apply_later_decision(space, task, report)
         row = EffectTask(
             task=task.id,
             title=task.body.title,
@@ -68,6 +71,7 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
             device=report.replica,
             since=format_epoch_ms(timestamp_to_millis(report.at)),
             answers=standing.answers,
+            warning=standing.warning,
         )
         rows.append(row)
     return tuple(sorted(rows, key=lambda row: row.state == "waiting"))
@@ -82,7 +86,7 @@ def _explain_later_progress(space: LocalSpace, task: Task, report: RecordedRepor
     return explain_wait_after(space, task, report)
 
 
-def _apply_later_decision(space: LocalSpace, report: RecordedReport) -> _Standing:
+def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport) -> _Standing:
     """Return what `report` says, unless its request was decided, has expired or is outdated."""
     body = report.body
     if body.state not in {"needs approval", "refused"} or not body.request:
@@ -90,6 +94,7 @@ def _apply_later_decision(space: LocalSpace, report: RecordedReport) -> _Standin
     # These are slow to load, and `status` rarely needs them.
     from waggle.core.ledger.requests import is_approved, is_approved_unread
     from waggle.workqueue.effects.rule import CommitRequest, explain_missing_approval
+    from waggle.workqueue.effects.unreviewed_prose import describe_unreviewed_prose
 
     runner = f"`waggle work` or `waggle up` on device {format_device(report.replica)}"
     unexpired = iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
@@ -111,8 +116,9 @@ def _apply_later_decision(space: LocalSpace, report: RecordedReport) -> _Standin
     if coverage.problem:
         why = f"it cannot be approved here, because {coverage.problem}. {coverage.next_step}"
         return _Standing("refused" if request.is_approved is False else "on hold", why)
-    decision = explain_missing_approval(request)
-    return _Standing(decision.state, decision.reason, coverage.answers)
+    warning = describe_unreviewed_prose(space, task)
+    decision = explain_missing_approval(request, warning)
+    return _Standing(decision.state, decision.reason, coverage.answers, warning)
 
 
 def format_effect_tasks(rows: Iterable[EffectTask], *, is_brief: bool = True) -> Iterator[str]:

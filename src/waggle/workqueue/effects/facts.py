@@ -45,6 +45,7 @@ from waggle.workqueue.effects.rule import (
     EffectAnswer,
     EffectFacts,
 )
+from waggle.workqueue.effects.unreviewed_prose import describe_unreviewed_prose
 from waggle.workqueue.integration.goal_outcomes import list_needed_work, list_unmet_questions
 from waggle.workqueue.records.branch import read_landing_records
 from waggle.workqueue.records.forge import list_pulls
@@ -171,6 +172,7 @@ class FactReader:
             terms=terms,
             request=self._find_current_request(history, terms, offer),
             needs_approval=needs_approval,
+            warning=describe_unreviewed_prose(self._space, task) if needs_approval else "",
         )
 
     def _has_pending_revert(self) -> bool:

@@ -131,6 +131,8 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     """A digest of the circumstances. A request lapses when they change."""
     request: CommitRequest | None = None
     needs_approval: bool = True
+    warning: str = ""
+    """What a person should know before approving."""
 
     @property
     def commit(self) -> str:
@@ -236,7 +238,7 @@ def _check_request(facts: EffectFacts, now_ms: int) -> EffectDecision:
     if request is None:
         return EffectDecision("waiting", action="request")
     if facts.needs_approval and (not request.is_approved or request.is_approved_unread):
-        return explain_missing_approval(request)
+        return explain_missing_approval(request, facts.warning)
     if now_ms < request.due_ms:
         return EffectDecision("waiting", "it lets other devices go first, as `after` asks", "delay")
     inputs = _describe_inputs(facts.commit, [answer.candidate for answer in facts.answers])
@@ -251,10 +253,12 @@ def _describe_inputs(commit: str, answers: Sequence[str]) -> str:
     return f"on commit {commit[:12]} with {noun} {names}"
 
 
-def explain_missing_approval(request: CommitRequest) -> EffectDecision:
+def explain_missing_approval(request: CommitRequest, warning: str) -> EffectDecision:
     """Return the state of a task whose `request` is undecided, refused or approved unread."""
     command = f"waggle effects approve {shorten_id(request.id)}"
     advice = f"`{command}` lets it run {_describe_inputs(request.commit, request.answers)}"
+    if warning:
+        advice += f", but {warning}"
     if request.is_approved_unread:
         return EffectDecision(
             "needs approval",

@@ -333,11 +333,15 @@ class Approved(Model, frozen=True, kw_only=True):
     """The texts that the effect may now be given."""
     needs_sync: bool = False
     """Whether other devices learn of the decision only after `waggle sync`."""
+    warning: str = ""
+    """What `waggle effects` warned of, such as a change that is unreviewed prose."""
 
 
 def _format_approval(result: Approved) -> Iterator[str]:
     yield f"{shorten_id(result.request)} is {'approved' if result.allowed else 'refused'}"
     yield from format_covered_answers(result.answers)
+    if result.warning:
+        yield f"  {sanitize_line(result.warning, len(result.warning))}"
     if result.needs_sync:
         yield "next: `waggle sync` tells your other devices"
 
@@ -369,16 +373,26 @@ def approve(
     space = context.space
     found = requests.find_open_request(space, request)
     answers: tuple[CoveredAnswer, ...] = ()
+    warning = ""
     if not refuse:
         requests.validate_request(space.store_dir, found.body.offer, found.body.values)
         answers = _require_covered_answers(space, found)
+        warning = "".join(
+            row.warning for row in list_effect_tasks(space) if row.request == found.id
+        )
     key = context.load_operator_key()
     approval = requests.sign_approval(
         space, key, found.id, is_refused=refuse, shows_answers=bool(answers)
     )
     context.append(approval)
     needs_sync = space.read_snapshot().has_peers and not is_daemon_running(space.store_dir)
-    return Approved(request=found.id, allowed=not refuse, answers=answers, needs_sync=needs_sync)
+    return Approved(
+        request=found.id,
+        allowed=not refuse,
+        answers=answers,
+        needs_sync=needs_sync,
+        warning=warning,
+    )
 
 
 def _require_covered_answers(

@@ -9,9 +9,8 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_truncated_list, shorten_prose
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import find_task
-from waggle.core.votes.briefings import read_briefings
+from waggle.core.votes.briefings import select_unreviewed
 from waggle.core.votes.candidates import list_tasks_of
-from waggle.core.votes.verdicts import OPENED_BY_TASK, read_verdicts
 from waggle.workqueue.records.branch import list_candidates_landed_since
 
 TITLES_SHOWN_MAX = 2
@@ -34,14 +33,8 @@ def list_unreviewed_changes(
     view = space.read_snapshot()
     landed = list_candidates_landed_since(view, make_timestamp(max(0, since_ms)))
     candidates = list(dict.fromkeys([*to_land, *landed]))
-    briefings = read_briefings(view, candidates)
-    verdicts = read_verdicts(view, candidates)
     changes = []
-    for candidate in candidates:
-        # Early versions recorded a reviewer's approval only in the verdict.
-        approver = verdicts[candidate].approved_by if candidate in verdicts else ""
-        if briefings[candidate].review or approver not in {"", OPENED_BY_TASK}:
-            continue
+    for candidate in select_unreviewed(view, candidates):
         for task in list_tasks_of(view.db, [candidate]):
             change = UnreviewedChange(
                 result=candidate,
