@@ -16,6 +16,7 @@ matching      pairs items with the tasks of earlier imports
 work_units    joins test-first steps with their implementations, and finds epics
 ordering      resolves dependencies
 list_plan     decides what to add, edit and remove
+item_warnings flags the items of a preview that may not be meant as work
 line_keys     names lines equally on every device, for the keys of effects
 list_import   writes those changes
 
@@ -25,6 +26,7 @@ markdown      finds the items of Markdown lists
 titles        tells an item's title from the description below it
 headings      what headings such as Done say about the items below them
 line          parses and formats the line of one task
+tag_spellings other spellings of tags, and what only looks like one
 term_tags     the tags for a question's lead, check and schema
 document      parses and formats the whole file
 header        the comment that identifies a file as rendered by waggle

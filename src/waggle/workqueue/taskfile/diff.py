@@ -7,7 +7,6 @@ made elsewhere in the meantime are treated like any other concurrent writes.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Mapping, Sequence
 
 from msgspec import Struct, structs
@@ -33,9 +32,10 @@ from waggle.workqueue.taskfile.line import (
 from waggle.workqueue.taskfile.markdown import Item, normalize_markdown
 from waggle.workqueue.taskfile.ordering import sort_topologically
 from waggle.workqueue.taskfile.snapshot import EDITABLE_FIELDS, QueueSnapshot, RenderedLine
+from waggle.workqueue.taskfile.tag_spellings import list_seq_numbers
 from waggle.workqueue.taskfile.term_tags import is_same_check
 
-_UNKNOWN_DEPENDENCY_REASON = "[depends:{}] is not a line in this file, or creates a cycle"
+_UNKNOWN_DEPENDENCY_REASON = "[depends:{}] is not a valid line in this file, or creates a cycle"
 ANY_BULLET_HINT = "a new `- ` line adds a task with or without a checkbox"
 """What the header promises if the file had no plain bullets left when it was rendered."""
 CHECKBOX_HINT = "a new `- [ ]` line adds a task"
@@ -136,6 +136,7 @@ class _Comparison:
         self.matched: set[str] = set()
         self.changed: set[str] = set()
         self.items: dict[int, Item] = {}
+        self.invalid: list[Item] = []
 
     def classify_line(self, entry: TaskEntry) -> None:
         number, source_text = entry.number, entry.item.text
@@ -151,7 +152,8 @@ class _Comparison:
             line = self._parse_line(source_text)
         except LineError as error:
             self.refused.append(UnimportedPart(number, source_text, str(error)))
-            self.matched |= _extract_seq_numbers(source_text)
+            self.matched.update(list_seq_numbers(source_text))  # Its task must not be removed.
+            self.invalid.append(entry.item)
             return
         is_reopened = line.seq in self.rows and has_checkbox(source_text)
         if line.state == "open" and not is_reopened:
@@ -259,9 +261,12 @@ class _Comparison:
             )
 
     def collect_edits(self) -> QueueEdits:
-        adds = self._add_subtask_dependencies(self.adds)
+        adds = self._refuse_relatives_of_invalid_lines(self._add_subtask_dependencies(self.adds))
         if not self.snapshot.whole:
             present = {new_line.line.seq for new_line in adds} | self.snapshot.numbers.keys()
+            # A line that was refused is not done, so what depends on it is refused as well.
+            present.update(seq for part in self.refused for seq in list_seq_numbers(part.text))
+            present.update(f"line {part.line}" for part in self.refused)
             adds = [
                 _drop_unknown_dependencies(new_line, set(new_line.line.depends) - present)
                 for new_line in adds
@@ -291,6 +296,23 @@ class _Comparison:
             refused=tuple(sorted([*self.refused, *unresolved], key=lambda refusal: refusal.line)),
             task_by_line=self.task_by_line,
         )
+
+    def _refuse_relatives_of_invalid_lines(self, adds: Sequence[NewLine]) -> list[NewLine]:
+        """Return `adds` without the lines that are nested in an invalid one, or contain one."""
+        kept = []
+        for new_line in adds:
+            item = self.items[new_line.number]
+            related = [
+                other.start + 1
+                for other in self.invalid
+                if other.start < item.start < other.stop or item.start < other.start < item.stop
+            ]
+            if related:
+                reason = f"it belongs with line {related[0]}, which was not imported"
+                self.refused.append(UnimportedPart(new_line.number, new_line.source_text, reason))
+            else:
+                kept.append(new_line)
+        return kept
 
     def _add_subtask_dependencies(self, adds: Sequence[NewLine]) -> list[NewLine]:
         """Make each new task depend on the new tasks that are nested under it."""
@@ -322,14 +344,6 @@ def _drop_unknown_dependencies(new_line: NewLine, unknown: Collection[str]) -> N
     depends = tuple(number for number in new_line.line.depends if number not in unknown)
     line = structs.replace(new_line.line, depends=depends)
     return structs.replace(new_line, line=line, unknown_dependencies=tuple(sorted(unknown)))
-
-
-def _extract_seq_numbers(source_text: str) -> set[str]:
-    """Return the numbers in an unparsable line, so that their tasks are not removed."""
-    return {
-        number.strip(" #")
-        for number in re.findall(r"\[\s*seq\s*:([^\]]*)", source_text, re.IGNORECASE)
-    }
 
 
 def _sort_by_dependencies(

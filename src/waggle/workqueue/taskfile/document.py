@@ -32,6 +32,7 @@ from waggle.workqueue.taskfile.line import (
     is_placeholder,
     parse_line,
     starts_with_attribute,
+    starts_with_exact_attribute,
     strip_checkbox,
 )
 from waggle.workqueue.taskfile.markdown import Block, Item, parse_blocks, read_details
@@ -65,6 +66,11 @@ class TaskEntry(Struct, frozen=True, kw_only=True):
     def has_tags(self) -> bool:
         """Whether it has one of waggle's attributes, such as `[seq:1]`."""
         return starts_with_attribute(strip_checkbox(self.content))
+
+    @property
+    def has_exact_tags(self) -> bool:
+        """Whether it starts with one as waggle writes it, which another tool's plan would not."""
+        return starts_with_exact_attribute(strip_checkbox(self.content))
 
     @property
     def is_plain(self) -> bool:

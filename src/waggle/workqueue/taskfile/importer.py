@@ -47,6 +47,7 @@ from waggle.workqueue.taskfile.queue_import import (
 from waggle.workqueue.taskfile.rows import get_task_number
 from waggle.workqueue.taskfile.snapshot import QueueSnapshot
 from waggle.workqueue.taskfile.source import Source, load_source
+from waggle.workqueue.taskfile.tag_spellings import iter_tags
 from waggle.workqueue.taskfile.term_tags import TermResolver
 from waggle.workqueue.taskfile.titles import CONTINUATION_LINE
 from waggle.workqueue.taskfile.writer import LINE_ERRORS, EntryWriter, ImportOutcome
@@ -243,7 +244,13 @@ def _check_renumbering_is_safe(source: Source, plan: ListPlan) -> None:
     """Raise `invalid` if a refused line uses numbers that the import is about to replace."""
     lines = source.text.split("\n")
     for refusal in plan.outcome.refused:
-        if re.search(r"\[\s*(seq|depends)\s*:", lines[refusal.line - 1], re.IGNORECASE):
+        text = lines[refusal.line - 1]
+        # A tag that was not understood may be a dependency.
+        has_numbers = any(
+            tag.name in {"seq", "depends"} or (not tag.name and re.search(r"\d", tag.value))
+            for tag in iter_tags(text)
+        )
+        if has_numbers or re.search(r"\[\s*(seq|depends)\s*:", text, re.IGNORECASE):
             raise WaggleError(
                 "invalid",
                 f"cannot parse line {refusal.line} of {source.path}: {refusal.reason}; nothing was "

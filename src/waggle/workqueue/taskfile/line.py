@@ -8,7 +8,7 @@ characters are written as in `\u{a}`.
 from __future__ import annotations
 
 import re
-from typing import Final, cast, get_args
+from typing import cast, get_args
 from urllib.parse import quote, unquote
 
 from msgspec import Struct, structs
@@ -16,6 +16,16 @@ from msgspec import Struct, structs
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.core.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, State, TaskAdd
+from waggle.workqueue.taskfile.tag_spellings import (
+    AS_TITLE_HINT,
+    ATTRIBUTE_NAMES,
+    VALUE_PATTERN,
+    describe_unknown_attribute,
+    explain_near_miss,
+    iter_leading_tags,
+    read_tag,
+    remove_tags,
+)
 from waggle.workqueue.taskfile.term_tags import (
     TERM_NAMES,
     TERM_TAG_START,
@@ -25,14 +35,9 @@ from waggle.workqueue.taskfile.term_tags import (
 
 UNESCAPED_CHARS = "/@+~:"
 """Characters that are not percent-encoded in attributes, besides letters, digits and `_.-`."""
-ATTRIBUTE_NAMES: Final = frozenset(
-    {"seq", "depends", "agent", "priority", "label", "state", "test", "answer", "attempts",
-     "conflict", "cycle"}
-)  # fmt: skip
-"""Reserved on every line. TERM_NAMES are not, because `[lead: Ann]` is common in titles."""
-_VALUE = r"((?:[^\[\]]|\[[^\[\]]*\])*)"
-"""An attribute value, which may contain balanced brackets, as in `[test:pytest "a[1]"]`."""
-_ATTRIBUTE = re.compile(rf"\[\s*(?:([A-Za-z]+)\s*:(?!//)\s*{_VALUE}|(cycle|answer))\](?!\()\s*")
+_ATTRIBUTE = re.compile(
+    rf"\[\s*(?:([A-Za-z]+)\s*:(?!//)\s*{VALUE_PATTERN}|(cycle|answer))\](?!\()\s*"
+)
 _BULLET = re.compile(r"\s*(?:(?:[-*+]|\d{1,9}[.)])\s+)+")
 _CHECKBOX = re.compile(r"\[([^\w\[\]]?|[xX])\](?:\s+|$|(?<=\[[ xX]\])(?=\w))")
 _STATE_KEYWORD = re.compile(r"(TODO|DONE)\b:?\s*(?=\[\s*seq\s*:)", re.IGNORECASE)
@@ -103,7 +108,16 @@ def select_lasting_number(seq: str) -> str:
 
 
 def starts_with_attribute(text: str) -> bool:
-    """Return whether `text` starts with a known task attribute."""
+    """Return whether `text` starts with a known task attribute, however it is spelled."""
+    if starts_with_exact_attribute(text):
+        return True
+    # Such a line is then read or reported, and not taken for a note.
+    tags = iter_leading_tags(text)
+    return any(tag.is_clear or tag.name == "depends" for tag in tags)
+
+
+def starts_with_exact_attribute(text: str) -> bool:
+    """Return whether `text` starts with a task attribute as waggle writes it."""
     text = _STATE_KEYWORD.sub("", text, count=1)
     if TERM_TAG_START.match(text):  # A note can start with `[check: the logs]`.
         return "answer" in _split_attributes(text)[0]
@@ -125,6 +139,22 @@ def strip_checkbox(text: str) -> str:
     """Return `text` without the checkbox that it starts with, if any."""
     match = _CHECKBOX.match(text)
     return text[match.end() :] if match else text
+
+
+def extract_title_words(text: str) -> str:
+    """Return a line or a title without its bullet, its checkbox and what looks like a tag."""
+    if "[" not in text and ":" not in text:
+        return text
+    return remove_tags(strip_checkbox(text[len(get_bullet_prefix(text)) :]))
+
+
+def has_near_miss(text: str) -> bool:
+    """Return whether the line `text` has a tag that versions up to 0.16.0 took for title text."""
+    try:
+        earlier_title = parse_line(text, is_exact=True).title
+    except LineError:  # Those versions refused it.
+        return False
+    return _try_parse_title(text) != earlier_title
 
 
 def is_placeholder(title: str) -> bool:
@@ -180,10 +210,11 @@ def format_legacy_line(line: QueueLine) -> str:
     return format_line(structs.replace(line, title="x"))[:-1] + escape + title
 
 
-def parse_line(text: str) -> QueueLine:
+def parse_line(text: str, *, is_exact: bool = False) -> QueueLine:
     """Parse a task line; raise LineError.
 
-    It may start with a bullet, a checkbox or DONE, as in `- [x] [seq:143] push to staging`.
+    It may start with a bullet, a checkbox or DONE, as in `- [x] [seq:143] push to staging`. If it
+    `is_exact`, a near miss of a tag is title text, as in files that versions up to 0.16.0 rendered.
     """
     text = text[len(get_bullet_prefix(text)) :]
     state: State | None = None
@@ -198,38 +229,45 @@ def parse_line(text: str) -> QueueLine:
     if keyword := _STATE_KEYWORD.match(text):
         state = "done" if keyword[1].upper() == "DONE" else "open"
         text = text[keyword.end() :]
-    attributes, text = _split_attributes(text)
+    attributes, text = _split_attributes(text, is_exact=is_exact)
     is_question = "answer" in attributes or "[answer]" in text
     if is_question and (start := TERM_TAG_START.match(text)) and not split_term_tag(text):
         raise LineError(
             f"[{start[1].lower()}:...] is not closed: balance its quotes and brackets, or write "
             "[ as %5B, ] as %5D and ' as %27"
         )
+    if unknown := attributes.keys() - ATTRIBUTE_NAMES - TERM_NAMES:
+        raise LineError(describe_unknown_attribute(min(unknown)))
     for match in _ATTRIBUTE.finditer(_MARKUP.sub("", text)):
         name = (match[1] or match[3]).lower()
         if name in ATTRIBUTE_NAMES and name != "answer":  # `scores[answer]` is ordinary text
-            raise LineError(f"[{name}:...] must come before the title")
+            raise LineError(f"[{name}:...] must come before the title; {AS_TITLE_HINT}")
     if text.rstrip().endswith(" [answer]"):
-        raise LineError("[answer] must come before the title")
+        raise LineError(f"[answer] must come before the title; {AS_TITLE_HINT}")
+    if not is_exact and (near_miss := explain_near_miss(text, _MARKUP.sub(" ", text))):
+        raise LineError(near_miss)
     return _build_line(attributes, _unescape_title(text.strip()), state)
 
 
-def _split_attributes(text: str) -> tuple[dict[str, list[str]], str]:
+def _split_attributes(text: str, *, is_exact: bool = True) -> tuple[dict[str, list[str]], str]:
     """Return the values of the attributes at the start of `text` by name, and the rest."""
     attributes: dict[str, list[str]] = {}
-    while attribute := _split_attribute(text):
+    while attribute := _split_attribute(text, is_exact=is_exact):
         name, value, text = attribute
         attributes.setdefault(name, []).append(value)
     return attributes, text
 
 
-def _split_attribute(text: str) -> tuple[str, str, str] | None:
+def _split_attribute(text: str, *, is_exact: bool) -> tuple[str, str, str] | None:
     if TERM_TAG_START.match(text):
         term = split_term_tag(text)
         if term is None or term[2].startswith("("):  # `[schema: v2](URL)` is a link
             return None
         name, value, rest = term
         return name, value, rest.lstrip()
+    tag = None if is_exact else read_tag(text)
+    if tag and tag.is_clear:
+        return tag.name, tag.value, text[len(tag.text) :].lstrip()
     match = _ATTRIBUTE.match(text)
     if match is None:
         return None
@@ -240,8 +278,6 @@ def _split_attribute(text: str) -> tuple[str, str, str] | None:
 def _build_line(
     attributes: dict[str, list[str]], title: str, checkbox_state: State | None
 ) -> QueueLine:
-    if unknown := attributes.keys() - ATTRIBUTE_NAMES - TERM_NAMES:
-        raise LineError(f"unknown attribute [{min(unknown)}:...]")
     for name in ("seq", "agent", "priority", "state", "attempts", *sorted(TERM_NAMES)):
         if len(attributes.get(name, ())) > 1:
             raise LineError(f"[{name}:...] appears twice")
@@ -341,6 +377,7 @@ def _escape_title(title: str) -> str:
         f"\\{char}" if char in "\\`[<" else char if char.isprintable() else f"\\u{{{ord(char):x}}}"
         for char in title
     )
+    text = re.sub(r"^(?=[({])", r"\\", text)
     text = re.sub(r"^ | $", r"\\u{20}", text)
     return re.sub(r"^(\d*)([-*+.)])", r"\1\\\2", text)
 

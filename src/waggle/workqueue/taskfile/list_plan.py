@@ -30,10 +30,12 @@ from waggle.workqueue.taskfile.formats.model import (
 )
 from waggle.workqueue.taskfile.formats.vocabulary import normalize_word
 from waggle.workqueue.taskfile.history import ImportedTask, TaskValues
-from waggle.workqueue.taskfile.line import FIXED_TAGS_REASON, TERMS_EDIT_HINT
+from waggle.workqueue.taskfile.item_warnings import explain_doubtful_item
+from waggle.workqueue.taskfile.line import FIXED_TAGS_REASON, TERMS_EDIT_HINT, extract_title_words
 from waggle.workqueue.taskfile.matching import (
     digest_text,
     has_same_fixed_tags,
+    has_tag_in_title,
     match_items,
     shorten_title,
 )
@@ -151,6 +153,7 @@ def plan_import(
     outcome.notes += work_units.merge_test_first_steps(task_list, keeps_items=keeps_items)
     items = task_list.tasks
     matches = _match_and_check_fixed_tags(task_list, records)
+    _mention_unchanged_tasks(items, matches)
     excluded = {
         index
         for index, item in enumerate(items)
@@ -200,6 +203,8 @@ def _match_and_check_fixed_tags(
     If its task was removed, such an item is a new one.
     """
     matches = match_items(task_list, records)
+    for index, record in matches.items():
+        _keep_earlier_reading(task_list.tasks[index], record)
     changed = [
         (task_list.tasks[index], record.task)
         for index, record in matches.items()
@@ -220,8 +225,34 @@ def _match_and_check_fixed_tags(
     return matches
 
 
+def _keep_earlier_reading(item: SourceTask, record: ImportedTask) -> None:
+    """Leave a tag that `item` has in the title of its task, if work on that task is finished.
+
+    Versions up to 0.16.0 read `[depends-on:1]` as title text. A new title would outdate the work.
+    """
+    task = record.task
+    has_work = task.visible and (record.has_candidates or task.state == "done")
+    if not has_work or item.is_unparsed or not has_tag_in_title(record):
+        return
+    if item.title.split() == extract_title_words(record.values.title).split():
+        item.title = record.values.title
+        if task.state == "done" and "[answer]" in item.title.lower():
+            item.wants_answer = task.body.wants_answer
+
+
+def _mention_unchanged_tasks(
+    items: Sequence[SourceTask], matches: Mapping[int, ImportedTask]
+) -> None:
+    """Add to the problem of each invalid line that its task from an earlier import is open."""
+    for index, record in matches.items():
+        if items[index].is_unparsed and record.task.visible and record.task.state == "open":
+            task = shorten_id(record.task.id)
+            items[index].problem += f". Its task {task} from an earlier import can still start"
+
+
 def describe_item(item: SourceTask, reason: str) -> UnimportedPart:
-    return UnimportedPart(item.line, shorten_title(f"{item.id} {item.title}".strip()), reason)
+    text = item.title if item.is_unparsed else f"{item.id} {item.title}".strip()
+    return UnimportedPart(item.line, shorten_title(text), reason)
 
 
 def _apply_statuses(items: Sequence[SourceTask], statuses: Mapping[str, State]) -> None:
@@ -264,10 +295,16 @@ def _drop_orphaned_subtasks(items: Sequence[SourceTask]) -> list[str]:
 def _check_items(items: Sequence[SourceTask]) -> None:
     """Set the `problem` of each item that cannot be imported."""
     indexes = index_references(items)
+    lacking_dependencies = {item.line for item in items if item.is_unparsed}
     for index, item in enumerate(items):
         if item.problem:
             continue
-        if not item.title:
+        parent = items[indexes[item.parent]] if item.parent in indexes else None
+        if parent and parent.line in lacking_dependencies and not is_finished(item):
+            # A sub-task waits for whatever its parent depends on.
+            item.problem = f"it is part of line {parent.line}, which was not imported"
+            lacking_dependencies.add(item.line)
+        elif not item.title:
             item.problem = "it has no title"
         elif item.id and indexes[item.id] != index:
             item.problem = f"{item.id} appears twice"
@@ -412,8 +449,20 @@ def _list_status_notes(steps: Sequence[ImportStep]) -> Iterator[str]:
 def preview_plan(plan: ListPlan) -> ImportOutcome:
     """Return the outcome of a dry run."""
     task_ids = {step.index: f"new {step.index}" for step in plan.steps} | plan.task_ids
+    first_section_line = min(
+        (step.item.line for step in plan.steps if step.item.headings), default=0
+    )
     for step in plan.steps:
         values = step.build_values(task_ids)
+        warning = ""
+        if step.record is None and values.state == "open":
+            item = step.item
+            warning = explain_doubtful_item(
+                values.title,
+                item.details,
+                item.labels,
+                is_introduction=item.line < first_section_line,
+            )
         changes = plan.find_changes(step.record, values) if step.record else {}
         if step.record is None or (changes and step.record.task.visible):
             change = PlannedChange(
@@ -425,6 +474,7 @@ def preview_plan(plan: ListPlan) -> ImportOutcome:
                 name=step.item.reference,
                 depends=list(step.depends.values()),
                 fields=list(changes),
+                warning=warning,
             )
             plan.outcome.planned.append(change)
     plan.outcome.planned += [

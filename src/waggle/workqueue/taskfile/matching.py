@@ -14,6 +14,7 @@ from waggle.core.state.duplicate_titles import (
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.workqueue.taskfile.formats.model import ParsedTaskList, SourceTask
 from waggle.workqueue.taskfile.history import ImportedTask
+from waggle.workqueue.taskfile.line import extract_title_words
 from waggle.workqueue.taskfile.term_tags import is_same_check
 from waggle.workqueue.taskfile.writer import NOTES_SEPARATOR
 
@@ -55,6 +56,12 @@ def match_items(
     matcher.match_by_key(lambda item, title, notes: (item, title, notes))
     matcher.match_by_key(lambda item, title, _notes: (item, title))
     matcher.match_by_key(lambda _item, title, _notes: title)
+    # Versions up to 0.16.0 left a near miss of a tag in the title. Now it is read or corrected.
+    matcher.match_by_key(lambda item, title, _notes: (item, extract_title_words(title)))
+    matcher.match_by_key(
+        lambda _item, title, _notes: extract_title_words(title),
+        lambda item, record: item.is_unparsed or has_tag_in_title(record),
+    )
     is_same_list = bool(matcher.matches) or task_list.format != "markdown"
     matcher.match_by_key(
         lambda item, *_: item,
@@ -65,6 +72,11 @@ def match_items(
     )
     matcher.match_reworded(is_same_list=is_same_list)
     return matcher.matches
+
+
+def has_tag_in_title(record: ImportedTask) -> bool:
+    """Return whether `record` was imported with something like a tag in its title."""
+    return extract_title_words(record.values.title).split() != record.values.title.split()
 
 
 def has_same_fixed_tags(item: SourceTask, record: ImportedTask) -> bool:
@@ -151,14 +163,15 @@ def find_moved_list(
 
     That is a list with the same titles, or an unfinished one with mostly the same titles.
     """
-    titles = {shorten_title(item.title) for item in task_list.tasks}
+    titles = {extract_title_words(shorten_title(item.title)) for item in task_list.tasks}
     best: Sequence[ImportedTask] = ()
     best_count = 0
     for records in sources:
         current = [record for record in records if not record.is_retired and record.task.visible]
-        earlier = {record.values.title for record in current}
+        titled = [(extract_title_words(record.values.title), record) for record in current]
+        earlier = {title for title, _ in titled}
         shared = earlier & titles
-        is_unfinished = any(r.task.state == "open" and r.values.title in shared for r in current)
+        is_unfinished = any(r.task.state == "open" and title in shared for title, r in titled)
         is_similar = len(shared) * 2 > max(len(titles), len(earlier)) and is_unfinished
         if (earlier == titles or is_similar) and len(shared) > best_count:
             best, best_count = current, len(shared)

@@ -17,6 +17,7 @@ from waggle.base.utils.text import escape_invisible, sanitize_line, truncate_tex
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.workqueue.taskfile.formats.model import UnimportedPart
 from waggle.workqueue.taskfile.line import LineError, QueueLine, format_line, parse_line
+from waggle.workqueue.taskfile.tag_spellings import iter_tags, list_seq_numbers
 
 PROPOSED_TASKS_MAX = 50
 """The maximum number of tasks in a plan. Any further tasks are left out."""
@@ -118,17 +119,30 @@ def _parse_proposal(answer: ClientAnswer) -> StoredProposal:
 def parse_follow_ups(follow_ups: Sequence[str]) -> tuple[ProposedLine, ...]:
     """Return the tasks that these texts of `FOLLOW-UP:` lines become, with the tags of a plan.
 
-    Nobody can correct them, so one that is not a valid line becomes a task as it is.
+    Nobody can correct them, so one that is not a valid line becomes a task as it is. If it has
+    something like a tag, it waits for all before it, since it may depend on any of them.
     """
     lines = []
+    unclear = set()
     for text in follow_ups[:PROPOSED_TASKS_MAX]:
         try:
             lines.append(_keep_allowed_task_fields(parse_line(f"- [ ] {text}"), ""))
         except LineError:
             whole = sanitize_line(text, DESCRIPTION_CHARS_MAX)
             title = truncate_text(whole, FOLLOW_UP_TITLE_CHARS_MAX)
-            lines.append(ProposedLine(title=title, description="" if title == whole else whole))
-    numbered = _renumber_lines([line for line in lines if line.title])
+            line = ProposedLine(
+                seq="".join(list_seq_numbers(text)[:1]),
+                title=title,
+                description="" if title == whole else whole,
+            )
+            lines.append(line)
+            if any(iter_tags(text)):
+                unclear.add(title)
+    numbered = list(_renumber_lines([line for line in lines if line.title]))
+    for index, line in enumerate(numbered):
+        if line.title in unclear:
+            earlier = tuple(other.seq for other in numbered[:index])
+            numbered[index] = msgspec.structs.replace(line, depends=earlier)
     # Tasks that wait for each other would never start.
     return tuple(
         msgspec.structs.replace(
@@ -164,13 +178,25 @@ def _parse_rows(
     rows: Mapping[str, str],
 ) -> tuple[tuple[ProposedLine, ...], tuple[UnimportedPart, ...]]:
     """Return the tasks in `rows`, numbered from 1, and the rows that are not tasks."""
-    lines, invalid = list[ProposedLine](), list[UnimportedPart]()
-    for number, row in enumerate(list(rows)[:PROPOSED_TASKS_MAX], 1):
+    texts = dict(enumerate(list(rows)[:PROPOSED_TASKS_MAX], 1))
+    lines: dict[int, ProposedLine] = {}
+    reasons: dict[int, str] = {}
+    for number, row in texts.items():
         try:
-            lines.append(_keep_allowed_task_fields(parse_line(row), rows[row]))
+            lines[number] = _keep_allowed_task_fields(parse_line(row), rows[row])
         except LineError as error:
-            invalid.append(UnimportedPart(line=number, text=row, reason=str(error)))
-    return _renumber_lines(lines), tuple(invalid)
+            reasons[number] = str(error)
+    # A task must not start without one that it needs.
+    pending = list(reasons)
+    while pending:
+        missing = pending.pop()
+        names = set(list_seq_numbers(texts[missing]))
+        for number in [number for number, line in lines.items() if names & set(line.depends)]:
+            del lines[number]
+            reasons[number] = f"it depends on line {missing}, which was not read"
+            pending.append(number)
+    invalid = (UnimportedPart(number, texts[number], reasons[number]) for number in sorted(reasons))
+    return _renumber_lines(list(lines.values())), tuple(invalid)
 
 
 def _renumber_lines(lines: Sequence[ProposedLine]) -> tuple[ProposedLine, ...]:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from msgspec import Struct, structs
 
@@ -200,10 +201,11 @@ def _reconstruct_snapshot(
     # Earlier versions render every task with its entry's seq.
     renumbered = (task for task in all_tasks if get_task_number(task) != str(task.seq))
     tasks_by_legacy_seq = group_by(renumbered, lambda task: str(task.seq))
+    known_titles = {task.body.title for task in all_tasks}
     rows: dict[str, RenderedLine] = {}
     for entry in parsed.entries:
         try:
-            line = parse_line(entry.item.text)
+            line = _parse_rendered_line(entry.item.text, known_titles)
         except LineError:  # The comparison reports this.
             continue
         if not line.seq or entry.is_unmarked:
@@ -244,6 +246,15 @@ def _reconstruct_snapshot(
     numbers = {seq: same_seq[0].id for seq, same_seq in tasks_by_seq.items() if len(same_seq) == 1}
     numbers |= {seq: row.task for seq, row in rows.items()}
     return QueueSnapshot(rows=tuple(rows.values()), numbers=numbers, bullets=True, whole=False)
+
+
+def _parse_rendered_line(text: str, known_titles: Collection[str]) -> QueueLine:
+    """Parse `text`, in which versions up to 0.16.0 did not escape a title like `[Answer] a`."""
+    with contextlib.suppress(LineError):  # It has tags that those versions did not read.
+        line = parse_line(text, is_exact=True)
+        if line.title in known_titles:
+            return line
+    return parse_line(text)
 
 
 def _find_tasks_ever_titled(

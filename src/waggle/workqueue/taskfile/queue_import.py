@@ -29,7 +29,8 @@ from waggle.workqueue.taskfile.formats.checklist import (
 )
 from waggle.workqueue.taskfile.formats.model import UnimportedPart, build_file_id
 from waggle.workqueue.taskfile.import_keys import read_import_keys
-from waggle.workqueue.taskfile.line import QueueLine, select_lasting_number
+from waggle.workqueue.taskfile.item_warnings import explain_doubtful_item
+from waggle.workqueue.taskfile.line import QueueLine, has_near_miss, select_lasting_number
 from waggle.workqueue.taskfile.line_keys import build_line_key, build_title_key
 from waggle.workqueue.taskfile.matching import digest_text
 from waggle.workqueue.taskfile.queue_file import QueueFile
@@ -76,6 +77,14 @@ def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
     notes += filter(
         None, (describe_misplaced_term(new.number, new.line.title) for new in questions)
     )
+    edited = {edit.number for edit in changes.edits}
+    for entry in existing.layout.entries:
+        is_unchanged = entry.number in changes.task_by_line and entry.number not in edited
+        if is_unchanged and has_near_miss(entry.item.text):
+            notes.append(
+                f"line {entry.number}: what looks like a tag is part of its task's title and has "
+                "no effect; if it is meant as one, write it as in [depends:1], without a backslash"
+            )
     skipped = list_unread_blocks(existing.layout.blocks)
     for note in changes.notes:
         reason = PLACEHOLDER_REASON if note.is_placeholder else NO_CHECKBOX_REASON
@@ -106,6 +115,7 @@ def _describe_line(
     number: int,
     fields: Sequence[str] = (),
 ) -> PlannedChange:
+    is_new_work = line.state == "open" and (action == "add" or "title" in fields)
     return PlannedChange(
         action=action,
         title=line.title,
@@ -113,6 +123,7 @@ def _describe_line(
         name=line.seq or f"line {number}",
         depends=list(line.depends),
         fields=list(fields),
+        warning=explain_doubtful_item(line.title, labels=line.labels) if is_new_work else "",
     )
 
 

@@ -48,6 +48,8 @@ class PlannedChange(Model, frozen=True, kw_only=True):
     """The names of the tasks that it waits for."""
     fields: list[str] = field(default_factory=list)
     """The fields that an edit changes."""
+    warning: str = ""
+    """Why a new task may not be wanted, such as a mark like `ON HOLD`."""
 
 
 class ImportOutcome(Struct, kw_only=True):

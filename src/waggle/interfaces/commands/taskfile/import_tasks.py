@@ -68,7 +68,10 @@ class Imported(Model, frozen=True, kw_only=True):
 def _format_imported(result: Imported) -> Iterator[str]:
     kind = "" if result.format in {"queue", "markdown"} else f" (read as {result.format})"
     if result.dry_run:
-        yield from map(_format_planned_change, result.planned)
+        for change in result.planned:
+            yield _format_planned_change(change)
+            if change.warning:
+                yield f"  warning: {change.warning}"
         actions: list[str] = [change.action for change in result.planned]
         added, edited, removed = map(actions.count, ("add", "edit", "remove"))
         yield f"dry run: would add {added}, edit {edited} and remove {removed}{kind}"

@@ -23,6 +23,7 @@ from waggle.workqueue.taskfile.headings import (
 )
 from waggle.workqueue.taskfile.line import get_bullet_prefix
 from waggle.workqueue.taskfile.markdown import Block, Item
+from waggle.workqueue.taskfile.tag_spellings import iter_tags
 
 NO_CHECKBOX_REASON = "it has no checkbox, so it is a note"
 PLACEHOLDER_REASON = "it is a placeholder"
@@ -157,6 +158,22 @@ def resolve_stated_dependencies(tasks: Sequence[SourceTask], id_pattern: re.Patt
                     span = tasks[start : min(positions[last], start + _RANGE_MAX)]
                     found |= {other.reference: None for other in span if other is not task}
         task.depends = tuple(found)
+
+
+def refuse_unread_dependencies(tasks: Iterable[SourceTask], remedy: str) -> None:
+    """Set the `problem` of each task that states its dependencies only in a tag, which is not read.
+
+    `remedy` says how its format states them.
+    """
+    for task in tasks:
+        if task.depends or task.status in {"done", "cancelled"}:
+            continue
+        for tag in iter_tags(re.sub(r"`[^`]*`", "", task.title)):
+            if tag.name == "depends":
+                task.problem = task.problem or (
+                    f"{tag.text} is not read in this format: {remedy}; to keep it in the title, "
+                    "put it in backticks"
+                )
 
 
 def _iter_id_ranges(

@@ -100,6 +100,7 @@ def _read_markdown(
     if result is None:
         result = _read_list(text, document, known_titles)
     else:
+        checklist.refuse_unread_dependencies(result.tasks, "write `depends on ID` in its text")
         unread = _list_blocks_outside_tasks(document, result, sections)
         result.skipped += checklist.list_unread_blocks(unread)
         prose_line_count = sum(item.stop - item.start for item in unread if item.kind == "text")
@@ -125,7 +126,7 @@ def _list_blocks_outside_tasks(
 def _read_plan(
     name: str, document: ParsedDocument, sections: Sequence[heading_plan.PlanSection]
 ) -> ParsedTaskList | None:
-    if any(entry.has_tags for entry in document.entries):
+    if any(entry.has_exact_tags for entry in document.entries):
         return None
     items = checklist.list_items(document.blocks)
     return (

@@ -10,6 +10,7 @@ from waggle.workqueue.taskfile.formats.checklist import (
     NO_CHECKBOX_REASON,
     PLACEHOLDER_REASON,
     list_unread_blocks,
+    refuse_unread_dependencies,
 )
 from waggle.workqueue.taskfile.formats.markdown_table import read_table
 from waggle.workqueue.taskfile.formats.model import (
@@ -37,6 +38,7 @@ from waggle.workqueue.taskfile.line import (
     parse_line,
     select_lasting_number,
 )
+from waggle.workqueue.taskfile.tag_spellings import list_seq_numbers
 from waggle.workqueue.taskfile.term_tags import describe_misplaced_term
 
 
@@ -113,6 +115,7 @@ def _add_tables(result: ParsedTaskList, document: ParsedDocument) -> None:
         if rows is None:
             result.skipped += list_unread_blocks([block])
             continue
+        refuse_unread_dependencies(rows, "use the columns ID and `Depends on`")
         for task in rows:
             text = document.lines[task.line - 1].strip()
             if not task.title or is_placeholder(task.title):
@@ -155,7 +158,15 @@ def _read_entry(document: ParsedDocument, entry: TaskEntry) -> SourceTask:
     try:
         line = parse_line(entry.item.text)
     except LineError as error:
-        return SourceTask(line=entry.number, title=entry.item.text, problem=str(error))
+        # With its number, the lines that depend on it are not imported as if it were done.
+        numbers = list_seq_numbers(entry.item.text)
+        return SourceTask(
+            line=entry.number,
+            id=numbers[0] if numbers else "",
+            title=entry.item.text,
+            problem=str(error),
+            is_unparsed=True,
+        )
     state = entry.section_state if line.state == "open" else line.state
     is_struck_out = line.title.startswith("~~") and line.title.endswith("~~")
     if state == "open" and is_struck_out and has_checkbox(entry.item.text):

@@ -56,6 +56,8 @@ class SourceTask(Struct, kw_only=True):
     schema: str = ""
     problem: str = ""
     """Why it cannot be imported, if it cannot."""
+    is_unparsed: bool = False
+    """Whether its line is invalid. Its title is then that line, and its tags are unknown."""
 
     @property
     def reference(self) -> str:
