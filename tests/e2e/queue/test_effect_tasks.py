@@ -146,17 +146,16 @@ def test_it_runs_on_the_target_of_its_dependencies(team):
 
 
 @pytest.mark.usefixtures("without_remote")
-@pytest.mark.usefixtures("without_remote")
 def test_an_approval_names_the_dependencies_that_are_unreviewed_prose(team):
     offer(team, settings="")
     read = land_task(team, "manual")
-    team.json("approve", team.entries("candidate.publish")[0]["id"])
+    team.json("approve", team.json("show", read)["candidates"][0]["id"])
     notes = team.add_task("build: open('NOTES.md', 'w').write('I gave up')")
     code = team.add_task("shop: open('shop.py', 'w').write('x = 1')", "--depends", notes)
     add_effect(team, code, read)
     (row,) = team.work("--land")["effects"]
     assert row["warning"].startswith(f"the change of task {notes[:8]}")
-    assert row["warning"].endswith("is unreviewed prose (NOTES.md)")
+    assert row["warning"].endswith("is unreviewed prose (NOTES.md, build.txt)")
     assert row["warning"].count("the change of") == 1
     assert row["warning"] in team.entries("effect.report")[-1]["reason"]
     for command in (("status",), ("effects",), ("effects", "approve", row["request"])):
@@ -164,6 +163,7 @@ def test_an_approval_names_the_dependencies_that_are_unreviewed_prose(team):
     assert serve(team) == []
 
 
+@pytest.mark.usefixtures("without_remote")
 def test_an_approval_covers_one_commit_and_lapses_after_another_run(team):
     offer(team, settings="")
     first, second = add_effect(team), add_effect(team)
