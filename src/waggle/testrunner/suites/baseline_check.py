@@ -85,8 +85,7 @@ async def check_baseline(
     has_sign = dict.fromkeys(tested.suite.commands, False)
     diagnose = _diagnose_for_queue if excuses_failures else _diagnose_for_race
     for test_run in tested.test_runs:
-        blocker = _find_unnoticed_early_exit(suite_runner, test_run, is_queue=excuses_failures)
-        blocker = blocker or await diagnose(suite_runner, commit, tested, test_run)
+        blocker = await diagnose(suite_runner, commit, tested, test_run)
         if blocker and blocker.is_fatal and excuses_failures:
             if await asyncio.to_thread(environments.force_locked_installs, commit):
                 suite_runner.forget_result(commit)
@@ -191,9 +190,7 @@ def _describe_unstarted_commands(
     return "\n".join(errors)
 
 
-def _find_unnoticed_early_exit(
-    suite_runner: SuiteRunner, test_run: TestRun, *, is_queue: bool
-) -> Blocker | None:
+def _find_unnoticed_early_exit(test_run: TestRun) -> Blocker | None:
     """Return a blocker if `test_run` exited with 0 before its end.
 
     The user takes such a command for passing, so no task is likely to be the fix.
@@ -202,8 +199,6 @@ def _find_unnoticed_early_exit(
     if not (results and results.incomplete and test_run.ended.exit == runner.INVALID_RUN_STATUS):
         return None
     name = format_command_as_test_name(test_run.command)
-    if is_queue and suite_runner.settings.excuses.is_listed(name):
-        return None
     return Blocker(
         message=f"{name} exited with 0 after {format_count(results.tests, 'test')}, but did not "
         f"finish: {results.incomplete}",
@@ -222,6 +217,9 @@ async def _diagnose_for_queue(
     names = [name for name in failing if not suite_runner.settings.excuses.is_listed(name)]
     if not names:
         return None
+    is_listed = format_command_as_test_name(test_run.command) not in names
+    if not is_listed and (early_exit := _find_unnoticed_early_exit(test_run)):
+        return early_exit
     if blocker and test_run.ended.timed_out:
         return msgspec.structs.replace(blocker, is_fatal=True)
     if blocker and blocker.is_fatal and not isinstance(blocker, UnexplainedFailure):
@@ -236,6 +234,8 @@ async def _diagnose_for_race(
     suite_runner: SuiteRunner, commit: str, tested: TestedTree, test_run: TestRun
 ) -> Blocker | None:
     """Return the problem of `test_run`. A race excuses nothing, so a mere sign is a warning."""
+    if early_exit := _find_unnoticed_early_exit(test_run):
+        return early_exit
     blocker = runner.find_run_blocker(suite_runner.environments.base_env, test_run)
     names = tested.suite.select_command(test_run.command).failing
     if blocker or not names:

@@ -26,6 +26,7 @@ def test_unittest_is_patched_once(tmp_path: Path, order: tuple[str, str]) -> Non
     paths = f"{tmp_path}/original\0{tmp_path}/run/tree"
     (tmp_path / "redirect" / python_redirect.PATHS_FILE).write_text(paths)
     (tmp_path / "reporter/waggle_unittest.py").write_text("def patch_runner(_): print('patched')")
+    (tmp_path / "reporter/waggle_report.py").write_text("SETTINGS = {}")
     search_path = os.pathsep.join(str(tmp_path / name) for name in order)
     completed = subprocess.run(
         [sys.executable, "-c", "import unittest"],

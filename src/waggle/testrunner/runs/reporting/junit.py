@@ -224,7 +224,7 @@ def _parse_junit(report: bytes) -> Iterator[ReportedTest]:
     parser.StartDoctypeDeclHandler = parser.EntityDeclHandler = reject_doctype
     try:
         is_valid = _feed_parser(parser, _ILLEGAL_XML_REFERENCE.sub(b"", report))
-    except _DoctypeError:
+    except _DoctypeError:  # no runner writes such a report
         return
     yield from reported
     is_other_document = root and not root.startswith("testsuite") and not test_count
