@@ -260,3 +260,10 @@ def test_go_package_that_exits_before_its_tests_is_named(tmp_path: Path) -> None
     write_files(tmp_path, {"db/db_test.go": main})
     _, output, results = run_project(tmp_path, RUNNERS["go"], "")
     assert (results.silent_packages, results.incomplete) == (("db",), ""), output
+
+
+def test_go_reports_names_and_messages_that_need_escaping(tmp_path: Path) -> None:
+    body = r't.Run(`\evil"\b`, func(t *testing.T) { t.Error(`C:\dir`) })'
+    _, output, results = run_project(tmp_path, RUNNERS["go"], body)
+    assert not results.incomplete, output
+    assert results.messages[r'.::TestMiddle/\evil"\b'].endswith(r"C:\dir")

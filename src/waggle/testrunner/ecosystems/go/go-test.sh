@@ -47,7 +47,7 @@ done
 # shellcheck disable=SC2016
 report_filter='
 function quote(text) {
-    gsub(/\\/, "\\\\", text)
+    gsub(/\\/, "&&", text)  # versions of awk disagree about backslashes in a replacement
     gsub(/"/, "\\\"", text)
     return "\"" text "\""
 }
