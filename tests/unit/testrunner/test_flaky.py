@@ -175,8 +175,9 @@ def test_flaky_test_that_ended_the_run_needs_a_rerun_that_finishes() -> None:
     result, requests = confirm(first, [alone, make_run("+a +b +c")], KNOWN)
     assert (result.exit, result.results.incomplete, requests) == (0, "", ["a", "all"])
     assert result.results.tests == 3
-    result, _ = confirm(first, [alone, make_cut_run("+a +b"), make_cut_run("+a +b")], KNOWN)
-    assert (result.exit, result.results.incomplete) == (1, "it stopped")
+    for unfinished in make_cut_run("+a +b"), make_run("", status=1):
+        result, _ = confirm(first, [alone, unfinished, unfinished], KNOWN)
+        assert (result.exit, result.results.incomplete) == (1, "it stopped")
 
 
 def test_excused_failure_does_not_explain_a_missing_end() -> None:

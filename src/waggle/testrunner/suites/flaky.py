@@ -196,7 +196,7 @@ class _Confirmation:
         self._messages = {**result.results.messages, **self._messages}
         self._ever_failed |= _list_failing_cases(result) & self._outcomes.keys()
         self._failed_alone -= passed
-        if not result.was_cut_short:
+        if result.results.tests and not result.was_cut_short:  # a build error runs no test at all
             self._incomplete = ""
         self._test_count = max(self._test_count, result.results.tests)
         self._has_succeeded |= not result.exit
