@@ -23,7 +23,6 @@ from waggle_report import (
 )
 
 NO_TESTS_STATUS = 5
-CANARY_COUNT = 3
 
 
 def passing_canary():
@@ -115,6 +114,7 @@ class EndWatcher:
         self.environ = os.environ
         self.environ["EXAM_PYTEST"] = "1"  # xdist's workers inherit this
         self.phases = PhaseTracker()
+        self.canary_count = 0  # a fixture with parameters multiplies them
         self.finished_count = 0
         self.session = None
         self.has_collected = False
@@ -137,10 +137,16 @@ class EndWatcher:
     def pytest_runtestloop(self, session):
         """Mark the end after the last test. Some projects then exit without waiting for threads."""
         self.has_collected = True
+        self.canary_count = sum(is_canary(item.nodeid) for item in session.items)
         outcome = yield
         if outcome.excinfo is None:
             with guard():
                 self.mark_end(is_complete=self.is_complete(session.config))
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_xdist_node_collection_finished(self, ids):
+        """Count the canary tests, which only the workers collect."""
+        self.canary_count = sum(map(is_canary, ids))
 
     def pytest_runtest_logreport(self, report):
         """Count the project's tests that have finished."""
@@ -162,8 +168,7 @@ class EndWatcher:
             return not (self.was_aborted or (self.session and self.session.shouldfail))
         if config.option.collectonly:
             return True
-        canary_count = CANARY_COUNT if SETTINGS.get("EXAM_PASSES") else 0
-        return self.finished_count >= self.session.testscollected - canary_count
+        return self.finished_count >= self.session.testscollected - self.canary_count
 
 
 class Reporter:
