@@ -483,7 +483,9 @@ class Git:
     # --- configuration ---------------------------------------------------------------------------
 
     def _load_config(self) -> ConfigSnapshot:
-        argv = self._build_argv((), LIST_ARGS)  # the overrides depend on this listing
+        # The overrides depend on this listing. The working tree has no effect on it, and without
+        # that option all runs share one cached copy.
+        argv = ["git", *_CONFIG_ARGS, f"--git-dir={self.git_dir}", *LIST_ARGS]
         return load_config(
             self.git_dir, argv, self.environ, lambda: self._run_argv(argv, LIST_ARGS)[1]
         )

@@ -10,15 +10,14 @@ Landlock can do the same since Linux 7.1, but then forbids mounts, which nested 
 An overlay remembers each name that was looked up, so it misses a file that is later created or
 replaced. A *live* view is therefore remounted at intervals, which makes it forget them.
 
-The script does not import waggle, so that it starts quickly.
+Every sandbox starts this script, so it imports neither waggle nor slow modules such as `signal`.
 """
 
 from __future__ import annotations
 
-import contextlib
+import _signal  # type: ignore[import-not-found]
 import ctypes
 import os
-import signal
 import sys
 import time
 
@@ -102,7 +101,7 @@ class _Mounter:
         if os.fork():
             return
         try:
-            self._libc.prctl(_SET_PARENT_DEATH_SIGNAL, ctypes.c_ulong(signal.SIGKILL))
+            self._libc.prctl(_SET_PARENT_DEATH_SIGNAL, ctypes.c_ulong(_signal.SIGKILL))
             os.closerange(0, os.sysconf("SC_OPEN_MAX"))  # or it would keep the run's pipes open
             while os.getppid() == parent_pid:
                 time.sleep(REFRESH_INTERVAL_S)
@@ -139,8 +138,10 @@ class _Mounter:
         # The copy must not open a directory that the original keeps closed.
         status = os.stat(source)
         os.chmod(target, status.st_mode)
-        with contextlib.suppress(OSError):  # only root can, and others have just listed it
+        try:
             os.chown(target, status.st_uid, status.st_gid)
+        except OSError:  # only root can, and others have just listed it
+            return
 
     def _mount(
         self, source: str, target: str, kind: str = "", flags: int = 0, options: str = ""
@@ -187,8 +188,8 @@ def main(views_dir: str, *args: str) -> None:
     except OSError as error:
         sys.exit(f"cannot mount the sandbox's overlays: {error}")
     os.chdir(os.sep)
-    for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them, and exec keeps that
-        signal.signal(number, signal.SIG_DFL)
+    for number in (_signal.SIGPIPE, _signal.SIGXFSZ):  # Python ignores them, and exec keeps that
+        _signal.signal(number, _signal.SIG_DFL)
     # Python adds LC_CTYPE to its own environment in the C locale, which could change a test.
     variables = (item.partition(b"=") for item in _read_file("/proc/self/environ").split(b"\0"))
     try:
