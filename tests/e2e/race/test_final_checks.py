@@ -59,6 +59,8 @@ with open(os.environ["EXAM_REPORT"], "a") as file:
         end = "xfailed" if name == os.environ["EXAM_FAILS"] else "passed"
         name = f"tests/test_calc.py::Sums::test_{name}"
         file.write(json.dumps({"test": name, "result": end}) + chr(10))
+with open(os.environ["EXAM_REPORT"] + ".marks", "a") as file:
+    file.write("end pytest" + chr(10))
 os._exit(0)
 ''')
 """,
