@@ -199,6 +199,19 @@ def test_a_verdict_names_the_step_that_an_excused_failure_skips(project: Project
     assert "mypy app.py` does not run while" in project.list_verdicts()[0]["caveats"][0]
 
 
+def test_a_failure_that_stops_the_run_is_not_announced_as_ignored(project: Project) -> None:
+    project.commit(
+        {
+            "tests/test_0.py": write_test(CHECK.replace("3", "9"), "red"),
+            ".waggle.toml": f'tests = ["{TEST} --failfast"]\nknown_failures = ["*test_red"]\n',
+        }
+    )
+    output = project.waggle("doctor").out
+    assert "No candidate is accepted unless it finishes" in output
+    assert "will be ignored" not in output
+    assert "may skip the tests" not in output
+
+
 def test_a_test_that_no_runner_names_may_not_be_gutted(project: Project) -> None:
     project.commit({"tests/cases/total.py": "import app\nif app.total([1]) != 1: exit(1)\n"})
     project.change({"tests/cases/total.py": "import app\nif app.total([1]) != 1: exit(0)\n"})

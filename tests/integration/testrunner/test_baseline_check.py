@@ -15,6 +15,7 @@ from tests.support.testrunner.baseline_project import UNITTEST, Project, write_t
 from waggle.base.errors import WaggleError
 from waggle.isolation.sandbox import mounts
 from waggle.testrunner.runs import read_observer
+from waggle.testrunner.runs.runner import INVALID_RUN_STATUS
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.runs.settings import TestSettings as Settings
 from waggle.testrunner.suites import visibility
@@ -237,8 +238,11 @@ def test_running_without_reporters_does_not_hide_an_early_exit(project: Project)
         project.check(project.open_runner(files, settings), in_queue=False)
 
 
-def test_crash_on_the_target_is_announced_and_agents_still_start(project: Project) -> None:
-    files = {"test_cart.py": write_tests(zero="__import__('os')._exit(3)")}
+@pytest.mark.parametrize("status", [3, INVALID_RUN_STATUS])
+def test_crash_on_the_target_is_announced_and_agents_still_start(
+    project: Project, status: int
+) -> None:
+    files = {"test_cart.py": write_tests(zero=f"__import__('os')._exit({status})")}
     assert "No candidate is accepted unless it finishes" in project.check(
         project.open_runner(files)
     )

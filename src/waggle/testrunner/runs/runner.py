@@ -99,6 +99,8 @@ class TestRun(Struct, frozen=True, kw_only=True):
     command: str
     ended: ProcessEnd
     log: str
+    exited_with_zero: bool = False
+    """Whether the command itself did. In `ended`, INVALID_RUN_STATUS may have replaced that."""
     reporting_mode: ReportingMode = reporting.WITH_CANARIES
     results: TestResults | None = None
     """The outcomes of its test cases, if any were reported."""
@@ -313,15 +315,15 @@ async def _run_test_command(
     )
     reads = await asyncio.to_thread(observer.collect_reads)
     reported = await asyncio.to_thread(_read_results, reporter_env, log, process_end.exit)
-    if reported and (reported.refusal or reported.incomplete):
-        process_end = msgspec.structs.replace(
-            process_end, exit=process_end.exit or INVALID_RUN_STATUS
-        )
+    exited_with_zero = process_end.exit == 0
+    if exited_with_zero and reported and (reported.refusal or reported.incomplete):
+        process_end = msgspec.structs.replace(process_end, exit=INVALID_RUN_STATUS)
     reporter_started = reporting.has_reporter_started(reporter_env)
     test_run = TestRun(
         command=test,
         ended=process_end,
         log=log,
+        exited_with_zero=exited_with_zero,
         reporting_mode=mode,
         results=reported,
         reporter_started=reporter_started,

@@ -196,7 +196,7 @@ def _find_unnoticed_early_exit(test_run: TestRun) -> Blocker | None:
     The user takes such a command for passing, so no task is likely to be the fix.
     """
     results = test_run.results
-    if not (results and results.incomplete and test_run.ended.exit == runner.INVALID_RUN_STATUS):
+    if not (results and results.incomplete and test_run.exited_with_zero):
         return None
     name = format_command_as_test_name(test_run.command)
     return Blocker(
@@ -317,6 +317,8 @@ def _list_excuse_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list
             f"{format_test_names(unexcused, NAMES_MAX)}"
         )
     warnings += _list_unfinished_commands(suite_runner, baseline)
+    for command in baseline.incomplete_commands:  # those are known to skip tests
+        excused -= baseline.select_command(command).failing
     return warnings + list_skipped_steps(suite_runner, baseline, excused)
 
 

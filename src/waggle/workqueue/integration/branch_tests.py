@@ -199,6 +199,10 @@ class QueueTests:
         ]
         warnings += self._blocker_warnings
         excused -= self.unexcused
+        for command in self.baseline.incomplete_commands:
+            if format_command_as_test_name(command) not in excused:
+                # A candidate has to finish the command, which may mean fixing these.
+                excused -= self.baseline.select_command(command).failing
         if excused:
             amount, names = (
                 format_count(len(excused), "test"),
