@@ -13,6 +13,7 @@ bench/clients/README.md.
 
 from __future__ import annotations
 
+import functools
 import itertools
 import os
 import re
@@ -407,6 +408,7 @@ def split_agent_spec(spec: str) -> tuple[str, bool, str]:
     return name, line.startswith(acp.PREFIX), line.removeprefix(acp.PREFIX)
 
 
+@functools.lru_cache  # a worker asks about the same few lines whenever it refreshes the queue
 def _split_command_line(spec: str, line: str) -> tuple[str, ...]:
     if "\0" in line:
         raise _build_invalid_agent_error(

@@ -327,6 +327,8 @@ class BubblewrapSandbox(Sandbox):
             *(() if self.policy.withholds_caches else host_tools.CACHE_DIRS),
         )
         for name, path in host_tools.list_cache_dirs(self.home, self.environ, names).items():
+            if prepared is None and not os.path.isdir(path):
+                continue  # neither the user nor a setup has filled it
             real = os.path.realpath(path)
             if host_tools.is_within(real, [self.repo_root]):
                 continue  # the run has its own copy

@@ -118,8 +118,10 @@ class HostSettings:
         """Yield the locations of a settings file, whose base name may be a glob."""
         for location in host_tools.list_locations(name, self.home, self.environ):
             directory, pattern = os.path.split(location.path)
-            matches = glob.glob(pattern, root_dir=directory) if "*" in pattern else [pattern]
-            yield from map(location.get_sibling, sorted(matches))
+            if "*" in pattern:
+                yield from map(location.get_sibling, sorted(glob.glob(pattern, root_dir=directory)))
+            else:
+                yield location
 
     def _expand_home(self, path: str) -> str:
         return self.home + path[1:] if path.startswith("~/") else path
@@ -136,7 +138,7 @@ class HostSettings:
         ]
         return [
             path
-            for path in map(self._expand_home, paths)
+            for path in dict.fromkeys(map(self._expand_home, paths))
             if os.path.isabs(path)
             and os.path.exists(path)
             and (self.policy.registry_credentials or not host_tools.has_private_key(path))

@@ -119,8 +119,13 @@ def list_cache_dirs(
         get_overlay_name(name, location): location.path
         for name in names
         for location in list_locations(name, home, environ)
-        if not is_too_broad_to_expose(location.path, home)
+        if _is_unused_default(location) or not is_too_broad_to_expose(location.path, home)
     }
+
+
+def _is_unused_default(location: Location) -> bool:
+    """Return whether nothing is at a tool's default `location`, which is quick to find out."""
+    return not location.variable and not os.path.lexists(location.path)
 
 
 def build_store_variables(home: str, environ: Mapping[str, str], run_home: str) -> dict[str, str]:
@@ -192,13 +197,13 @@ def find_tool_paths(
         for name in tool.installations
         for item in list_locations(name, home, environ)
     }
-    paths.update(
+    certificates = {  # a set, because many variables name the same large file
         part
         for name, value in environ.items()
         if _CERTIFICATE_VARIABLE.search(name)
         for part in value.split(os.pathsep)
-        if not has_private_key(part)
-    )
+    }
+    paths.update(path for path in certificates if not has_private_key(path))
     paths.update(
         part
         for tool in TOOLS.values()
@@ -221,18 +226,23 @@ def find_tool_paths(
     )
 
 
-@functools.lru_cache(maxsize=1)
 def find_linked_var_tools(home: str, search_path: str) -> tuple[str, ...]:
     """Return the installations in /var to which links in the system's PATH directories lead."""
     entries = [entry for entry in search_path.split(os.pathsep) if is_system_path(entry, home)]
-    paths = set()
-    for directory in filter(os.path.isdir, set(map(os.path.realpath, entries))):
-        with contextlib.suppress(PermissionError):  # what cannot be listed stays hidden
-            links = [item.path for item in os.scandir(directory) if item.is_symlink()]
-            for target in itertools.chain.from_iterable(map(_follow_symlink_chain, links)):
-                if target.startswith("/var/") and os.path.isfile(target):
-                    paths.add(_find_exposable_installation(target, target, home))
+    programs = _find_linked_var_files(frozenset(map(os.path.realpath, entries)))
+    paths = {_find_exposable_installation(program, program, home) for program in programs}
     return tuple(sorted(paths))
+
+
+@functools.lru_cache(maxsize=1)
+def _find_linked_var_files(directories: frozenset[str]) -> frozenset[str]:
+    """Return the files in /var to which the links in the real `directories` lead."""
+    links = []
+    for directory in filter(os.path.isdir, directories):
+        with contextlib.suppress(PermissionError):  # what cannot be listed stays hidden
+            links += _list_outward_links(directory)
+    targets = itertools.chain.from_iterable(map(_follow_symlink_chain, links))
+    return frozenset(path for path in targets if path.startswith("/var/") and os.path.isfile(path))
 
 
 def find_command_installations(argv: Sequence[str], directory: str, home: str) -> list[str]:
@@ -311,6 +321,15 @@ def _iter_path_entry_installations(entry: str, home: str) -> Iterator[str]:
             yield from targets
         else:
             yield installation
+
+
+def _list_outward_links(directory: str) -> list[str]:
+    """Return the symlinks in `directory` that do more than name a neighbor.
+
+    Most links name a neighbor, which is returned itself if it leads further.
+    """
+    links = [item.path for item in os.scandir(directory) if item.is_symlink()]
+    return [link for link in links if os.sep in os.readlink(link)]
 
 
 def _find_exposable_installation(program: str, fallback: str, home: str) -> str:

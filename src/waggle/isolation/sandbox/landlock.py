@@ -9,18 +9,21 @@ visible, because many tools list the directories above their own.
 
 The command cannot inspect outside processes, or reach them through signals or abstract sockets
 (which X11 and D-Bus use). This needs neither namespaces nor privileges, and applies to every
-descendant. See landlock(7). The script does not import waggle, because it runs in sandboxes.
+descendant. See landlock(7). The script runs in sandboxes, before every agent, so it imports neither
+waggle nor slow modules such as `contextlib`.
 """
 
 from __future__ import annotations
 
-import contextlib
 import ctypes
 import os
 import stat
 import struct
 import sys
-from collections.abc import Iterator, Sequence
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
 
 _CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
 _CREATE_RULESET_VERSION = 1
@@ -107,14 +110,18 @@ def restrict_process(
     ):
         for root in roots if rights else ():
             for path in _iter_paths_around(os.path.realpath(root), hidden):
-                with contextlib.suppress(*_UNREACHABLE_PATH_ERRORS):  # it needs no rule
+                try:
                     path_fd = os.open(path, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC)
                     _add_rule(ruleset_fd, path_fd, rights)
                     os.close(path_fd)
+                except _UNREACHABLE_PATH_ERRORS:  # it needs no rule
+                    continue
     # Programs reopen their input and their log through /dev/stdin and /dev/stderr.
     for fd, rights in enumerate((_READ_FILE, _FILE_RIGHTS, _FILE_RIGHTS)):
-        with contextlib.suppress(OSError):  # Landlock does not apply to pipes and the like
+        try:
             _add_rule(ruleset_fd, fd, rights & handled)
+        except OSError:  # Landlock does not apply to pipes and the like
+            continue
     _syscall(_RESTRICT_SELF, ruleset_fd, 0)
     os.close(ruleset_fd)
 
