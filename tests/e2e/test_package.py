@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
-import tarfile
 import tomllib
 import zipfile
 from pathlib import Path
 
+from tests.support.archives import extract_archive
 from tools import metadata
 from tools.release import read_dependency_reasons
 
@@ -25,8 +25,7 @@ def test_package_contains_everything_for_the_demo_and_a_build(tmp_path: Path) ->
 
     build(ROOT, "-t", "sdist")
     (source,) = tmp_path.glob("*.tar.gz")
-    with tarfile.open(source) as unpacked:
-        unpacked.extractall(tmp_path, filter="data")
+    extract_archive(source, tmp_path)
     build(tmp_path / source.name.removesuffix(".tar.gz"), "-t", "wheel")
     (wheel,) = tmp_path.glob("*.whl")
     with zipfile.ZipFile(wheel) as archive:

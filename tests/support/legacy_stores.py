@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import tarfile
 from pathlib import Path
 
 from tests.conftest import rebind_key_to_journal
+from tests.support.archives import extract_archive
 
 ROOT_PLACEHOLDER = b"@TOP@"
 """The placeholder for the root directory in the archives."""
@@ -13,8 +13,7 @@ ROOT_PLACEHOLDER = b"@TOP@"
 
 def unpack_store(archive: Path, root: Path) -> None:
     """Unpack `archive` so that its clone, `one`, is the device that wrote it."""
-    with tarfile.open(archive) as packed:
-        packed.extractall(root, filter="data")
+    extract_archive(archive, root)
     for path in root.rglob("*"):
         if path.is_file() and ROOT_PLACEHOLDER in (data := path.read_bytes()):
             path.write_bytes(data.replace(ROOT_PLACEHOLDER, bytes(root)))

@@ -11,12 +11,12 @@ import random
 import re
 import subprocess
 import sys
-import tarfile
 from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from tests.conftest import START_MS, Forger, World, git
+from tests.support.archives import extract_archive
 from tests.support.independent_reader import (
     INVALID,
     READER,
@@ -246,8 +246,7 @@ def test_repository_without_logs_does_not_verify(tmp_path: Path, read: Read) -> 
 
 @pytest.mark.parametrize("archive", STORES, ids=lambda path: path.name.partition(".")[0])
 def test_released_store_verifies(tmp_path: Path, read: Read, archive: Path) -> None:
-    with tarfile.open(archive) as packed:
-        packed.extractall(tmp_path, filter="data")
+    extract_archive(archive, tmp_path)
     clone = tmp_path / "one"
     tips = git(clone, "for-each-ref", "--format=%(subject)", "refs/waggle/main/").splitlines()
     entries = sum(int(re.findall(r"-(\d+):", subject)[0]) for subject in tips)

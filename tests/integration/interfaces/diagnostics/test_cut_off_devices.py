@@ -7,11 +7,11 @@ sync` pushed neither but exited with 0. The keys in the archive were created for
 
 from __future__ import annotations
 
-import tarfile
 from pathlib import Path
 
 import pytest
 from tests.conftest import rebind_key_to_journal
+from tests.support.archives import extract_archive
 from tests.support.sync.hostile import User
 
 STORED = Path(__file__).with_name("before.tar.xz")
@@ -20,8 +20,7 @@ STORED = Path(__file__).with_name("before.tar.xz")
 def test_devices_cut_off_by_an_earlier_version_sync_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    with tarfile.open(STORED) as stored:
-        stored.extractall(tmp_path, filter="data")
+    extract_archive(STORED, tmp_path)
     user_a, user_b = (User(tmp_path / name, monkeypatch, capfd) for name in ("one", "two"))
     replica_ids = {}
     for user in (user_a, user_b):
