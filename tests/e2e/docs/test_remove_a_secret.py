@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from tests.support.docs.console_examples import DOCS, ShellSession
+from tests.support.soak import IS_SOAK
 
 PAGE = (DOCS / "how-to/remove-a-secret.md").read_text()
 SYNC, FILTER_REMOTE, UPDATE, PRUNE = re.findall(r"(?ms)^```sh\n(.*?)^```$", PAGE)
@@ -27,6 +28,7 @@ echo "$name" > "$name.txt"
 if [ "$1" = leak ]; then echo 'another private row' >> people.csv; fi
 """
 """Like a real agent, it repeats a leak that a rebase prompt shows it."""
+PLACES = ("on main", "only in a candidate")
 WORK = "waggle work --no-box --no-join --agent 'sh agent.sh'"
 
 
@@ -75,11 +77,12 @@ class Team:
         self.run("one", "waggle doctor; waggle status")
 
 
-@pytest.fixture(params=["on main", "only in a candidate"])
+@pytest.fixture
 def team(tmp_path: Path, request: pytest.FixtureRequest) -> Team:
     return Team(tmp_path / "work", is_on_main=request.param == "on main")
 
 
+@pytest.mark.parametrize("team", PLACES, indirect=True)
 def test_the_documented_steps(team: Team) -> None:
     assert FILTER_REPO in FILTER_REMOTE
     team.run(".", FILTER_REMOTE.replace(FILTER_REPO, FILTER))
@@ -90,11 +93,13 @@ def test_the_documented_steps(team: Team) -> None:
     team.check_queue()
 
 
+@pytest.mark.parametrize("team", PLACES if IS_SOAK else PLACES[1:], indirect=True)
 def test_clones_that_were_not_cleaned_do_not_push_the_file_back(team: Team) -> None:
     team.run(".", FILTER_REMOTE.replace(FILTER_REPO, FILTER))
     team.check_queue()
 
 
+@pytest.mark.parametrize("team", PLACES if IS_SOAK else PLACES[:1], indirect=True)
 def test_clones_that_were_filtered_in_place(team: Team) -> None:
     for clone in ("one", "two"):
         team.run(clone, f'{FILTER}\ngit remote get-url origin || git remote add origin "$URL"')

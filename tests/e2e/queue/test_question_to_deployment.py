@@ -32,8 +32,8 @@ KILL_POINTS = ("started", "ended", "asking", "landed", "effect", "in the deploym
 STEPS = 7
 FINAL_ROUNDS_MAX = 4
 ALL_RUNS = [(seed, engine) for seed in range(20) for engine in ("git", "etcd")]
-SAMPLE_RUNS = [(0, "git"), (0, "etcd"), (1, "etcd")]
-"""The first two kill workers at different points, and the third has the import that comes late."""
+SAMPLE_RUNS = [(0, "git"), (1, "etcd")]
+"""One for each ledger. The second also has the import that comes late."""
 
 
 class Chain:

@@ -62,7 +62,7 @@ def live_one_day(fleet, rng, day, awake):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("seed", range(40 if IS_SOAK else 2))
+@pytest.mark.parametrize("seed", range(40 if IS_SOAK else 1))
 def test_a_month_sends_each_period_at_most_once_and_reports_the_others(open_fleet, seed):
     rng, first_day = random.Random(seed), FIRST_DAYS[seed % 2]
     fleet = open_fleet(first_day, seed)
