@@ -21,3 +21,18 @@ def without_remote(team):
     team.git("remote", "remove", "origin")
     team.git("branch", RELEASE)
     team.hub = team.repo_root
+
+
+@pytest.fixture
+def without_sandbox(team):
+    """Run the agents and tests of `team` unconfined, for a rule in which isolation plays no part.
+
+    Sandboxes are about a quarter of what a worker costs.
+    """
+    team.env["WAGGLE_SANDBOX"] = "none"
+
+
+@pytest.fixture
+def with_sandbox(team, without_sandbox):
+    """Undo a module's `without_sandbox`, for a test of what an agent can reach."""
+    del team.env["WAGGLE_SANDBOX"]

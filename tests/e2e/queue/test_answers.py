@@ -9,6 +9,8 @@ from waggle.agents import call_function
 from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL
 from waggle.core.state.claims import FENCE_NAME
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 TOKEN = "ghp_" + "a1B2c3D4e5F6g7H8i9J0k1L2m3N4o5P6q7R8"
 COPIER = "copier=sh -c 'cat > received.txt'"
 JUDGE = """
@@ -246,6 +248,7 @@ def test_an_untrusted_device_neither_answers_nor_decides(team):
 
 
 @pytest.mark.usefixtures("without_remote")
+@pytest.mark.usefixtures("with_sandbox")
 def test_what_an_agent_publishes_is_its_answer_and_shows_it_no_other(team):
     first = run(team, "race", "--answer", "Which?", say("ann", "Amber")).result["task"]
     task = team.add_task("Why?", "--answer", "--attempts=2", "--depends", first)
@@ -304,6 +307,7 @@ def test_a_race_without_changes_still_fails_and_names_the_option(team):
     assert "--answer" in raced.get_run()["note"]
 
 
+@pytest.mark.usefixtures("with_sandbox")
 def test_an_agent_can_ask_before_it_answers(team):
     agent = "--agent=ann=sh -c 'grep -o Blue || echo QUESTION: Which do you like?'"
     task = run(team, "race", "--answer", "Which?", agent, status=EXIT_FAILED).result["task"]

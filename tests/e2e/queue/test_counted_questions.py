@@ -7,6 +7,8 @@ import pytest
 import waggle
 from waggle.core.votes.question_records import COUNTER_NAME
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 IS_42 = 'test "$(cat)" = 42'
 
 

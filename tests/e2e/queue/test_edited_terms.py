@@ -1,6 +1,11 @@
 """`task edit` with --answer, --no-answer, --attempts and --lead."""
 
+import pytest
 from tests.support.queue.finished_tasks import record_finished_task
+
+from waggle.workqueue.scheduling import retries
+
+pytestmark = pytest.mark.usefixtures("without_sandbox")
 
 AGENT = (
     '--agent=ann=sh -c \'if [ -n "$WAGGLE_ANSWER" ]; then echo ANSWER: 8002; '
@@ -74,7 +79,8 @@ def test_a_change_that_was_made_meanwhile_does_not_land(team):
     assert (shown["task"]["state"], shown["answers"]["chosen"]) == ("open", None)
 
 
-def test_an_answer_that_was_given_meanwhile_does_not_complete_a_change(team):
+def test_an_answer_that_was_given_meanwhile_does_not_complete_a_change(team, monkeypatch):
+    monkeypatch.setattr(retries, "RETRY_DELAYS_MS", (0, 0, 0))
     laptop = team.add_device()
     task = team.add_task("port", "--answer")
     team.sync_all()

@@ -14,6 +14,8 @@ from waggle.core.ledger import requests
 from waggle.core.state import prompts
 from waggle.workqueue.effects import facts
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 LETTER = "Dear Ann,\n\n$(touch pwned) `id` \u202e\n" + "Come at seven.\n" * 700 + "Bob\n"
 """It is too long for an entry, so it is attached as a file."""
 _RECORD = """

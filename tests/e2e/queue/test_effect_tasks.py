@@ -14,6 +14,8 @@ from tests.support.race.workspace import is_alive, wait_until
 
 from waggle.interfaces import system
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 QUEUE = "[seq:1] build\n[seq:2] [depends:1] [agent:deploy] publish the site\n"
 UNIQUE_BUILD = "build: open('build.txt', 'w').write(os.urandom(4).hex())"
 AS_AGENT = {"WAGGLE_RUN": "run-1"}
@@ -200,6 +202,7 @@ def test_an_approval_lapses_when_a_result_is_replaced(team):
 
 
 @pytest.mark.usefixtures("without_remote")
+@pytest.mark.usefixtures("with_sandbox")
 def test_an_agent_cannot_order_or_release_an_effect(team):
     offer(team)
     check = team.add_task("check")
@@ -422,6 +425,7 @@ def test_a_pause_from_a_clock_that_is_ahead_holds_it(team, monkeypatch):
 
 
 @pytest.mark.usefixtures("without_remote")
+@pytest.mark.usefixtures("with_sandbox")
 def test_a_running_agent_cannot_edit_an_order_that_bears_its_name(team):
     offer(team)
     options = ("--assignee", "deploy", "--depends", team.add_task("never"), "--as", "builder")

@@ -16,6 +16,8 @@ from waggle.base.errors import EXIT_FAILED
 from waggle.workqueue.scheduling import usage_limits
 from waggle.workqueue.workers import delivery
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 HOLD_RISK = 'tests = ["true"]\nplaceholder_tests = true\nhold_risk = "high"\n'
 
 

@@ -7,6 +7,8 @@ from waggle.base.errors import EXIT_FAILED
 from waggle.core.log.space import Draft
 from waggle.workqueue.records.branch import RECORDING_AGENT, ResultLanded
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 DROP = "reset -q --hard HEAD^"
 
 

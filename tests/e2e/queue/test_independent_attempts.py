@@ -4,6 +4,8 @@ import pytest
 
 from waggle.base.errors import EXIT_PARTIAL
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 
 def write_author(team, name, before=""):
     """Return an agent that leaves its prompt and the files that it found in a file of its name."""
@@ -33,6 +35,7 @@ def test_an_agent_attempts_once_and_a_person_can_decide_early(team):
 
 
 @pytest.mark.usefixtures("without_remote")
+@pytest.mark.usefixtures("with_sandbox")
 def test_a_failure_counts_and_the_next_agent_learns_nothing_of_it(team):
     team.add_task("greet", "--attempts=2")
     work(team, "--agent=loser=sh -c 'echo > loser.txt; exit 1'")

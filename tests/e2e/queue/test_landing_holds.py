@@ -11,9 +11,14 @@ from waggle.base.git.locate import find_repository
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace, Runtime
 from waggle.core.state.task_entries import TaskAdd
+
+# If its first import came while a test replaces a function, it would keep the replacement.
+from waggle.interfaces.commands.landing import land  # noqa: F401
 from waggle.interfaces.registry import REGISTRY
 from waggle.workqueue.integration.target import Target, move_target
 from waggle.workqueue.landing import landing
+
+pytestmark = pytest.mark.usefixtures("without_sandbox")
 
 REFUSAL = "the log could not be fetched from log"
 

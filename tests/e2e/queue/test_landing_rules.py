@@ -6,6 +6,8 @@ from tests.support.queue.team import RELEASE
 
 from waggle.base.errors import EXIT_FAILED
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 SETTINGS = 'tests = ["true"]\nplaceholder_tests = true\n'
 
 

@@ -17,6 +17,8 @@ from tests.support.soak import IS_SOAK
 
 from waggle.interfaces import system
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 AGENT = """
 import os
 name = os.environ["WAGGLE_PROMPT"].split()[0]

@@ -3,6 +3,8 @@
 import pytest
 from tests.support.queue.team import RELEASE
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 
 def test_two_workers_in_one_clone_keep_their_own_tasks_refs_and_settings(team):
     team.add_task("feature", "--onto", "main")

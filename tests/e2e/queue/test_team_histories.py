@@ -11,6 +11,8 @@ from tests.support.soak import IS_SOAK
 
 from waggle.base.errors import EXIT_FAILED
 
+pytestmark = pytest.mark.usefixtures("without_sandbox")
+
 BRANCHES = ("main", RELEASE)
 ROUNDS = 5
 DEVICES_MAX = 3

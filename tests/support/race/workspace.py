@@ -20,6 +20,7 @@ import pytest
 
 from waggle.__main__ import main
 from waggle.base.git.locate import find_repository
+from waggle.base.utils import sqlite
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces import system
 from waggle.interfaces.cli.main import run_command_line
@@ -334,6 +335,7 @@ class InProcessWorkspace(Workspace):
             patch.setattr(sys, "argv", ["waggle", *args])
             if is_package_present("testrunner"):
                 patch.setattr("waggle.testrunner.suites.flaky.SELECTED_RERUNS_MAX", 1)
+            _remove_fork_guard(patch)
             for name in [name for name in os.environ if name.startswith("WAGGLE_")]:
                 patch.delenv(name)
             for name, text in {**self.env, **(env or {})}.items():
@@ -347,6 +349,15 @@ class InProcessWorkspace(Workspace):
         status = exit_info.value.code or 0
         assert isinstance(status, int), status
         return CommandOutcome(status, captured.out, captured.err)
+
+
+def _remove_fork_guard(patch: pytest.MonkeyPatch) -> None:
+    """Give a command the plain connections that it has in a process of its own.
+
+    Another test's import of the Python API has replaced them with slower ones that survive a fork.
+    """
+    if sqlite._connection_opener is not None:  # noqa: SLF001
+        patch.setattr(sqlite, "_connection_opener", None)
 
 
 def run_json_in_process(directory: Path, *args: str, status: int = 0) -> dict[str, Any]:
