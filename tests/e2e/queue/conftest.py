@@ -33,6 +33,6 @@ def without_sandbox(team):
 
 
 @pytest.fixture
-def with_sandbox(team, without_sandbox):
+def with_sandbox(team, without_sandbox):  # noqa: ARG001 - it has to come first
     """Undo a module's `without_sandbox`, for a test of what an agent can reach."""
     del team.env["WAGGLE_SANDBOX"]
