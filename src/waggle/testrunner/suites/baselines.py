@@ -112,7 +112,7 @@ def _choose_fallback_reporting_mode(test_run: TestRun) -> ReportingMode | None:
     has_outcomes = test_run.results is not None and test_run.results.outcomes
     if test_run.reporting_mode == reporting.WITHOUT_REPORTERS or has_outcomes:
         return None
-    if test_run.ended.exit in {0, INVALID_RUN_STATUS}:  # the reporter may have made the runner exit
+    if test_run.exited_with_zero:  # the reporter may have made the runner exit
         return reporting.WITHOUT_REPORTERS if test_run.reporter_started else None
     return (
         reporting.WITHOUT_REPORTERS
