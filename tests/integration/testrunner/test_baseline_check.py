@@ -239,6 +239,17 @@ def test_running_without_reporters_does_not_hide_an_early_exit(project: Project)
 
 
 @pytest.mark.parametrize("status", [3, INVALID_RUN_STATUS])
+def test_command_that_rejects_a_reporter_runs_again_without_one(
+    project: Project, status: int
+) -> None:
+    script = f"env | grep waggle_pytest && exit {status}\npython3 -B -m unittest\n"
+    files = {"check.sh": script, "test_cart.py": write_tests()}
+    suite_runner = project.open_runner(files, Settings(commands=("sh check.sh",)))
+    project.check(suite_runner)
+    assert not asyncio.run(suite_runner.test_commit(project.commit, "own")).suite.failing
+
+
+@pytest.mark.parametrize("status", [3, INVALID_RUN_STATUS])
 def test_crash_on_the_target_is_announced_and_agents_still_start(
     project: Project, status: int
 ) -> None:
