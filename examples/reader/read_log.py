@@ -327,6 +327,9 @@ def find_question(entries: list[Entry], prefix: str) -> Entry:
     for field in ("check", "has_check_function", "depends", "review", "rule"):
         if question.fields.get(field):
             raise UnsupportedError(f"a question with `{field}`")
+    step = question.fields.get("step")
+    if step and sum(entry.fields.get("step") == step for entry in entries) > 1:
+        raise UnsupportedError("a step that has several tasks")
     if question.get("prompt", "").endswith("kept with this task as prompt.md]"):
         raise UnsupportedError("a prompt that is attached as a file")
     return question

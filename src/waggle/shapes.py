@@ -39,7 +39,13 @@ from waggle.core.state.answers import AnswersUsed
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.device_names import DeviceName
 from waggle.core.state.duplicate_titles import Similar
-from waggle.core.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
+from waggle.core.state.effects import (
+    EffectApproval,
+    EffectEnd,
+    EffectReport,
+    EffectRequest,
+    EffectStart,
+)
 from waggle.core.state.fact_lines import BadLine, FactLine
 from waggle.core.state.facts import FactAssert, FactRetract
 from waggle.core.state.file_modes import FileMode
@@ -66,6 +72,7 @@ from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.votes.tiebreak import Answer, Value
 from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.core.votes.votes import Vote
+from waggle.core.winners.reopened import ReopenedTask
 from waggle.interfaces.commands.answer_text import AnswerShape, TaskAnswers, VoteShape
 from waggle.interfaces.commands.chain_status import ChainSummary
 from waggle.interfaces.commands.context import Durable
@@ -337,6 +344,7 @@ __all__ = [
     "EffectRequest",
     "EffectRequested",
     "EffectRow",
+    "EffectStart",
     "EffectTask",
     "Effects",
     "Enroll",
@@ -472,6 +480,7 @@ __all__ = [
     "RemoteShape",
     "RemovedLines",
     "Rendered",
+    "ReopenedTask",
     "Report",
     "RequestRow",
     "Resolved",

@@ -82,14 +82,14 @@ def test_result_types_are_unpickled_from_their_released_modules() -> None:
             assert pickle.loads(f"c{module}\n{name}\n.".encode()) is getattr(shapes, name)  # noqa: S301 - our file
 
 
-def test_only_the_snapshot_works_out_whom_a_device_trusts() -> None:
+def test_only_the_view_works_out_whom_a_device_trusts() -> None:
     users = {
         module
         for module, nodes in parse_modules().items()
         for node in nodes
-        if "get_trusted_replicas" in (getattr(node, "id", None), getattr(node, "attr", None))
+        if "read_trusted_ranges" in (getattr(node, "id", None), getattr(node, "attr", None))
     }
-    assert users == {"waggle.core.log.view.snapshot"}
+    assert users == {"waggle.core.log.view.snapshot", "waggle.core.log.view.copies"}
 
 
 def test_the_core_names_no_kind_of_the_packages_above_it() -> None:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import ast
 import inspect
+import textwrap
 from collections.abc import Collection, Sequence
+from itertools import pairwise
 
 import msgspec
 from msgspec import inspect as schema
@@ -24,6 +27,8 @@ These are the kinds of entry in a [log](log-format.md), with the fields that eac
 - `name?: type` is optional. Its default is `null` if the type allows that, and otherwise `""`, `0`,
   `false` or `[]`.
 - `name: type = value` has another default. With `unset`, its absence has a meaning of its own.
+
+The meanings follow each list of fields. In them, None stands for `null`.
 
 | Type | JSON value |
 | --- | --- |
@@ -117,11 +122,35 @@ def _format_kind(kind: type[Body], formatter: _FieldFormatter) -> str:
     return _format_item(kind.KIND, kind, fields)
 
 
-def _format_item(name: str, documented: type, fields: Sequence[str]) -> str:
+def _format_item(name: str, documented: type[msgspec.Struct], fields: Sequence[str]) -> str:
     item = f"- **`{name}`**: {_summarize_docstring(documented)}"
     if not fields:
         return item
-    return f"{item}\\\n  {', '.join(fields)}"  # A final backslash is Markdown's line break.
+    lines = [f"{item}\\\n  {', '.join(fields)}"]  # A final backslash is Markdown's line break.
+    for field, meaning in _read_meanings(documented).items():
+        if any(cell.startswith((f"`{field}:", f"`{field}?:")) for cell in fields):
+            lines.append(f"  - `{field}`: {meaning}")
+    return "\n".join(lines)
+
+
+def _read_meanings(documented: type[msgspec.Struct]) -> dict[str, str]:
+    """Return the first paragraph of each field's docstring, by the name that the log uses."""
+    docstrings = {}
+    for owner in reversed(documented.__mro__):
+        if not owner.__module__.startswith("waggle."):
+            continue
+        # Python keeps no docstrings of attributes, so they are read from the source.
+        (definition,) = ast.parse(textwrap.dedent(inspect.getsource(owner))).body
+        assert isinstance(definition, ast.ClassDef)  # noqa: S101 - it is the source of a class
+        for statement, following in pairwise(definition.body):
+            match statement, following:
+                case ast.AnnAssign(ast.Name(name)), ast.Expr(ast.Constant(str(text))):
+                    docstrings[name] = " ".join(text.partition("\n\n")[0].split())
+    return {
+        field.encode_name: docstrings[field.name]
+        for field in structs.fields(documented)
+        if field.name in docstrings
+    }
 
 
 def _summarize_docstring(documented: type) -> str:

@@ -25,6 +25,7 @@ from waggle.base.utils.clock import DRIFT_MS_MAX
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.storage import segments
 from waggle.core.log.view import trust, updater
+from waggle.core.log.view.trusted_ranges import read_trusted_ranges
 from waggle.core.state import tasks
 from waggle.core.state.task_entries import FIELDS, TaskAdd, TaskEdit
 from waggle.core.votes.candidates import Candidate
@@ -54,8 +55,8 @@ def describe_space(space: LocalSpace) -> tuple[object, ...]:
     }
     assert trust.count_unaccepted_entries(db) == unaccepted
     with space.view.transaction():  # which bypasses the cache
-        trusted = trust.get_trusted_replicas(db, space.replica)
-    assert trust.get_trusted_replicas(db, space.replica) == trusted
+        trusted = read_trusted_ranges(db, space.replica)
+    assert read_trusted_ranges(db, space.replica) == trusted
     return space.compute_digest(), trust.load_scans(db), space.updater.forked
 
 

@@ -33,7 +33,8 @@ from waggle.core.log.format.invitations import (
     encode_secret,
 )
 from waggle.core.log.journal import config
-from waggle.core.log.view.trust import Distrust, Trust, get_trusted_replicas
+from waggle.core.log.view.trust import Distrust, Trust
+from waggle.core.log.view.trusted_ranges import read_trusted_ranges
 from waggle.core.state.members import Join
 
 UNSIGNED = {"operator": "", "signature": ""}
@@ -92,7 +93,7 @@ def test_same_workers_are_trusted_in_any_arrival_order(seed: int, world: World) 
         for _ in ("as delivered", "rebuilt"):
             _, heads, digest = space.compute_digest()
             assert {item: heads[item].seq if item in heads else 0 for item in joined} == accepted
-            assert get_trusted_replicas(space.view.db, "") - {""} == trusted - {banned}
+            assert read_trusted_ranges(space.view.db, "").active - {""} == trusted - {banned}
             digests.add(digest)
             space.rebuild_view()
     assert len(digests) == 1

@@ -20,7 +20,7 @@ from waggle.core.state.tasks import Task, read_task_fields
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.core.winners.steps import find_counting_conflicts, find_standing_task, list_step_tasks
+from waggle.core.winners.steps import find_counting_conflicts
 
 SEEDS_PER_TEST = 27
 STEPS = 40
@@ -90,6 +90,9 @@ def _check_write(simulation: Simulation, device: Device, entry: Entry) -> None:
         assert simulation.samples[entry.body.result or ""].conclusion == answer
     elif isinstance(entry.body, TaskEdit) and entry.body.state == "open":
         simulation.reached["reopened"] += 1
+    elif isinstance(entry.body, TaskEdit) and entry.body.state == "dropped":
+        simulation.reached["replaced"] += 1
+        assert not simulation.build_oracle(device).list_sources(entry.body.task)
 
 
 def _check_answers(simulation: Simulation, device: Device) -> None:
@@ -119,8 +122,6 @@ def _describe_answers(simulation: Simulation, device: Device) -> list[object]:
     for task in device.list_tasks(simulation.questions):
         decision = reader.read_decision(task)
         described.append((decision.chosen and decision.chosen.id, decision.conflict, decision.hold))
-        if task.body.step and (tasks := list_step_tasks(device.space, task.body.step)):
-            described.append(find_standing_task(reader, tasks).id)
     return described
 
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 
-from msgspec import Struct
+from msgspec import UNSET, Struct
 
 from waggle.core.log.format.entry import Entry
-from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.task_entries import TaskAdd, TaskEdit
 from waggle.core.votes.checks import Check
 from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.question_records import BallotRequest
@@ -48,8 +48,14 @@ class QuestionOracle:
     """Judges the questions of one device. All devices must be trusted, and no cycle may exist."""
 
     def __init__(
-        self, entries: Iterable[Entry], tasks: Mapping[str, TaskAdd], samples: Mapping[str, Sample]
+        self,
+        entries: Iterable[Entry],
+        tasks: Mapping[str, TaskAdd],
+        samples: Mapping[str, Sample],
+        premises: Mapping[str, tuple[str | None, ...]],
     ) -> None:
+        """Store what is known. `premises` are the conclusions that each step was added after."""
+        self._premises = premises
         self._entries = sorted(entries, key=lambda entry: (entry.at, entry.replica))
         self._tasks = tasks
         self._samples = {item.id: samples[item.id] for item in self._entries if item.id in samples}
@@ -60,13 +66,28 @@ class QuestionOracle:
         earlier = [self.find_answer(item) for item in body.depends if item in self._tasks]
         return (body.prompt, *filter(None, earlier))
 
+    def list_sources(self, task: str) -> list[str]:
+        """Return the tasks whose samples count for `task`. A replaced step has none."""
+        body = self._tasks[task]
+        if not body.step:
+            return [task]
+        if self.get_wording(task)[1:] != self._premises[task]:
+            return []
+        twins = [name for name, other in self._tasks.items() if other.step == body.step]
+        edits = [entry.body for entry in self._entries if isinstance(entry.body, TaskEdit)]
+        edited = [edit.task for edit in edits if edit.task in twins and edit.prompt is not UNSET]
+        if edited and self._tasks[edited[-1]].prompt != body.prompt:
+            return []
+        return twins
+
     def list_current_samples(self, task: str) -> dict[str, str | None]:
         """Return the conclusion of each sample that was made for the present wording of `task`."""
         wording = self.get_wording(task)
+        sources = self.list_sources(task)
         return {
             name: sample.conclusion
             for name, sample in self._samples.items()
-            if (sample.task, sample.wording) == (task, wording)
+            if sample.task in sources and sample.wording == wording
         }
 
     def find_answer(self, task: str) -> str | None:
@@ -75,10 +96,13 @@ class QuestionOracle:
 
     def find_approved(self, task: str) -> str | None:
         """Return the conclusion of the latest approval, unless it is outdated or was undone."""
-        approvals = [
-            item for item in self._list_rulings() if isinstance(item, Ruling) and item.task == task
-        ]
-        if not approvals or approvals[-1].candidate in self._list_rejected():
+        sources = self.list_sources(task)
+        rulings = [item for item in self._list_rulings() if isinstance(item, Ruling)]
+        latest = {item.task: item for item in rulings if item.task in sources}
+        rejected = self._list_rejected()
+        approvals = [item for item in latest.values() if item.candidate not in rejected]
+        approvals.sort(key=lambda item: item.made)
+        if not approvals:
             return None
         return self.list_current_samples(task).get(approvals[-1].candidate or "")
 
@@ -92,6 +116,9 @@ class QuestionOracle:
         """Return the condition that allows choosing `sample` now, or raise UnmetConditionError."""
         task = self._samples[sample].task
         body = self._tasks[task]
+        if body.step:  # the sample may belong to a twin that is replaced itself
+            twins = [name for name, other in self._tasks.items() if other.step == body.step]
+            task = next(filter(self.list_sources, twins), task)
         eligible = self._list_eligible(task)
         _require(sample in eligible, "it is malformed, outdated or rejected")
         _require(self.find_answer(task) is None, "the question has an answer already")

@@ -29,7 +29,7 @@ from waggle.agents.reviews import answer_vote
 from waggle.agents.reviews.answer_check import ConclusionChecker
 from waggle.agents.reviews.answer_jury import Judges, QuestionStalledError
 from waggle.agents.runs.query import ClientAnswer
-from waggle.base.errors import WaggleError
+from waggle.base.errors import NotAllowedError, WaggleError
 from waggle.core.log.format.entry import Agent, Entry
 from waggle.core.log.format.sshsig import format_public_key
 from waggle.core.log.format.statements import sign_statement
@@ -102,6 +102,7 @@ class QuestionSimulation:
         self._isolated: Device | None = None
         self._acting = self.devices[0]
         self._habits: dict[str, str] = {}
+        self._premises: dict[str, tuple[str | None, ...]] = {}
         self._step_terms = self.random.choice(
             [{"lead": 2, "attempts": 3}, {"check": self._check_value, "attempts": 3}]
         )
@@ -129,6 +130,8 @@ class QuestionSimulation:
         self._habits = {}
         try:
             action(self, device)
+        except* NotAllowedError:
+            assert device.space.is_cut_off, "only a distrusted device may refuse to write"
         except* KilledError:
             last = device.writes[-1][-1]
             kind = "choice" if last.by.name == "waggle-count" else last.body.KIND
@@ -137,11 +140,14 @@ class QuestionSimulation:
     def build_oracle(self, device: Device) -> QuestionOracle:
         """Return the oracle for the entries that `device` has now."""
         tasks = {task.id: task.body for task in device.list_tasks(self.questions)}
-        return QuestionOracle(device.list_entries(), tasks, self.samples)
+        return QuestionOracle(device.list_entries(), tasks, self.samples, self._premises)
 
     def _remember(self, device: Device, entry: Entry) -> None:
         body = entry.body
         if isinstance(body, TaskAdd):
+            if body.step and self.has_oracle:
+                oracle = self.build_oracle(device)
+                self._premises[entry.id] = tuple(map(oracle.find_answer, body.depends))
             self.questions.append(entry.id)
         elif isinstance(body, Candidate):
             wording = self.build_oracle(device).get_wording(body.task) if self.has_oracle else ()
@@ -309,9 +315,7 @@ class QuestionSimulation:
         except WaggleError as error:
             # An earlier answer can change while the judge runs.
             is_outdated = "an answer that it builds on has changed" in error.message
-            # A distrusted device does not accept the task that it has just added.
-            is_distrusted = error.code == "not_found" and not self.has_oracle
-            if not (is_outdated or is_distrusted):
+            if not is_outdated:
                 raise
 
     def choose_without_state(self, device: Device) -> None:

@@ -37,7 +37,13 @@ from waggle.core.log.view.trust import (
 from waggle.core.state.answers import AnswersUsed
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.device_names import DeviceName
-from waggle.core.state.effects import EffectApproval, EffectEnd, EffectReport, EffectRequest
+from waggle.core.state.effects import (
+    EffectApproval,
+    EffectEnd,
+    EffectReport,
+    EffectRequest,
+    EffectStart,
+)
 from waggle.core.state.facts import FactAssert, FactRetract
 from waggle.core.state.file_modes import FileMode
 from waggle.core.state.file_saves import FileOffer, FileSave
@@ -448,6 +454,10 @@ def _approval(world: EntryGenerator) -> EffectApproval:
     )
 
 
+def _started(world: EntryGenerator) -> EffectStart:
+    return EffectStart(effect="deploy-1.4", run=world.random.choice(("0" * 16, "1" * 16)))
+
+
 def _ended(world: EntryGenerator) -> EffectEnd:
     state: Any = world.random.choice(("done", "open", "in doubt"))
     run = world.random.choice(("0" * 16, "1" * 16))
@@ -520,6 +530,7 @@ GENERATORS: dict[type[Body], Callable[[EntryGenerator], Body]] = {
     AdoptOperator: _accept_operator,
     EffectRequest: _request,
     EffectApproval: _approval,
+    EffectStart: _started,
     EffectEnd: _ended,
     EffectReport: _effect_report,
     FileSave: _file_save,

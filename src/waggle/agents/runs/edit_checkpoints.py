@@ -56,7 +56,7 @@ def read_run_edits(space: LocalSpace, task: str, run: str, replica: str) -> File
     Raise `not_found` if they are not on this device.
     """
     view = space.read_snapshot()
-    if not view.trusts(replica):
+    if not view.is_active(replica):
         return None
     commits = list_edit_commits(view.db, task, run, replica)
     if not commits:

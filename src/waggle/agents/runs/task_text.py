@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from waggle.agents.runs import answer_budget
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX, ShownAnswer
 from waggle.agents.runs.prompt_parts import fence_as_data, load_prompt_with_note
+from waggle.core.state.prompts import require_whole_prompt
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 
 if TYPE_CHECKING:
@@ -47,8 +48,10 @@ def load_prompt_with_answers(
     """Return the prompt of `task` with its note, and with the answers of its dependencies.
 
     Answers beyond `chars_max` are saved as files, which `list_answer_files` returns. A caller that
-    has the answers already passes them as `given`.
+    has the answers already passes them as `given`. Raise `behind` if only the start of the prompt
+    has arrived.
     """
+    require_whole_prompt(space, task)
     text = load_prompt_with_note(space, task)
     if given is None:
         given = _read_given_answers(space, task)

@@ -14,6 +14,7 @@ and update by compare-and-swap. It is stored on the existing git remote or on et
     resolution.py       records a person's finding on whether an effect happened
     locks.py            leased locks with fencing tokens
     locked_command.py   runs a command for as long as a lock is held
+    locked_block.py     holds a lock for as long as a block of Python code runs
     task_locks.py       locks on tasks, which no process holds
     saga.py             steps that are compensated if a later one fails
     deferred_calls.py   runs async functions and generators to their end

@@ -6,6 +6,7 @@
     running     -> in doubt   it ended in any other way, or its outcome is unknown
     in doubt    -> done, open resolved by a person, a probe or a late report from the runner
     in doubt    -> running    it is retried because the external system deduplicates its key
+    none, open  -> done, in doubt   a log shows an attempt that the ledger has lost
 
 The state `done` is final. An outcome applies only to its own attempt.
 """
@@ -13,17 +14,24 @@ The state `done` is final. An outcome applies only to its own attempt.
 from __future__ import annotations
 
 import shlex
+from collections.abc import Sequence
 
 import msgspec
 
 from waggle.base.utils.parsing import prepare_type
-from waggle.core.state.effects import EffectOutcome, State
+from waggle.core.state.effects import EffectOutcome, LoggedAttempt, State
 
 EXIT_NOTHING_HAPPENED = 75
 """The exit status by which a command reports that it had no effect (EX_TEMPFAIL in sysexits.h)."""
 CLOCK_SKEW_MS = 5 * 60 * 1000
 """The largest tolerated difference between the clocks of two devices."""
 PREFIX = "effect/"
+EARLIER_RUNS_MAX = 16
+UNREPORTED_WARNING = (
+    "Its device has not reported an end, and may only be asleep: make sure that the command has "
+    "stopped there."
+)
+LOST_ATTEMPT = "a log shows this attempt, which the ledger has lost, as after a restore"
 
 
 class Effect(EffectOutcome, frozen=True, kw_only=True, omit_defaults=True):
@@ -44,6 +52,10 @@ class Effect(EffectOutcome, frozen=True, kw_only=True, omit_defaults=True):
     """When the first attempt began. External systems forget idempotency keys after a while."""
     until_ms: int = 0
     """The attempt's deadline, or 0 if it has none."""
+    earlier: tuple[str, ...] = ()
+    """The latest attempts before this one. Versions up to 0.17.1 leave them out."""
+    arguments: str = ""
+    """A short digest of the arguments of a Python function."""
 
 
 def format_resolve_commands(key: str, not_done_options: str = "") -> str:
@@ -73,7 +85,9 @@ def build_next_attempt(
     """Return the record of a new attempt. `previous` must be open, in doubt or None."""
     attempt = 1
     first_ms = now_ms
+    earlier: tuple[str, ...] = ()
     if previous is not None:
+        earlier = (*previous.earlier, previous.run)[-EARLIER_RUNS_MAX:]
         attempt = previous.attempt + 1
         if previous.state != "open":  # the external system may have seen the key already
             first_ms = previous.first_ms
@@ -89,6 +103,53 @@ def build_next_attempt(
         attempt=attempt,
         first_ms=first_ms,
         until_ms=until_ms,
+        earlier=earlier,
+    )
+
+
+def find_lost_attempt(
+    record: Effect | None, logged: Sequence[LoggedAttempt]
+) -> LoggedAttempt | None:
+    """Return the one of the `logged` attempts that forbids another, although `record` allows one.
+
+    That is one that has succeeded, or else one that may have and that `record` does not know.
+    """
+    for attempt in logged:
+        if attempt.outcome is not None and attempt.outcome.state == "done":
+            return attempt
+    for attempt in logged:
+        may_have_happened = attempt.outcome is None or attempt.outcome.state != "open"
+        if may_have_happened and not _knows_attempt(record, attempt):
+            return attempt
+    return None
+
+
+def _knows_attempt(record: Effect | None, attempt: LoggedAttempt) -> bool:
+    if record is None:
+        return False
+    if attempt.run == record.run or attempt.run in record.earlier:
+        return True
+    # A record that does not name all its attempts can only have known those before its end.
+    has_unnamed_attempts = len(record.earlier) < record.attempt - 1
+    return has_unnamed_attempts and attempt.at_ms <= record.ended_ms
+
+
+def adopt_lost_attempt(new: Effect, lost: LoggedAttempt) -> Effect:
+    """Return the record of the `lost` attempt, which takes the place of the `new` one."""
+    adopted = msgspec.structs.replace(
+        new,
+        run=lost.run,
+        runner=lost.runner,
+        by=f"{lost.runner}/unknown",
+        first_ms=min(new.first_ms, lost.at_ms),
+        until_ms=0,
+        arguments="",
+    )
+    if lost.outcome is not None and lost.outcome.state == "done":
+        return apply_outcome(adopted, lost.outcome)
+    ended_ms = lost.outcome.ended_ms if lost.outcome else 0
+    return apply_outcome(
+        adopted, EffectOutcome(state="in doubt", ended_ms=ended_ms, said=LOST_ATTEMPT)
     )
 
 

@@ -15,7 +15,6 @@ vouches for all its ancestors, provided that it descends from the last tip that 
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from hashlib import blake2b
@@ -225,7 +224,7 @@ class GitLedger(Ledger):
     def _sleep_with_jitter(self, backoff_s: float) -> None:
         """Sleep for a random time up to `backoff_s`, so that writers do not retry in lockstep."""
         jitter = self._space.runtime.entropy(1)[0] / 255
-        time.sleep(min(BACKOFF_S_MAX, max(0.0, backoff_s)) * jitter)
+        self._space.runtime.sleep_s(min(BACKOFF_S_MAX, max(0.0, backoff_s)) * jitter)
 
     def _push_until_settled(self, commit: str, tip: str | None, deadline_ms: int) -> str | None:
         """Push `commit` onto `tip`. Return None once it is written, or the tip that won the race.
@@ -340,7 +339,7 @@ class GitLedger(Ledger):
             if remote_tip and not self._space.objects.is_ancestor(remote_tip, verified_tip):
                 break
             if tries_left:  # the host may have served a stale ref
-                time.sleep(transport.HOST_LAG_S / transport.HOST_LAG_POLLS)
+                self._space.runtime.sleep_s(transport.HOST_LAG_S / transport.HOST_LAG_POLLS)
         return remote_tip
 
     def _verify_tip(self, tip: str | None) -> str:
@@ -381,7 +380,7 @@ class GitLedger(Ledger):
         view = self._space.read_snapshot()
         if replica in trust.load_decisions(view.db).distrusted:
             return False
-        return not policy.listed or replica in policy.trusted or view.trusts(replica)
+        return not policy.listed or replica in policy.trusted or view.is_active(replica)
 
     def _save_verified_tip(self, tip: str) -> None:
         refs = self._space.objects.refs

@@ -9,7 +9,6 @@ lower than the current time, so it increases even after a ledger is restored fro
 from __future__ import annotations
 
 import os
-import time
 from contextlib import suppress
 from hashlib import blake2b
 
@@ -50,14 +49,18 @@ class Lease(Struct, frozen=True, kw_only=True, omit_defaults=True):
         return bool(self.turn) and now_ms < self.until_ms + CLOCK_SKEW_MS
 
 
+UNREADABLE_LEASE = Lease(fence=0, turn="unreadable", holder="nobody/unknown", until_ms=2**62)
+"""Stands for a record that is invalid or from a later version, and so may be anyone's."""
+
+
 def decode_lease(value: bytes | None) -> Lease | None:
-    """Decode a ledger value as a lease, or return None if it is absent or invalid."""
+    """Decode a ledger value as a lease, or return None if it is absent."""
     if value is None:
         return None
     try:
         return decode_json(value, Lease)
     except msgspec.DecodeError:
-        return None  # an invalid record blocks nobody
+        return UNREADABLE_LEASE
 
 
 def is_own_lease(current: Lease | None, saved_turns: str) -> bool:
@@ -98,6 +101,8 @@ class Lock:
         self.name = validate_name(name)
         self.lock_fd: int | None = None
         """A process that inherits it keeps the lock on this device if this one is killed."""
+        self.was_kept = True
+        """After `release`, whether it is certain that nobody else has had the lock meanwhile."""
         self._space = space
         self._ledger = ledger
         self._holder = f"{space.replica}/{holder}"
@@ -132,6 +137,13 @@ class Lock:
                     raise to_not_run_error(error) from error
                 self._lease = lease
                 return lease.fence
+            if current is UNREADABLE_LEASE and is_fresh:
+                raise WaggleError(
+                    "not_run",
+                    f"the lock {self.name} counts as held, because this version of waggle cannot "
+                    "read its record; nothing was run",
+                    "Upgrade waggle. If that does not help, give the lock another name everywhere.",
+                )
             remaining_s = (deadline_ms - now_ms) / 1000
             if remaining_s <= 0 and is_fresh:
                 holder = "another process on this device"
@@ -143,7 +155,7 @@ class Lock:
                     "Use `--wait S` to wait for it.",
                 )
             if is_fresh:
-                time.sleep(min(self._ledger.poll_interval_s, remaining_s))
+                self._space.runtime.sleep_s(min(self._ledger.poll_interval_s, remaining_s))
             value = self._ledger.fetch_value(PREFIX + self.name)
             is_fresh = True
 
@@ -217,9 +229,10 @@ class Lock:
     def release(self) -> None:
         """Release the lock, although processes that inherited it may live on."""
         if self._lease is not None:
+            self.was_kept = self._space.runtime.now_ms() < self._lease.until_ms
             # If this fails, the lease expires by itself.
             with suppress(WaggleError), self._ledger.use_short_timeout():
-                self._replace_lease_if_held(Lease(fence=self._lease.fence))
+                self.was_kept = self._replace_lease_if_held(Lease(fence=self._lease.fence))
             self._lease = None
         if self.lock_fd is not None:
             revoke_file_lock(self.lock_fd)

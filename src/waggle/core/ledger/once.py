@@ -15,7 +15,6 @@ the effect is in doubt.
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -32,8 +31,9 @@ from waggle.base.utils.files import (
     write_cache_file,
     write_private_file,
 )
+from waggle.base.utils.ids import get_writer_name
 from waggle.core.ledger import effects
-from waggle.core.ledger.base import Ledger, WriteConflictError, validate_name
+from waggle.core.ledger.base import Ledger, WriteConflictError, to_not_run_error, validate_name
 from waggle.core.ledger.effects import PREFIX, Effect
 from waggle.core.log.format.device_labels import format_device, label_writer
 from waggle.core.log.format.entry import Agent
@@ -43,10 +43,12 @@ from waggle.core.state.effects import (
     OUT_CHARS_MAX,
     EffectEnd,
     EffectOutcome,
+    EffectStart,
     State,
     find_attempt_outcome,
-    find_first_done_outcome,
+    list_logged_attempts,
 )
+from waggle.core.state.start_gate import require_usable_log
 
 EFFECTS_DIR = "effects"
 _MARKER_SUFFIX = ".begun"
@@ -73,6 +75,7 @@ class OnceRequest(Struct, frozen=True, kw_only=True):
     """
     probe: Callable[[], bool | None] | None = None
     """Checks whether the effect has happened, and returns None if it cannot tell."""
+    arguments_digest: str = ""
     check_start: Callable[[], None] | None = None
     """Raises if a new attempt must not begin. The ledger then stays as it is."""
 
@@ -219,7 +222,7 @@ class EffectDirectory:
             is_fresh = True
 
     def _prepare_next_attempt(self, previous: Effect | None, request: OnceRequest) -> Effect:
-        """Return a new attempt, or the finished earlier attempt if the logs record one."""
+        """Return a new attempt, or else an earlier one that only the logs record."""
         attempt = effects.build_next_attempt(
             previous,
             command_digest=request.command_digest,
@@ -229,23 +232,21 @@ class EffectDirectory:
             now_ms=self._now_ms(),
             limit_s=request.limit_s,
         )
-        logged = find_first_done_outcome(self._space.refresh_view(), self._key)
-        if logged is None:
-            if request.check_start is not None:
-                request.check_start()
-            with open(self.get_path(attempt.run + _MARKER_SUFFIX), "xb"):
-                pass
-            return attempt
-        runner, end = logged  # the ledger was restored from a backup or recreated
-        return effects.apply_outcome(
-            msgspec.structs.replace(attempt, run=end.run, runner=runner), end
-        )
+        logged = list_logged_attempts(self._space.refresh_view(), self._key)
+        if lost := effects.find_lost_attempt(previous, logged):
+            return effects.adopt_lost_attempt(attempt, lost)
+        require_usable_log(self._space, f"{self._key} was not run", "not_run")
+        if request.check_start is not None:
+            request.check_start()
+        with open(self.get_path(attempt.run + _MARKER_SUFFIX), "xb"):
+            pass
+        return msgspec.structs.replace(attempt, arguments=request.arguments_digest)
 
     def _poll_running_effect(self, effect: Effect, deadline_ms: int) -> bytes | None:
         """Sleep and fetch the effect again, or raise `not_run` if the deadline has passed."""
         remaining_s = (deadline_ms - self._now_ms()) / 1000
         if remaining_s > 0:
-            time.sleep(min(self._ledger.poll_interval_s, remaining_s))
+            self._space.runtime.sleep_s(min(self._ledger.poll_interval_s, remaining_s))
             return self._ledger.fetch_value(PREFIX + self._key)
         expires_at = datetime.fromtimestamp((effect.until_ms + effects.CLOCK_SKEW_MS) / 1000, UTC)
         consequence = "the outcome stays unknown"
@@ -356,6 +357,7 @@ class EffectDirectory:
                 "was run",
                 "Repeat the command.",
             )
+        self._log_start(effect)
         for name in os.listdir(self.directory):  # remove the files of earlier attempts
             if name != "lock" and not name.startswith(effect.run):
                 os.remove(self.get_path(name))
@@ -363,6 +365,14 @@ class EffectDirectory:
             file.write(b"launched")
             file.flush()
             fsync_descriptor(file.fileno())
+
+    def _log_start(self, effect: Effect) -> None:
+        start = EffectStart(effect=self._key, run=effect.run)
+        try:
+            self._space.append(Draft(body=start), Agent(name=get_writer_name(effect.by)))
+        except WaggleError as error:
+            if error.code != "held":  # a key that holds a secret has only the ledger
+                raise to_not_run_error(error) from error
 
     def _redact_outcome(self, outcome: EffectOutcome) -> EffectOutcome:
         """Return `outcome` without long or secret-looking output, which stays on this device."""
@@ -434,9 +444,12 @@ def make_undecided_error(key: str, effect: Effect) -> WaggleError:
     reason = ""
     if lines := effect.said.strip().splitlines():
         reason = f" ({lines[-1]})"
+    next_step = f"Check whether it happened, then run {effects.format_resolve_commands(key)}."
+    if not effect.ended_ms:
+        next_step = f"{effects.UNREPORTED_WARNING} {next_step}"
     return WaggleError(
         "undecided",
         f"{key} was started by {label_writer(effect.by)} and may have happened{reason}; it was "
         "not run again",
-        f"Check whether it happened, then run {effects.format_resolve_commands(key)}.",
+        next_step,
     )

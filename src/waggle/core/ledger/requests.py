@@ -280,7 +280,8 @@ def spawn_once(
     # Values from other devices come after `--`, so they cannot be options. -P keeps Python from
     # importing modules from the working tree.
     once_argv = [sys.executable, "-P", "-m", "waggle", "once", "--space", space.name, *offer.once]
-    return subprocess.Popen(
+    spawn = space.runtime.spawn_effect or subprocess.Popen
+    return spawn(
         [*once_argv, "--", key, *argv],
         cwd=space.repository.work_tree or space.repository.common_dir,
         env=environ,

@@ -12,7 +12,8 @@ it resumes where it stopped, forward or backward.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+import warnings
+from collections.abc import Callable, Mapping, Sequence
 from types import TracebackType
 from typing import Any, Self, TypeVar, cast
 
@@ -36,6 +37,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import MESSAGE_CHARS_MAX, EffectOutcome, State
 
 R = TypeVar("R")
+ARGUMENTS_DIGEST_CHARS = 4
 _DONE = '"done"'
 _UNDONE = '"undone"'
 _PYTHON_CALL_DIGEST = compute_command_digest("a call in Python")
@@ -74,15 +76,16 @@ def call_once(
         by=Agent(**resolve_agent_fields(os.environ)),
         idempotency_window_s=idempotent_s,
         wait_s=wait_s,
+        arguments_digest=_hash_arguments(key, args, named),
     )
     effect_dir = EffectDirectory(space, factory.open_ledger(space), key)
     recorded_effect = read_cached_done_effect(space.store_dir, space.name, request)
     if recorded_effect is not None:
-        return cast("R", _load_result(effect_dir, key, recorded_effect))
+        return cast("R", _load_result(effect_dir, request, recorded_effect))
     with effect_dir.acquire(wait=True):
         effect = effect_dir.begin(request)
         if effect.state != "running":
-            return cast("R", _load_result(effect_dir, key, effect))
+            return cast("R", _load_result(effect_dir, request, effect))
         effect_dir.mark_launched(effect)
         now_ms = space.runtime.now_ms
         try:
@@ -101,8 +104,31 @@ def call_once(
         return cast("R", msgspec.json.decode(out))
 
 
-def _load_result(effect_dir: EffectDirectory, key: str, effect: Effect) -> Any:  # noqa: ANN401 - any JSON value
+def _hash_arguments(key: str, args: Sequence[object], named: Mapping[str, object]) -> str:
+    """Return a digest of a call's arguments, or "" if they cannot be compared.
+
+    An object without a JSON form, such as a client, counts by its type. The ledger is shared, so
+    the digest is too short to confirm a guess at an argument.
+    """
+    try:
+        encoded = msgspec.json.encode(
+            (args, named), enc_hook=lambda value: type(value).__name__, order="deterministic"
+        )
+    except (TypeError, ValueError, RecursionError):  # such as keys that cannot be sorted
+        return ""
+    return compute_command_digest(key, encoded.decode())[:ARGUMENTS_DIGEST_CHARS]
+
+
+def _load_result(effect_dir: EffectDirectory, request: OnceRequest, effect: Effect) -> Any:  # noqa: ANN401 - any JSON value
     """Return the recorded result. One that looks like a secret stays on the device that ran it."""
+    key = request.key
+    digests = {effect.arguments, request.arguments_digest}
+    if len(digests) > 1 and all(digests):
+        warnings.warn(
+            f"{key} was done with other arguments, so this call did nothing and returns that "
+            "result. Use a new key for a new action.",
+            stacklevel=4,  # the caller of `Space.once`
+        )
     out = effect.out
     if effect.kept:
         try:

@@ -35,14 +35,22 @@ from waggle.core.log.format.line import encode_body, to_line_key, validate_attac
 from waggle.core.log.journal import config, identity
 from waggle.core.log.journal.identity import Identity
 from waggle.core.log.journal.journal import ClockAheadError, Journal, PendingLine, Written
+from waggle.core.log.lost_writes import find_write_refusal, refuse_unaccepted_lines
+from waggle.core.log.runtime import Runtime as Runtime  # noqa: PLC0414 - a released name
 from waggle.core.log.storage.live_buffer import LiveBuffer
 from waggle.core.log.storage.reader import DamagedLineError, LogReader
 from waggle.core.log.view import pools
+from waggle.core.log.view.accepted_entries import AcceptedEntries
 from waggle.core.log.view.accepted_vector import get_accepted_seqs
 from waggle.core.log.view.registry import Registry
 from waggle.core.log.view.snapshot import SnapshotHolder, ViewSnapshot
-from waggle.core.log.view.trust import TrustPolicy, count_unaccepted_entries, load_decisions
-from waggle.core.log.view.updater import AcceptedEntries, ViewUpdater
+from waggle.core.log.view.trust import (
+    TrustPolicy,
+    count_unaccepted_entries,
+    load_decisions,
+    may_be_limited,
+)
+from waggle.core.log.view.updater import ViewUpdater
 from waggle.core.log.view.view import View
 
 if TYPE_CHECKING:
@@ -58,17 +66,6 @@ if TYPE_CHECKING:
 
 COMMIT_CHECK_INTERVAL = 64
 """How many entries pass between checks whether a commit is due, since each check is a query."""
-
-
-class Runtime(Struct, kw_only=True):
-    """The sources of nondeterminism, which are injected so that runs can be replayed."""
-
-    now_ms: Callable[[], int]
-    """The wall clock, in milliseconds since 1970."""
-    entropy: Callable[[int], bytes]
-    """Returns the given number of random bytes."""
-    on_crash_point: Callable[[str], None] = lambda _phase: None
-    """Called with each phase of a commit or sync, so that tests can crash there."""
 
 
 class Draft(Struct, frozen=True, kw_only=True, gc=False):
@@ -239,8 +236,8 @@ class LocalSpace:
     def append_all(self, drafts: Sequence[Draft], by: Agent) -> list[Written]:
         """Durably append entries in one transaction, so that either all or none are written.
 
-        Raise `invalid`, `limit`, `held` (a suspected secret), `environment` or `busy` if nothing
-        was appended, and `in_doubt` if the entries may have been appended.
+        Raise `invalid`, `limit`, `held` (a suspected secret), `not_allowed`, `environment` or
+        `busy` if nothing was appended, and `in_doubt` if the entries may have been appended.
         """
         return self.write(self._prepare_drafts(drafts, by))
 
@@ -283,6 +280,17 @@ class LocalSpace:
         """Whether this device is an invited worker in this space."""
         return self.journal.get_meta(f"enrolled {self.name}") == self.journal.replica
 
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether this device's next entry would not be accepted, so that `write` refuses it."""
+        return self.find_write_refusal() is not None
+
+    def find_write_refusal(self) -> WaggleError | None:
+        """Return the error that `write` would raise because this device `is_cut_off`, if any."""
+        if not may_be_limited(self.view.db, self.replica):
+            return None
+        return find_write_refusal(self.refresh_view(), self.journal, self.name)
+
     def refuse_if_invited(self, action: str) -> None:
         """Raise `not_allowed` if this device is an invited worker, which may not do `action`."""
         if self.is_enrolled:
@@ -319,7 +327,8 @@ class LocalSpace:
 
     def write(self, pending: Sequence[PendingLine]) -> list[Written]:
         """Append encoded lines that the caller has validated and scanned for secrets."""
-        _ = self.owner
+        if may_be_limited(self.view.db, self.replica):
+            refuse_unaccepted_lines(self.refresh_view(), self.journal, self.name, pending)
         attached = [oid for item in pending for oid in item.commits]
         if attached:
             self.objects.pin_commits(attached)
@@ -472,7 +481,8 @@ class LocalSpace:
 
     def read_snapshot(self) -> ViewSnapshot:
         """Return the up-to-date view with this device's trust; see also `hold_snapshot`."""
-        return self.snapshots.get_snapshot(self.refresh_view(), self.replica)
+        replica = self.replica  # a copied store switches now, which changes its logs
+        return self.snapshots.get_snapshot(self.refresh_view(), replica)
 
     def refresh_view(self) -> sqlite3.Connection:
         """Return the connection of `read_snapshot`, for queries that do not depend on trust.

@@ -17,6 +17,7 @@ claim_rules.py       which task an agent claims, and what became of its claims
 fences.py            claims that keep older versions off a task
 voters.py            who decides a task, and by which rule
 question_terms.py    the lead, attempts, check and schema of a question
+steps.py             the identity of a step, and which tasks are that step
 answers.py           which answers a change or an effect was based on
 facts.py             facts, with their time and author
 fact_writes.py       which facts a new one supersedes

@@ -31,14 +31,14 @@ class AnswerUseFold:
     """The fold of the uses of answers. See view/folds.py for the contract of a fold."""
 
     name = "answer_uses"
-    version = 1
+    version = 2
     kinds: tuple[type[Body], ...] = (AnswersUsed,)
     schema = """
-CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT,
-  PRIMARY KEY(candidate, task, text_hash, replica)) WITHOUT ROWID;
+CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT, at INTEGER,
+  PRIMARY KEY(candidate, task, text_hash, replica, at)) WITHOUT ROWID;
 """
     digest_queries_by_table: Mapping[str, str] = {
-        "answer_use": "SELECT * FROM answer_use ORDER BY 1, 2, 3, 4"
+        "answer_use": "SELECT * FROM answer_use ORDER BY 1, 2, 3, 4, 5"
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
@@ -46,29 +46,27 @@ CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT,
         for entry in entries:
             body = entry.body
             if isinstance(body, AnswersUsed):
-                use = (body.task, body.text_hash or "", entry.replica)
+                use = (body.task, body.text_hash or "", entry.replica, entry.at)
                 rows += [(candidate, *use) for candidate in body.candidates]
-        tables.db.executemany("INSERT OR IGNORE INTO answer_use VALUES(?,?,?,?)", rows)
+        tables.db.executemany("INSERT OR IGNORE INTO answer_use VALUES(?,?,?,?,?)", rows)
 
 
 ANSWER_USE_FOLD = AnswerUseFold()
 
 
 def is_used(db: sqlite3.Connection, answer: str) -> bool:
-    """Return whether any device has based work on `answer`, even if that has not landed."""
-    query = "SELECT 1 FROM answer_use WHERE candidate = ?"
+    """Return whether any device has based a change on `answer`, even if that has not landed."""
+    query = "SELECT 1 FROM answer_use WHERE candidate = ? AND text_hash <> ''"
     return db.execute(query, (answer,)).fetchone() is not None
 
 
 def list_relying_tasks(view: ViewSnapshot, answer: str) -> list[str]:
     """Return the tasks whose landed change or started effect is based on `answer`."""
-    uses: list[tuple[str, str]] = view.db.execute(
-        "SELECT DISTINCT task, text_hash FROM answer_use WHERE candidate = ?"
-        " AND replica IN (SELECT value FROM json_each(?)) ORDER BY task",
-        (answer, view.trusted_json),
-    ).fetchall()
+    query = "SELECT task, text_hash, replica, at FROM answer_use WHERE candidate = ?"
+    rows = view.db.execute(query, (answer,))
+    uses = {(task, text_hash) for task, text_hash, replica, at in rows if view.trusts(replica, at)}
     relying = []
-    for task, text_hash in uses:
+    for task, text_hash in sorted(uses):
         hashes = candidates.read_text_hashes(view.db, task)
         changes = [change for change, digest in hashes.items() if digest == text_hash]
         if not text_hash or is_any_delivered(view, changes):

@@ -45,6 +45,7 @@ class TaskClaim(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("task", "over")
     task: Id
     lease_s: ClaimLeaseSeconds
+    """How long it lasts from the entry's timestamp."""
     over: SupersededIds = ()
     """The claims on the task that this one explicitly takes over, usually expired ones."""
     is_place: bool = False

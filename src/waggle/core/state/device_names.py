@@ -115,7 +115,7 @@ def load_shown_names(view: ViewSnapshot) -> dict[str, str]:
     known = {view.replica, *trust.list_scanned_replicas(view.db)}
     short_id_counts = Counter(replica[:DEVICE_CHARS] for replica in known)
     names = {}
-    for replica in view.trusted.intersection(claimed):
+    for replica in filter(view.is_active, claimed):
         names[replica] = claimed[replica]
         if short_id_counts[replica[:DEVICE_CHARS]] == 1:
             names[replica[:DEVICE_CHARS]] = claimed[replica]

@@ -29,6 +29,7 @@ VALUES_MAX = 32
 WITHIN_S_MAX = 30 * 24 * 3600
 KEY_CHARS_MAX = 200
 Key = Annotated[str, Meta(min_length=1, max_length=KEY_CHARS_MAX)]
+AttemptId = Annotated[str, Meta(pattern=r"^[0-9a-f]{16}\Z")]
 State = Literal["running", "done", "open", "in doubt"]
 TaskEffectState = Literal[
     "waiting", "needs approval", "refused", "on hold", "running", "failed", "in doubt", "done",
@@ -77,6 +78,7 @@ class EffectOutcome(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The outcome of an attempt, as stored in the log and in the ledger."""
 
     state: State
+    """`open` means that nothing has happened."""
     ended_ms: Count
     exit: ExitStatus | None = None
     out: Annotated[str, Meta(max_length=OUT_CHARS_MAX)] = ""
@@ -93,7 +95,19 @@ class EffectEnd(EffectOutcome, Body, frozen=True, kw_only=True, omit_defaults=Tr
     KIND: ClassVar[str] = "effect.end"
     TEXTS: ClassVar[tuple[str, ...]] = ("out", "said")
     effect: Key
-    run: Annotated[str, Meta(pattern=r"^[0-9a-f]{16}\Z")]
+    """The idempotency key."""
+    run: AttemptId
+    """The id of the attempt, as in the ledger."""
+
+
+class EffectStart(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """An attempt is about to act. This reveals it if the ledger is later restored from a backup."""
+
+    KIND: ClassVar[str] = "effect.start"
+    effect: Key
+    """The idempotency key."""
+    run: AttemptId
+    """The id of the attempt, as in the ledger."""
 
 
 class EffectReport(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -127,6 +141,16 @@ class RecordedReport(Struct, frozen=True):
         return get_writer_replica(self.by)
 
 
+class LoggedAttempt(Struct, frozen=True):
+    """An attempt at an effect, as the log of the device that ran it shows it."""
+
+    run: str
+    runner: str
+    at_ms: int
+    """When its last entry was written."""
+    outcome: EffectEnd | None = None
+
+
 class RecordedRequest(Struct, frozen=True, kw_only=True):
     """A request with its creation and expiry times."""
 
@@ -147,8 +171,14 @@ class EffectFold:
     """The fold of effect requests, approvals and outcomes."""
 
     name = "effects"
-    version = 4
-    kinds: tuple[type[Body], ...] = (EffectRequest, EffectApproval, EffectEnd, EffectReport)
+    version = 5
+    kinds: tuple[type[Body], ...] = (
+        EffectRequest,
+        EffectApproval,
+        EffectStart,
+        EffectEnd,
+        EffectReport,
+    )
     schema = """
 CREATE TABLE effect_request(id TEXT PRIMARY KEY, by TEXT NOT NULL, at_ms INTEGER NOT NULL,
   until_ms INTEGER NOT NULL, body TEXT NOT NULL) WITHOUT ROWID;
@@ -157,6 +187,8 @@ CREATE TABLE effect_approval(request TEXT, id TEXT, body TEXT NOT NULL, PRIMARY 
   WITHOUT ROWID;
 CREATE TABLE effect_end(effect TEXT, run TEXT, replica TEXT, at INTEGER NOT NULL,
   body TEXT NOT NULL, PRIMARY KEY(effect, run, replica)) WITHOUT ROWID;
+CREATE TABLE effect_start(effect TEXT, run TEXT, replica TEXT, at INTEGER,
+  PRIMARY KEY(effect, run, replica, at)) WITHOUT ROWID;
 CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, body))
   WITHOUT ROWID;
 """
@@ -164,6 +196,7 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
         "effect_request": "SELECT * FROM effect_request ORDER BY id",
         "effect_approval": "SELECT * FROM effect_approval ORDER BY request, id",
         "effect_end": "SELECT * FROM effect_end ORDER BY effect, run, replica",
+        "effect_start": "SELECT * FROM effect_start ORDER BY effect, run, replica, at",
         "effect_report": "SELECT * FROM effect_report ORDER BY at, by, body",
     }
 
@@ -186,6 +219,11 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
                 tables.db.execute(
                     "INSERT OR IGNORE INTO effect_report VALUES(?,?,?)",
                     (entry.at, entry.writer, body_json),
+                )
+            elif isinstance(body, EffectStart):
+                tables.db.execute(
+                    "INSERT OR IGNORE INTO effect_start VALUES(?,?,?,?)",
+                    (body.effect, body.run, entry.replica, entry.at),
                 )
             elif isinstance(body, EffectEnd):
                 tables.db.execute(
@@ -237,13 +275,24 @@ def find_rejection_reason(db: sqlite3.Connection, request: RecordedRequest) -> s
     return decode_json(row[0], EffectEnd).said
 
 
+def list_logged_attempts(db: sqlite3.Connection, effect: str) -> list[LoggedAttempt]:
+    """Return the attempts at `effect` that any accepted log shows, oldest first."""
+    attempts = {}
+    query = "SELECT run, replica, at FROM effect_start WHERE effect=?"
+    for run, replica, at in db.execute(query, (effect,)):
+        attempts[run, replica] = LoggedAttempt(run, replica, timestamp_to_millis(at))
+    query = "SELECT run, replica, at, body FROM effect_end WHERE effect=?"
+    for run, replica, at, body in db.execute(query, (effect,)):
+        outcome = decode_json(body, EffectEnd)
+        attempts[run, replica] = LoggedAttempt(run, replica, timestamp_to_millis(at), outcome)
+    return sorted(attempts.values(), key=lambda item: (item.at_ms, item.run, item.runner))
+
+
 def find_first_done_outcome(db: sqlite3.Connection, effect: str) -> tuple[str, EffectEnd] | None:
     """Return the oldest `done` outcome of an effect, with the replica that reported it."""
-    rows = db.execute("SELECT replica, body FROM effect_end WHERE effect=? ORDER BY at", (effect,))
-    for replica, body in rows:
-        outcome = decode_json(body, EffectEnd)
-        if outcome.state == "done":
-            return replica, outcome
+    for attempt in list_logged_attempts(db, effect):
+        if attempt.outcome is not None and attempt.outcome.state == "done":
+            return attempt.runner, attempt.outcome
     return None
 
 

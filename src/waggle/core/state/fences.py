@@ -35,7 +35,8 @@ def update_fences(space: LocalSpace, tasks: Collection[str] | None = None) -> bo
     has_written = False
     for name, needed in needed_by_name.items():
         fences = claims.list_fences(db, space.runtime.now_ms(), tasks, name)
-        if bodies := _build_fence_updates(space, fences, needed):
+        bodies = _build_fence_updates(space, fences, needed)
+        if bodies and not space.is_cut_off:
             space.append_all([Draft(body=body) for body in bodies], Agent(name=name))
             has_written = True
     return has_written

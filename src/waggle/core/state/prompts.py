@@ -10,8 +10,11 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import ENTRY_BYTES_MAX
 from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import shorten_id
+from waggle.core.state.steps import list_twins
 from waggle.core.state.task_entries import TEXT_CHARS_MAX
 from waggle.core.state.tasks import read_task_fields
 
@@ -54,7 +57,7 @@ def load_trusted_note(space: LocalSpace, task: Task) -> str:
     """Return the note on `task`, or "" if it has none or an untrusted device wrote it."""
     view = space.read_snapshot()
     note = read_task_fields(view.db, task.id, "note")["note"].latest_head
-    if note.decoded_value and view.trusts(note.by):
+    if note.decoded_value and view.trusts(note.by, note.at):
         return str(note.decoded_value)
     return ""
 
@@ -63,8 +66,8 @@ def find_untrusted_editor(space: LocalSpace, task: str) -> str | None:
     """Return who last wrote the title, prompt or terms of `task`, if on an untrusted device."""
     view = space.read_snapshot()
     fields = read_task_fields(view.db, task, "title", "prompt", "terms")
-    writers = (register.latest_head.by for register in fields.values())
-    return next((writer for writer in writers if not view.trusts(writer)), None)
+    writes = (register.latest_head for register in fields.values())
+    return next((write.by for write in writes if not view.trusts(write.by, write.at)), None)
 
 
 def is_cut_short(prompt: str) -> bool:
@@ -76,12 +79,47 @@ def load_full_prompt(space: LocalSpace, task: Task) -> str:
     """Return the prompt of `task`, with the part that did not fit in its entry if available."""
     if not is_cut_short(task.prompt):
         return task.prompt
-    start = task.prompt.removesuffix(_TRUNCATION_MARKER)
-    prompt_field = read_task_fields(space.refresh_view(), task.id)["prompt"].latest_head
-    attached = read_entry_file(space, prompt_field.by, prompt_field.at, _PROMPT_FILE).decode()
-    if attached.startswith(start):
+    write = read_task_fields(space.refresh_view(), task.id)["prompt"].latest_head
+    prompt = complete_prompt(space, task.prompt, write.by, write.at)
+    if write.id == task.id and is_cut_short(prompt):
+        # The tasks of one step were all added with the same prompt.
+        for twin in list_twins(space.read_snapshot(), task):
+            prompt = complete_prompt(space, prompt, twin.by, twin.at)
+    return prompt
+
+
+def complete_prompt(space: LocalSpace, prompt: str, writer: str, at: int) -> str:
+    """Do as `load_full_prompt` for the `prompt` in the entry that `writer` wrote `at`."""
+    if not is_cut_short(prompt):
+        return prompt
+    attached = read_entry_file(space, writer, at, _PROMPT_FILE).decode()
+    if attached.startswith(prompt.removesuffix(_TRUNCATION_MARKER)):
         return attached
-    return task.prompt
+    return prompt
+
+
+def is_prompt_missing(space: LocalSpace, task: Task) -> bool:
+    """Return whether the entry with the long prompt of `task` has arrived ahead of its file."""
+    if not is_cut_short(task.prompt):
+        return False
+    write = read_task_fields(space.refresh_view(), task.id, "prompt")["prompt"].latest_head
+    replica = get_writer_replica(write.by)
+    if replica == space.journal.replica:
+        return False
+    if space.updater.reader.find_entry_files_revision(replica, write.at) is not None:
+        return False
+    return is_cut_short(load_full_prompt(space, task))
+
+
+def require_whole_prompt(space: LocalSpace, task: Task) -> None:
+    """Raise `behind` if only the start of the prompt of `task` has arrived."""
+    if is_prompt_missing(space, task):
+        raise WaggleError(
+            "behind",
+            f"task {shorten_id(task.id)} was not started, because only the start of its prompt "
+            "has arrived",
+            "Run `waggle sync` on its author's device and then here, and try again.",
+        )
 
 
 def read_entry_file(space: LocalSpace, writer: str, at: int, name: str) -> bytes:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from waggle.base.errors import ErrorCode, WaggleError
 from waggle.base.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
 from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.pools import is_enrolled
 from waggle.core.log.view.trust import count_unaccepted_entries
+from waggle.core.log.view.view import read_critical_kinds
 from waggle.core.state.pauses import find_active_pause
 from waggle.core.state.replicas import Replica, list_replicas
 
@@ -37,6 +39,8 @@ def find_start_block(space: LocalSpace) -> StartBlock | None:
 
 def explain_held_entries(space: LocalSpace) -> str:
     """Return which entries of a trusted device are not applied and what ends that, or ""."""
+    if reason := explain_unknown_entries(space):
+        return reason
     db = space.refresh_view()
     held_back = [item for item in count_unaccepted_entries(db) if has_authority(space, item)]
     if not held_back:
@@ -48,13 +52,36 @@ def explain_held_entries(space: LocalSpace) -> str:
     return ""
 
 
+def explain_unknown_entries(space: LocalSpace) -> str:
+    """Return which entry of a trusted device must be understood and is not, or ""."""
+    for replica, kind in read_critical_kinds(space.refresh_view()).items():
+        if has_authority(space, replica):
+            return (
+                f"device {format_device(replica)} wrote an entry of the kind {kind}, which must be "
+                "understood. This version of waggle cannot read it, so nothing starts or lands. "
+                "Upgrade waggle on this device"
+            )
+    return ""
+
+
+def require_usable_log(space: LocalSpace, refusal: str, code: ErrorCode = "not_allowed") -> None:
+    """Raise an error unless this device understands the logs, and others accept its entries.
+
+    Waiting ends neither condition. `refusal` says what did not happen.
+    """
+    if reason := explain_unknown_entries(space):
+        raise WaggleError(code, f"{refusal}: {reason}", "Then repeat the command.")
+    if error := space.find_write_refusal():
+        raise WaggleError(code, f"{refusal}: {error.message}", error.next_step)
+
+
 def has_authority(space: LocalSpace, replica: str) -> bool:
     """Return whether nothing may start while entries of `replica` are missing.
 
     An untrusted device or an invited worker must not be able to stop every other device.
     """
     view = space.read_snapshot()
-    is_trusted = view.trusts(replica)
+    is_trusted = view.is_active(replica)
     is_listed = replica in space.view.policy.trusted
     return (is_trusted or is_listed) and not is_enrolled(view.db, replica)
 

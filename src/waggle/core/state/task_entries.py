@@ -80,6 +80,7 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     )  # fmt: skip
     REFS: ClassVar[tuple[str, ...]] = ("depends", "parent")
     title: Line
+    """One line that names it."""
     prompt: Text = ""
     """The full text that agents receive. Empty if the title is enough."""
     base: Oid | None = None
@@ -106,9 +107,11 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     results: tuple[Line, ...] = ()
     """Globs of the per-test report files that the commands write themselves."""
     timeout_s: Count | None = None
+    """The time limit for each of its test commands."""
     folder: Line | None = None
     """The directory in which its agents start. None is the root, where commands run."""
     priority: Priority = DEFAULT_PRIORITY
+    """A lower number is worked on first."""
     labels: Labels = ()
     depends: Depends = ()
     """Tasks that must be done before this one is ready."""
@@ -153,6 +156,11 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     chain: StepHash = ""
     """The `step` of the first call in the chain that leads to it."""
 
+    @property
+    def affects_peers(self) -> bool:
+        """Whether it is a step, whose answers count for the other tasks of that step."""
+        return bool(self.step)
+
 
 def has_places(body: TaskAdd) -> bool:
     """Return whether `body` is a question that several agents can work on concurrently."""
@@ -192,10 +200,12 @@ class TaskEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
     title: Line | UnsetType = UNSET
     prompt: Text | UnsetType = UNSET
     note: Text | UnsetType = UNSET
+    """Text that agents get after the prompt."""
     priority: Priority | UnsetType = UNSET
     labels: Labels | UnsetType = UNSET
     depends: Depends | UnsetType = UNSET
     state: State | UnsetType = UNSET
+    """A state by a name that starts with `worker-` only repeats what other entries decide."""
     review: bool | UnsetType = UNSET
     assignee: Name | UnsetType = msgspec.field(default=UNSET, name="worker")
     terms: TaskTerms | UnsetType = UNSET

@@ -24,7 +24,6 @@ from waggle.core.state.tasks import (
     IS_STEP,
     READY,
     STEP,
-    STEP_KEY,
     STUCK,
     WANTS_ANSWER,
     WANTS_ATTEMPTS,
@@ -35,6 +34,8 @@ from waggle.core.state.tasks import (
 _TITLE = "json_extract(coalesce(now, body), '$.title')"
 _ORDER = "ORDER BY priority, at, id"
 _LABEL_FILTER = " AND n IN (SELECT n FROM task_label WHERE label = ?)"
+_JOIN_TWINS = """CROSS JOIN task twin INDEXED BY task_step ON instr(twin.body, '"step":')
+  AND json_extract(twin.body, '$.step') = json_extract(task.body, '$.step')"""
 DEPENDENTS_MAX = 100
 
 
@@ -374,30 +375,31 @@ def list_open_tasks_matching_prefix(
 _WANTED_STEP = f"{IS_STEP} AND +visible = 1 AND +state <> 'dropped'"
 
 
-def list_tasks_of_step(db: sqlite3.Connection, step: str) -> list[Task]:
-    """Return the tasks for `step` that were neither dropped nor removed, oldest first."""
-    query = f"SELECT {COLUMNS} FROM task WHERE {_WANTED_STEP} AND {STEP} = ? ORDER BY +at, +id"
-    return [row_to_task(db, row) for row in db.execute(query, (step,)).fetchall()]
-
-
-def list_open_steps_with_key(db: sqlite3.Connection, chain: str, key: str) -> list[Task]:
-    """Return the open tasks that calls with `key` have added to `chain`."""
-    condition = f"{_WANTED_STEP} AND {CHAIN} = ? AND {STEP_KEY} = ? AND +state = 'open'"
-    rows = db.execute(f"SELECT {COLUMNS} FROM task WHERE {condition}", (chain, key))
+def list_tasks_of_step(db: sqlite3.Connection, step: str, excluded: str = "") -> list[Task]:
+    """Return the tasks for `step` in any state, apart from `excluded`, oldest first."""
+    query = f"SELECT {COLUMNS} FROM task WHERE {IS_STEP} AND {STEP} = ? AND +id <> ?"
+    rows = db.execute(f"{query} ORDER BY +at, +id", (step, excluded))
     return [row_to_task(db, row) for row in rows.fetchall()]
+
+
+def add_twins(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return `tasks` with all other tasks of the same steps."""
+    found = set(tasks)
+    query = f"SELECT twin.id FROM json_each(?) j CROSS JOIN task ON task.id = j.value {_JOIN_TWINS}"
+    return found.union(task for (task,) in db.execute(query, (encode_json_array(found),)))
 
 
 def list_tasks_of_chain(view: ViewSnapshot, chain: str) -> list[Task]:
     """Return the tasks that trusted devices have added to `chain`, oldest first."""
     query = f"SELECT {COLUMNS} FROM task WHERE {_WANTED_STEP} AND {CHAIN} = ? ORDER BY +at, +id"
     tasks = [row_to_task(view.db, row) for row in view.db.execute(query, (chain,)).fetchall()]
-    return [task for task in tasks if view.trusts(task.by)]
+    return [task for task in tasks if view.trusts(task.by, task.at)]
 
 
-def list_repeated_steps(db: sqlite3.Connection) -> list[str]:
-    """Return the steps that have several tasks."""
-    query = f"SELECT {STEP} FROM task INDEXED BY task_step WHERE {IS_STEP} GROUP BY 1"
-    return [step for (step,) in db.execute(f"{query} HAVING count(*) > 1")]
+def has_repeated_steps(db: sqlite3.Connection) -> bool:
+    """Return whether any step has several tasks."""
+    query = f"SELECT 1 FROM task INDEXED BY task_step WHERE {IS_STEP} GROUP BY {STEP}"
+    return db.execute(f"{query} HAVING count(*) > 1").fetchone() is not None
 
 
 def list_latest_chains(view: ViewSnapshot, limit: int) -> list[tuple[str, str, int]]:

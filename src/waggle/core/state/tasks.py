@@ -108,7 +108,6 @@ WANTS_ATTEMPTS = """instr(coalesce(now, body), '"attempts":')"""
 HAS_EDITED_TERMS = "terms_by <> ''"
 IS_STEP = """instr(body, '"step":')"""
 STEP = "json_extract(body, '$.step')"
-STEP_KEY = "json_extract(body, '$.step_key')"
 CHAIN = "json_extract(body, '$.chain')"
 
 SCHEMA = f"""
@@ -129,15 +128,15 @@ CREATE INDEX task_onto ON task(at) WHERE {HAS_TARGET};
 CREATE INDEX task_answer ON task(id) WHERE {WANTS_ANSWER};
 CREATE INDEX task_terms ON task(id) WHERE {HAS_EDITED_TERMS};
 CREATE INDEX task_step ON task({STEP}) WHERE {IS_STEP};
-CREATE INDEX task_chain ON task({CHAIN}, {STEP_KEY}) WHERE {IS_STEP};
+CREATE INDEX task_chain ON task({CHAIN}) WHERE {IS_STEP};
 CREATE TABLE task_dep(task TEXT, needs TEXT, PRIMARY KEY(task, needs)) WITHOUT ROWID;
 CREATE INDEX task_needed ON task_dep(needs);
 CREATE TABLE task_label(label TEXT, n INTEGER, PRIMARY KEY(label, n)) WITHOUT ROWID;
 CREATE TABLE task_word(word INTEGER, n INTEGER, PRIMARY KEY(word, n)) WITHOUT ROWID;
 CREATE TABLE task_issue(task TEXT PRIMARY KEY, replica TEXT NOT NULL) WITHOUT ROWID;
 CREATE INDEX task_issue_replica ON task_issue(replica);
-CREATE TABLE task_kept(task TEXT, new TEXT, old TEXT, replica TEXT,
-  PRIMARY KEY(task, new, old, replica)) WITHOUT ROWID;
+CREATE TABLE task_kept(task TEXT, new TEXT, old TEXT, replica TEXT, at INTEGER,
+  PRIMARY KEY(task, new, old, replica, at)) WITHOUT ROWID;
 {task_entries.BOUNDS_SCHEMA}{dependency_gaps.SCHEMA}{fields.SCHEMA}"""
 SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW task AS SELECT * FROM main.task
@@ -152,7 +151,7 @@ DIGESTS: Mapping[str, str] = {
     "task_label": "SELECT label, id FROM task_label JOIN task USING(n) ORDER BY label, id",
     "task_word": "SELECT word, id FROM task_word JOIN task USING(n) ORDER BY word, id",
     "task_issue": "SELECT * FROM task_issue ORDER BY task",
-    "task_kept": "SELECT * FROM task_kept ORDER BY task, new, old, replica",
+    "task_kept": "SELECT * FROM task_kept ORDER BY task, new, old, replica, at",
     "task_bound": task_entries.BOUNDS_DIGEST,
     "task_gap": dependency_gaps.DIGEST,
     **fields.DIGESTS,
@@ -163,7 +162,7 @@ class TaskFold:
     """The fold of the set of tasks. See view/folds.py for the contract of a fold."""
 
     name = "tasks"
-    version = 16
+    version = 17
     kinds: tuple[type[Body], ...] = KINDS
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = DIGESTS
@@ -183,9 +182,9 @@ class TaskFold:
             [(entry.id, entry.replica) for entry, body in adds if body.IS_FROM_ISSUE],
         )
         db.executemany(
-            "INSERT OR IGNORE INTO task_kept VALUES(?,?,?,?)",
+            "INSERT OR IGNORE INTO task_kept VALUES(?,?,?,?,?)",
             [
-                (body.task, body.text_hash or "", old, entry.replica)
+                (body.task, body.text_hash or "", old, entry.replica, entry.at)
                 for entry, body in edits
                 for old in body.keeps
             ],
@@ -360,9 +359,9 @@ def read_latest_edits(
 def list_kept_hashes(view: ViewSnapshot, task: str, text_hash: str) -> list[str]:
     """Return the texts that a trusted device has declared as good as the one with `text_hash`."""
     rows = view.db.execute(
-        "SELECT old, replica FROM task_kept WHERE task=? AND new=?", (task, text_hash)
+        "SELECT old, replica, at FROM task_kept WHERE task=? AND new=?", (task, text_hash)
     )
-    return [old for old, replica in rows if view.trusts(replica)]
+    return [old for old, replica, at in rows if view.trusts(replica, at)]
 
 
 # --- Work paths ----------------------------------------------------------------------------------

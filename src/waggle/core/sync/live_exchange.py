@@ -8,13 +8,16 @@ the other daemons may be of any version.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 
 from msgspec import Struct, field
 
+from waggle.base.utils.clock import ENTRY_BYTES_MAX
+from waggle.core.log.format.signed_lines import SignedLines
 from waggle.core.log.journal.wakeup import LOOPBACK, WakeupListener
-from waggle.core.sync import daemon_link
+from waggle.core.sync import daemon_link, wire
+from waggle.core.sync.gossip import LINES_BYTES_MAX
 from waggle.core.sync.peer import Peer
 from waggle.core.sync.space_session import Executors, SpaceSession
 
@@ -86,4 +89,22 @@ async def _fetch_log(session: SpaceSession, node: str) -> bool:
     request = session.gossip.build_request(node, node, max(0, known_seq - 1))
     messages = await session.request_messages(request, RESPONSE_TIMEOUT_S)
     await session.receive_response(node, messages)
-    return bool(messages)
+    held_seq, _ = session.gossip.get_log_heads().get(node, (0, ""))
+    return is_log_complete(messages, request.request.limit, held_seq)
+
+
+def is_log_complete(response: Sequence[bytes], limit: int, held_seq: int) -> bool:
+    """Return whether a log that ends at `held_seq` has all that its writer had at its `response`.
+
+    A writer's response ends with its newest lines, unless it was cut to a size or to `limit` lines.
+    Those lines are not stored if a segment before them can come only through git.
+    """
+    try:
+        last = wire.decode_message(response[-1]) if response else None
+    except wire.WireError:  # a damaged response proves nothing
+        return False
+    if not isinstance(last, SignedLines):
+        return False
+    size = sum(map(len, last.lines))
+    may_be_cut = len(last.lines) >= limit or size + ENTRY_BYTES_MAX > LINES_BYTES_MAX
+    return held_seq >= last.head.seq and not may_be_cut

@@ -77,6 +77,14 @@ class AnswerDecision(Struct, frozen=True):
     terms: Terms = Terms()
     tally: Tally = Tally()
     malformed: Mapping[str, str] = {}
+    overruled: tuple[str, ...] = ()
+    """The differing answers that other devices chose before they knew of `chosen`."""
+    has_premises: bool = True
+    """False for a step whose dependencies do not have the answers that it was asked with."""
+    replacement: str = ""
+    """Why such a step is no longer asked, unless it only waits for one of those answers."""
+    lacks_prompt: bool = False
+    """Whether its long prompt has not arrived, without which its answers cannot be read."""
 
     def propose(self, *, is_sampling_over: bool = False) -> RuleProposal:
         """Return what the question needs next. Once it `has_choice`, that is at most a person."""
@@ -149,6 +157,7 @@ def decide_answer(evidence: AnswerEvidence) -> AnswerDecision:
         reason=evidence.reasons.get(chosen.id, ""),
         chosen_at=evidence.chosen_at.get(chosen.id, 0),
         conflict=_find_conflict(evidence, chosen, choices),
+        overruled=tuple(choice.id for choice in choices if choice.result != chosen.result),
     )
 
 

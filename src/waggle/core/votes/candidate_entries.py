@@ -38,14 +38,19 @@ class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("task", "supersedes", "on", "held_for", "repeats")
     task: Id
     commit: Oid | None = None
+    """The commit with the change, or None for an answer or files."""
     base: Oid | None = None
+    """The commit that its author started from."""
     files: tuple[ShortText, ...] = ()
+    """The paths of the files that are attached to the entry."""
     text: Text | None = None
+    """The whole answer, unless it is attached as a file."""
     result: ContentDigest
     """A digest of the content: the tree of a commit, or a hash of the files or text."""
     size: Count = 0
     """The size of the new content in bytes: the added lines, the files or the text."""
     tokens: Count | None = None
+    """How many tokens its author used."""
     confidence: Percent | None = None
     """The author's own confidence, in percent."""
     supersedes: Id | None = None

@@ -262,6 +262,11 @@ def read_text_hashes(db: sqlite3.Connection, task: str) -> dict[str, str]:
     return dict(db.execute(query, (task,)).fetchall())
 
 
+def read_stated_digests(db: sqlite3.Connection, task: str) -> dict[str, str]:
+    """Return the digest that each of a task's candidates states, whether trusted or not."""
+    return dict(db.execute("SELECT id, result FROM candidate WHERE task=?", (task,)))
+
+
 def exist_for_task(db: sqlite3.Connection, task: str) -> bool:
     return db.execute("SELECT 1 FROM candidate WHERE task=?", (task,)).fetchone() is not None
 
@@ -381,6 +386,9 @@ class ProposedCandidate(Struct, frozen=True):
     ruled = make_alias_property("ruling_effect")
 
 
+_RESULT_FIELD = ProposedCandidate.__struct_fields__.index("result")
+
+
 class NumberedCandidate(Struct, frozen=True, gc=False):
     """A candidate with the interned numbers that identify it in votes and checks."""
 
@@ -399,21 +407,20 @@ def list_for_task(view: ViewSnapshot, task: str) -> list[NumberedCandidate]:
     A candidate's digest is self-reported. An untrusted device could copy another candidate's digest
     and share all its votes, so its candidates are never treated as identical to any other.
     """
-    # Pass only the devices that matter, because a fleet has thousands of trusted ones.
-    query = f"SELECT r.text FROM candidate c {build_name_join_sql('r', 'c.replica')} WHERE task = ?"
-    authors = {replica for (replica,) in view.db.execute(query, (task,))}
     rows = view.db.execute(
         f"""SELECT c.n, c.author, f.text, c.flags, c.denied_hosts, c.conclusion_start,
         c.conclusion_end, c.malformed, c.ruling_effect, c.id, a.text, c.at, c.commit_id, c.base,
-        iif(c.replica IN {build_name_id_sql("SELECT value FROM json_each(?2)")}, c.result, c.id),
-        c.size, c.tokens, c.confidence, c.supersedes, c.summary, c.content, c.raced
+        c.result, c.size, c.tokens, c.confidence, c.supersedes, c.summary, c.content, c.raced
         FROM candidate c {build_name_join_sql("a", "c.author")}
         {build_name_join_sql("f", "c.family")}
         WHERE c.task = ?1 ORDER BY c.id""",
-        (task, encode_json_array(authors & view.trusted)),
+        (task,),
     )
     numbered = []
     for number, author, family, flags, denied_hosts, start, end, malformed, effect, *fields in rows:
+        candidate_id, writer, at, *_ = fields
+        if not view.trusts(writer, at):
+            fields[_RESULT_FIELD] = candidate_id
         fields.append(_RULING_EFFECTS[effect])
         fields.append(() if flags == "[]" else decode_json_strings(flags))
         fields.append(() if denied_hosts == "[]" else decode_json_strings(denied_hosts))

@@ -50,11 +50,14 @@ class Check(Body, frozen=True, kw_only=True, omit_defaults=True):
     candidate: Id
     command: ShortText
     environment: ShortText
+    """Where it ran, or `conclusion` for a question's check."""
     exit: ExitStatus
+    """The exit status."""
     duration_ms: Count = 0
     digest: ContentDigest | None = None
     """A digest of the complete output."""
     tail: Annotated[str, Meta(max_length=TAIL_BYTES_MAX)] = ""
+    """The end of its output."""
     exam: bool = False
     """Whether this ran the task's own tests, in a clean checkout with the tests of the base.
 
@@ -223,7 +226,7 @@ def read_conclusion_outcomes(view: ViewSnapshot, answers: Iterable[str]) -> dict
     times = group_pairs(
         (answer, (failed_at, passed_at))
         for answer, checker, failed_at, passed_at in rows
-        if view.may_decide(checker)
+        if view.may_decide(checker, failed_at or passed_at)
     )
     outcomes = {}
     for answer, runs in times.items():

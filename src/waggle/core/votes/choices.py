@@ -69,9 +69,12 @@ def read_race_winners(
 def read_first_choices(view: ViewSnapshot, candidates: Iterable[str]) -> dict[str, int]:
     """Return when a `trusted` device first chose each of `candidates` that any has chosen."""
     rows = view.db.execute(
-        "SELECT candidate, min(at) FROM result_chosen"
-        " WHERE candidate IN (SELECT value FROM json_each(?))"
-        " AND +replica IN (SELECT value FROM json_each(?)) GROUP BY candidate",
-        (encode_json_array(candidates), view.trusted_json),
+        "SELECT candidate, replica, at FROM result_chosen"
+        " WHERE candidate IN (SELECT value FROM json_each(?)) ORDER BY at",
+        (encode_json_array(candidates),),
     )
-    return dict(rows.fetchall())
+    choices: dict[str, int] = {}
+    for candidate, replica, at in rows:
+        if view.trusts(replica, at):
+            choices.setdefault(candidate, at)
+    return choices

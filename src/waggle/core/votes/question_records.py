@@ -106,16 +106,16 @@ class RequestedBallot(Struct, frozen=True):
     is_named: bool = False
 
 
-def list_requests(view: ViewSnapshot, task: str) -> list[RequestedBallot]:
-    """Return the ballots that trusted devices have requested for `task`, latest first."""
+def list_requests(view: ViewSnapshot, *tasks: str) -> list[RequestedBallot]:
+    """Return the ballots that trusted devices have requested for `tasks`, latest first."""
     rows = view.db.execute(
-        "SELECT replica, candidates, judges, is_named FROM ballot_request WHERE task = ?"
-        " ORDER BY at DESC, replica DESC",
-        (task,),
+        "SELECT replica, at, candidates, judges, is_named FROM ballot_request"
+        f" WHERE task IN ({','.join('?' * len(tasks))}) ORDER BY at DESC, replica DESC",
+        tasks,
     )
     requests = []
-    for replica, candidates, names, is_named in rows:
-        if view.trusts(replica):
+    for replica, at, candidates, names, is_named in rows:
+        if view.trusts(replica, at):
             judges = tuple(f"{replica}/{name}" for name in decode_json_strings(names))
             requests.append(
                 RequestedBallot(decode_json_strings(candidates), judges, bool(is_named))
@@ -139,16 +139,25 @@ class CountedChoice(Struct, frozen=True):
 
 def read_counted_choices(view: ViewSnapshot, candidates: Iterable[str]) -> dict[str, CountedChoice]:
     """Return the first choice by a device that may decide, for each of `candidates`."""
-    rows = view.db.execute(
+    choices: dict[str, CountedChoice] = {}
+    for candidate, at, replica, reason in list_all_counted_choices(view.db, candidates):
+        if view.may_decide(replica, at):
+            choices.setdefault(candidate, CountedChoice(at, reason))
+    return choices
+
+
+def list_all_counted_choices(
+    db: sqlite3.Connection, candidates: Iterable[str]
+) -> list[tuple[str, int, str, str]]:
+    """Return each choice of one of `candidates`, trusted or not, and the earliest first.
+
+    Each has the candidate, the timestamp, the device and the reason.
+    """
+    return db.execute(
         "SELECT candidate, at, replica, reason FROM json_each(?)"
         " CROSS JOIN counted_choice ON candidate = value ORDER BY at, replica",
         (encode_json_array(candidates),),
-    )
-    choices: dict[str, CountedChoice] = {}
-    for candidate, at, replica, reason in rows:
-        if view.may_decide(replica):
-            choices.setdefault(candidate, CountedChoice(at, reason))
-    return choices
+    ).fetchall()
 
 
 def has_counted_choices(db: sqlite3.Connection) -> bool:

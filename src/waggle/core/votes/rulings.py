@@ -103,7 +103,8 @@ def fold_rulings(tables: Tables, entries: Iterable[tuple[Entry, Ruling | Rejecti
     """Store the decisions that an operator of this store signed, and return their tasks."""
     tasks = set()
     for entry, body in entries:
-        if not tables.is_signed_by_operator(body, body.get_bytes_to_sign(tables.space)):
+        payload = body.get_bytes_to_sign(tables.space)
+        if not tables.is_signed_by_operator(body, payload, entry.replica):
             continue
         tasks.add(body.task)
         rejects = int(isinstance(body, Rejection))

@@ -43,6 +43,7 @@ class Vote(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("candidate",)
     candidate: Id
     score: Percent
+    """Above 50 is for the candidate, and below 50 against it."""
     reason: Text | None = None
     blind: bool = False
     """Whether the author, the model and the other votes were hidden from the voter."""
@@ -230,9 +231,10 @@ class Opinion(Struct, frozen=True):
     voter: str
     score: int
     reason: str
+    at: int = 0
 
 
-_SELECT_OPINIONS = f"""SELECT c.text, v.text, vote.score, vote.reason FROM vote
+_SELECT_OPINIONS = f"""SELECT c.text, v.text, vote.score, vote.reason, vote.at FROM vote
   {build_name_join_sql("v", "vote.voter")} {build_name_join_sql("c", "vote.candidate")}
   WHERE vote.candidate IN {build_name_id_sql("SELECT value FROM json_each(?)")} AND counted"""
 

@@ -7,7 +7,9 @@ finished_questions  the questions whose answers need not be read again
 text_versions       which version of its task's text a candidate was made for
 answer_states       records a choice, and the state that follows from it for older versions
 representatives     the candidate that other work is based on
-steps               the tasks of one step of `decide` on all devices
+step_evidence       which tasks' answers count for a question: its own, and those of its twins
+steps               what devices have decided differently, or without being trusted
+reopened            the decisions that a change of trust has undone
 samples             builds the entry of an answer, with the conclusion that counts
 publishing          publishes an answer, a text or files as a candidate
 operator_decisions  checks and signs the operator's rulings and rejections

@@ -8,12 +8,18 @@ from msgspec.structs import replace
 
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.state import fields
+from waggle.core.state import fields, steps
 from waggle.core.state.fences import update_fences
 from waggle.core.state.question_terms import is_counted
 from waggle.core.state.task_entries import TaskEdit, encode_field_value
-from waggle.core.state.task_lists import list_dependent_questions
-from waggle.core.state.tasks import Task, list_tasks_by_id, read_added_body, read_task_fields
+from waggle.core.state.task_lists import add_twins, list_dependent_questions
+from waggle.core.state.tasks import (
+    Task,
+    build_state_edit,
+    list_tasks_by_id,
+    read_added_body,
+    read_task_fields,
+)
 from waggle.core.state.voters import parse_task_rule
 from waggle.core.votes import candidates, outcome
 from waggle.core.votes.answer_rule import RuleProposal
@@ -25,8 +31,7 @@ from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.finished_questions import divide_questions
 
 _COUNTER = Agent(name=COUNTER_NAME)
-_BOOKKEEPER = Agent(name=f"{fields.WORKER_NAME_PREFIX}answers")
-"""Under any other name than a worker's, a state would count as a person's decision."""
+_BOOKKEEPER = Agent(name=steps.BOOKKEEPER_NAME)
 
 
 def choose_answer(
@@ -114,51 +119,54 @@ def _store_digests(space: LocalSpace, tasks: Collection[str]) -> None:
 
 
 def record_state_after_evidence(
-    space: LocalSpace, task: str, reader: AnswerReader | None = None
+    space: LocalSpace, task: str, reader: AnswerReader | None = None, *, is_new: bool = False
 ) -> None:
     """Do as `record_states_after_write` after a vote, a check or a choice on the question `task`.
 
-    No other question is read unless its answer changes. A current `reader` saves reading it again.
+    No other question is read unless its state changes, or the caller has just stored a state that
+    `is_new`. A current `reader` saves reading it again.
     """
-    _record_changed_states(space, {task}, reader)
+    pending = {task}
+    if is_new:
+        pending |= list_dependent_questions(space.view.db, pending)
+    _record_changed_states(space, pending, reader)
 
 
 def _record_changed_states(
     space: LocalSpace, pending: set[str], reader: AnswerReader | None = None
-) -> None:
-    visited = set(pending)
+) -> bool:
+    """Store the states of `pending` and of the questions after them. Return if any changed."""
     edits: list[TaskEdit] = []
     with space.lift_view_filter():
         db = space.refresh_view()
+        pending = add_twins(db, pending)
+        visited = set(pending)
         while questions := _list_wanted_questions(space, pending):
             reader = reader or AnswerReader(space)
             new_edits = _build_state_edits(space, reader, questions)
             edits += new_edits
             pending = list_dependent_questions(db, [edit.task for edit in new_edits]) - visited
             visited |= pending
-    if edits:
-        space.append_all([Draft(body=edit) for edit in edits], _BOOKKEEPER)
-        update_fences(space, [edit.task for edit in edits])
+    if not edits or space.is_cut_off:
+        return False
+    space.append_all([Draft(body=edit) for edit in edits], _BOOKKEEPER)
+    update_fences(space, [edit.task for edit in edits])
+    return True
 
 
 def _list_wanted_questions(space: LocalSpace, ids: Iterable[str]) -> list[Task]:
-    tasks = list_tasks_by_id(space.view.db, sorted(ids))
-    return [
-        task
-        for task in tasks
-        if task.body.wants_answer and task.visible and task.state != "dropped"
-    ]
+    db = space.view.db
+    tasks = list_tasks_by_id(db, sorted(ids))
+    return [task for task in tasks if task.body.wants_answer and not steps.is_withdrawn(db, task)]
 
 
 def record_answer_states(space: LocalSpace) -> bool:
     """Mark all questions as done or as open again, and return whether anything was written."""
     with space.lift_view_filter():
-        questions = _list_wanted_questions(space, divide_questions(space).unfinished)
-        edits = _build_state_edits(space, AnswerReader(space), questions)
-    if edits:
-        space.append_all([Draft(body=edit) for edit in edits], _BOOKKEEPER)
+        unfinished = set(divide_questions(space).unfinished)
+    has_written_states = _record_changed_states(space, unfinished)
     has_written_fences = update_fences(space)
-    return has_written_fences or bool(edits)
+    return has_written_fences or has_written_states
 
 
 def _build_state_edits(
@@ -166,10 +174,24 @@ def _build_state_edits(
 ) -> list[TaskEdit]:
     edits = []
     for task in questions:
-        chosen = reader.read_decision(task).chosen
-        if edit := _build_state_edit(space, task, chosen.id if chosen else None):
+        decision = reader.read_decision(task)
+        edit = None
+        if decision.replacement:
+            edit = _build_replacement_edit(space, task)
+        elif not decision.lacks_prompt:
+            edit = _build_state_edit(space, task, decision.chosen.id if decision.chosen else None)
+        if edit:
             edits.append(edit)
     return edits
+
+
+def _build_replacement_edit(space: LocalSpace, task: Task) -> TaskEdit | None:
+    """Return the edit that drops the replaced step `task`, so that no version takes it for open."""
+    if task.state == "dropped" or space.is_enrolled:
+        return None
+    if not space.read_snapshot().trusts(task.by, task.at):
+        return None  # its own device may trust other answers
+    return _drop_if_repeated(space, build_state_edit(space.view.db, task.id, "dropped"))
 
 
 def _build_state_edit(space: LocalSpace, task: Task, chosen: str | None) -> TaskEdit | None:
@@ -179,18 +201,19 @@ def _build_state_edit(space: LocalSpace, task: Task, chosen: str | None) -> Task
     state = task_fields["state"]
     stored = fields.get_task_state_candidate(task_fields)
     is_closed_by_hand = task.state == "done" and stored is None
-    if is_closed_by_hand or (stored == chosen and not state.has_conflict):
+    is_current = stored == chosen and not state.has_conflict and task.state != "dropped"
+    if is_closed_by_hand or is_current:
         return None
     if stored and not chosen and not _can_judge_result(space, task, stored, state.latest_head.by):
         return None
-    edit = TaskEdit(
-        task=task.id,
-        over=tuple(head.id for head in state.heads),
-        state="done" if chosen else "open",
-        result=chosen,
-    )
+    over = tuple(head.id for head in state.heads)
+    edit = TaskEdit(task=task.id, over=over, state="done" if chosen else "open", result=chosen)
+    return _drop_if_repeated(space, edit)
+
+
+def _drop_if_repeated(space: LocalSpace, edit: TaskEdit) -> TaskEdit | None:
     # Devices that trust different ones can disagree. Insisting would fill both logs.
-    history = fields.list_field_history(db, task.id, "state")
+    history = fields.list_field_history(space.view.db, edit.task, "state")
     own = [write for write in history if write.by == f"{space.replica}/{_BOOKKEEPER.name}"]
     value = encode_field_value(edit, "state")
     if [write.value for write in own[:2]] == [value, value]:
@@ -201,6 +224,6 @@ def _build_state_edit(space: LocalSpace, task: Task, chosen: str | None) -> Task
 def _can_judge_result(space: LocalSpace, task: Task, result: str, writer: str) -> bool:
     """Return whether this device has `result`, and trusts its author and the `writer` of it."""
     view = space.read_snapshot()
-    if result not in candidates.get_ids_by_number(view.db, task.id).values():
+    if candidates.list_tasks_of(view.db, [result]).isdisjoint(add_twins(view.db, [task.id])):
         return False
     return view.trusts(writer) and view.trusts(candidates.get_origin(view.db, result).author)

@@ -1,4 +1,7 @@
-"""Read the answers to tasks from the log. votes/answer_choice.py says which one is chosen."""
+"""Read the answers to tasks from the log. votes/answer_choice.py says which one is chosen.
+
+Every reader gets a decision from here, so all tasks of one step have the same one.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +13,7 @@ import msgspec
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import shorten_id
+from waggle.core.log.view.copies import is_unverified_copy
 from waggle.core.log.view.digest_cache import CachedDigest
 from waggle.core.state import prompts, question_terms, voters
 from waggle.core.state.answers import is_used, list_relying_tasks
@@ -21,6 +25,7 @@ from waggle.core.votes.answer_tally import Tally, count_answers
 from waggle.core.votes.ballot import Ballot, BallotCandidate, read_ballot
 from waggle.core.votes.choices import read_first_choices
 from waggle.core.winners.chosen_digests import ChosenDigests, group_by_cycle
+from waggle.core.winners.step_evidence import AnswerSources, find_sources
 from waggle.core.winners.text_versions import TextVersion
 
 if TYPE_CHECKING:
@@ -80,7 +85,7 @@ class AnswerReader:
         return known
 
     def filter_finished_questions(self, questions: Collection[str]) -> set[str]:
-        """Return those of the done `questions` that are neither volatile nor misrecorded."""
+        """Return those of the done `questions` whose digests have no flags."""
         digests = self._open_digests()
         flags = digests.read_flags()
         unknown = [task for task in questions if task not in flags]
@@ -95,7 +100,10 @@ class AnswerReader:
         for dependency in list_tasks_by_id(self._db, task.body.depends):
             answer = self.read_decision(dependency).chosen
             if not dependency.body.wants_answer and (named := self._find_named_result(dependency)):
-                texts = filter(is_answer, self._read_ballot(dependency).candidates)
+                ballot = read_ballot(
+                    self._view, dependency.id, with_track_records=False, with_tests=False
+                )
+                texts = filter(self._is_authentic, filter(is_answer, ballot.candidates))
                 answer = next((text for text in texts if text.id == named[0]), None)
             if answer is not None:
                 given.append((dependency, answer))
@@ -106,6 +114,10 @@ class AnswerReader:
         dependencies = self._list_in_dependency_order(task, lambda _task: True)[:-1]
         decisions = map(self.read_decision, dependencies)
         return [decision.chosen.id for decision in decisions if decision.chosen]
+
+    def read_sources(self, task: Task) -> AnswerSources:
+        """Return the tasks whose candidates count for `task`, and which of those are outdated."""
+        return self._find_sources(self.read_text_version(task))
 
     def read_text_version(self, task: Task) -> TextVersion:
         """Return the current version of the text of `task`."""
@@ -169,11 +181,18 @@ class AnswerReader:
         is_volatile = (
             bool(absent or self._circular[question.id])
             or question.id in self._contested
-            or prompts.is_cut_short(prompts.load_full_prompt(self._space, question))
+            or prompts.is_cut_short(version.prompt)
         )
         arrived = " ".join(item for item in depends if item not in absent)
         digest = decision.chosen.result if decision.chosen else ""
-        return CachedDigest(digest, is_volatile, arrived, self._is_misrecorded(question, decision))
+        return CachedDigest(
+            digest,
+            is_volatile=is_volatile,
+            depends=arrived,
+            is_misrecorded=self._is_misrecorded(question, decision),
+            is_replaced=bool(decision.replacement),
+            has_conflict=bool(decision.conflict),
+        )
 
     def _is_misrecorded(self, question: Task, decision: AnswerDecision) -> bool:
         """Return whether the stored state of `question` names an answer that is not chosen."""
@@ -216,7 +235,7 @@ class AnswerReader:
 
     def _decide(self, task: Task, version: TextVersion) -> AnswerDecision:
         # The fold cannot leave out an untrusted edit, so only a person decides on its terms.
-        has_untrusted_terms = bool(task.terms_by) and not self._view.may_decide(task.terms_by)
+        has_untrusted_terms = bool(task.terms_by) and not self._may_set_terms(task)
         evidence = AnswerEvidence(
             answers=(),
             task=task.id,
@@ -224,23 +243,64 @@ class AnswerReader:
             electorate=question_terms.list_named_voters(task.body),
             terms=question_terms.read_terms(task.body),
         )
-        if candidates.exist_for_task(self._db, task.id):
-            evidence = self._add_evidence(evidence, task, version)
-        decision = self._decisions[task.id] = answer_choice.decide_answer(evidence)
+        if prompts.is_cut_short(version.prompt) and prompts.is_prompt_missing(self._space, task):
+            decision = msgspec.structs.replace(
+                answer_choice.decide_answer(evidence), lacks_prompt=True
+            )
+        else:
+            decision = self._decide_from_sources(evidence, self._find_sources(version))
+        self._decisions[task.id] = decision
         return decision
 
-    def _read_ballot(self, task: Task) -> Ballot:
-        # Named voters decide by the task's rule, which may refer to tests.
-        has_voters = bool(question_terms.list_named_voters(task.body))
-        return read_ballot(self._view, task.id, with_track_records=False, with_tests=has_voters)
+    def _decide_from_sources(
+        self, evidence: AnswerEvidence, sources: AnswerSources
+    ) -> AnswerDecision:
+        has_candidates = sources.twins or candidates.exist_for_task(self._db, evidence.task)
+        if has_candidates and sources.has_premises:
+            evidence = self._add_evidence(evidence, sources)
+        decision = answer_choice.decide_answer(evidence)
+        if sources.has_premises:
+            return decision
+        return msgspec.structs.replace(
+            decision, has_premises=False, replacement=sources.replacement
+        )
 
-    def _add_evidence(
-        self, evidence: AnswerEvidence, task: Task, version: TextVersion
-    ) -> AnswerEvidence:
-        outdated = version.find_outdated_candidates()
-        ballot = self._read_ballot(task)
-        current = [item for item in ballot.candidates if item.id not in outdated]
-        approved, approved_ms = self._find_approval(task, ballot)
+    def _find_sources(self, version: TextVersion) -> AnswerSources:
+        task = version.task
+        dependencies = {}
+        if task.body.step and self._digests is not None:
+            circular = self._circular.get(task.id, ())
+            for item in task.body.depends:
+                if item not in circular and (known := self._digests.find(item)):
+                    dependencies[item] = known
+        return find_sources(self._view, version, dependencies)
+
+    def _may_set_terms(self, task: Task) -> bool:
+        if self._view.may_decide(task.terms_by):
+            return True
+        edit = read_task_fields(self._db, task.id, "terms")["terms"].latest_head
+        return self._view.may_decide(edit.by, edit.at)
+
+    def _is_authentic(self, candidate: BallotCandidate) -> bool:
+        """Return whether `candidate` is what any choice or approval of its id has referred to."""
+        is_trusted = self._view.trusts(candidate.author, candidate.at)
+        return is_trusted or not is_unverified_copy(self._db, candidate.id)
+
+    def _read_ballot(self, sources: AnswerSources) -> Ballot:
+        # Named voters decide by the task's rule, which may refer to tests.
+        has_voters = bool(question_terms.list_named_voters(sources.version.task.body))
+        return sources.read_ballot(self._view, with_track_records=False, with_tests=has_voters)
+
+    def _add_evidence(self, evidence: AnswerEvidence, sources: AnswerSources) -> AnswerEvidence:
+        task = sources.version.task
+        outdated = sources.find_outdated_candidates()
+        ballot = self._read_ballot(sources)
+        current = [
+            item
+            for item in ballot.candidates
+            if item.id not in outdated and self._is_authentic(item)
+        ]
+        approved, approved_ms = self._find_approval(sources.tasks, ballot)
         malformed = _find_malformed_samples(task, current, approved)
         texts = [item for item in current if is_answer(item) and item.id not in malformed]
         texts = answer_choice.drop_rejected_answers(ballot, texts)
@@ -251,12 +311,12 @@ class AnswerReader:
         samples = [
             item
             for item in ballot.current
-            if item.id not in outdated and self._view.trusts(item.author)
+            if item.id not in outdated and self._view.trusts(item.author, item.at)
         ]
         # An author cannot replace an answer once it is chosen.
         standing = {approved, *elected, *reasons, *(item.id for item in samples)}
         for item in texts:
-            if item.id in chosen_at and self._view.trusts(item.author):
+            if item.id in chosen_at and self._view.trusts(item.author, item.at):
                 standing.add(item.id)
         answers = tuple(item for item in texts if item.id in standing)
         return msgspec.structs.replace(
@@ -267,9 +327,9 @@ class AnswerReader:
             elected=elected,
             chosen_at=chosen_at,
             reasons=reasons,
-            relied_on_by=self._find_reliance(task, {*elected, *chosen_at}, answers),
+            relied_on_by=self._find_reliance(task, {*elected, *chosen_at}),
             malformed=malformed,
-            tally=self._read_tally(version, answers, samples, {item.id for item in current}),
+            tally=self._read_tally(sources, answers, samples, {item.id for item in current}),
         )
 
     def _read_choices(self, task: Task, ids: list[str]) -> tuple[dict[str, int], dict[str, str]]:
@@ -281,14 +341,11 @@ class AnswerReader:
         times = {answer: choice.at for answer, choice in choices.items()}
         return times, {answer: choice.reason for answer, choice in choices.items()}
 
-    def _find_reliance(
-        self, task: Task, choices: Collection[str], answers: Sequence[BallotCandidate]
-    ) -> dict[str, str]:
+    def _find_reliance(self, task: Task, choices: Collection[str]) -> dict[str, str]:
         """Return a task that has relied on each of `choices`, if there are several."""
         if len(choices) < 2:
             return {}
-        do_differ = len({answer.result for answer in answers if answer.id in choices}) > 1
-        if do_differ or any(is_used(self._db, choice) for choice in choices):
+        if any(is_used(self._db, choice) for choice in choices):
             self._contested.add(task.id)
         relied_on_by = {}
         for choice in choices:
@@ -298,11 +355,12 @@ class AnswerReader:
 
     def _read_tally(
         self,
-        version: TextVersion,
+        sources: AnswerSources,
         answers: Sequence[BallotCandidate],
         samples: Sequence[BallotCandidate],
         current: set[str],
     ) -> Tally:
+        version = sources.version
         task = version.task
         voted_on = [answer.id for answer in answers if answer.votes]
         cast = votes.list_counted_votes(self._db, voted_on) if voted_on else ()
@@ -310,11 +368,11 @@ class AnswerReader:
         if question_terms.read_terms(task.body).has_check:
             ids = [answer.id for answer in answers]
             outcomes = checks.read_conclusion_outcomes(self._view, ids)
-        requests = question_records.list_requests(self._view, task.id)
+        requests = question_records.list_requests(self._view, *(item.id for item in sources.tasks))
         return count_answers(
             answers,
             authors=frozenset(sample.author for sample in samples),
-            votes=[vote for vote in cast if self._view.trusts(vote.voter)],
+            votes=[vote for vote in cast if self._view.trusts(vote.voter, vote.at)],
             outcomes=outcomes,
             requests=[item for item in requests if not current.isdisjoint(item.candidates)],
             announced_judges=self.list_announced_judges(version),
@@ -332,10 +390,11 @@ class AnswerReader:
         approvals = voters.count_deciding_votes(self._space, task)
         return outcome.find_decided_candidates(ballot, stages, approvals)
 
-    def _find_approval(self, task: Task, ballot: Ballot) -> tuple[str | None, int]:
-        """Return the answer that a person has chosen last, if any, and when."""
+    def _find_approval(self, tasks: Sequence[Task], ballot: Ballot) -> tuple[str | None, int]:
+        """Return the answer to one of `tasks` that a person has chosen last, if any, and when."""
         ruling = next(iter(ballot.rulings), None)
-        named = self._find_named_result(task)
+        results = filter(None, map(self._find_named_result, tasks))
+        named = max(results, key=lambda result: result[::-1], default=None)
         if named and (ruling is None or named[1] >= ruling.made):
             return named
         if ruling is None:
@@ -349,7 +408,7 @@ class AnswerReader:
         candidate = get_task_state_candidate(fields)
         if candidate is None or is_bookkeeping("state", state):
             return None
-        if not self._view.may_decide(state.by):
+        if not self._view.may_decide(state.by, state.at):
             return None
         return candidate, timestamp_to_millis(state.at)
 
@@ -379,4 +438,4 @@ def list_current_hashes(space: LocalSpace, task: Task) -> frozenset[str]:
 
 def find_outdated_candidates(space: LocalSpace, task: Task) -> dict[str, str]:
     """Return the candidates of `task` that were made for another text, with that text's hash."""
-    return AnswerReader(space).read_text_version(task).find_outdated_candidates()
+    return AnswerReader(space).read_sources(task).find_outdated_candidates()

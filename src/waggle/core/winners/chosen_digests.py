@@ -15,7 +15,7 @@ from waggle.core.log.view.digest_cache import CachedDigest, CacheState
 from waggle.core.log.view.mentions import get_mention_cursor, read_mentions_since
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import encode_json_array
-from waggle.core.state.task_lists import add_dependent_answer_tasks
+from waggle.core.state.task_lists import add_dependent_answer_tasks, add_twins
 from waggle.core.state.tasks import list_tasks_with_edited_terms
 from waggle.core.votes import candidates
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 LAG_BATCHES_MAX = 64
 """A reader with nothing new to store still advances a cursor that is this far behind."""
-_RULES_VERSION = 2
+_RULES_VERSION = 3
 """Earlier versions, which may share the view, set fewer flags."""
 
 
@@ -61,6 +61,11 @@ def _hash_edited_questions(db: sqlite3.Connection) -> str:
     return blake2b("".join(ids).encode(), digest_size=8).hexdigest()
 
 
+def _get_inherited(known: CachedDigest) -> tuple[str, str, bool]:
+    """Return the part of `known` that the rows of later questions follow from."""
+    return known.digest, known.depends, known.is_replaced
+
+
 class ChosenDigests:
     """The stored digests that are still valid, and those that a reader has computed since."""
 
@@ -90,7 +95,7 @@ class ChosenDigests:
         if named is None:
             return
         if named:
-            named |= candidates.list_tasks_of(self._db, named)
+            named = add_twins(self._db, named | candidates.list_tasks_of(self._db, named))
         self.suspects = digest_cache.read_suspects(self._db, encode_json_array(named))
         self._outdated = set(self.suspects)
         is_lagging = self._state.cursor[0] - stored.cursor[0] >= LAG_BATCHES_MAX
@@ -128,7 +133,7 @@ class ChosenDigests:
         for task, stored in self.suspects.items():
             now = self._computed.get(task)
             # A new dependency may close a cycle, which the stored rows of its other members hide.
-            if now is None or (now.digest, now.depends) != (stored.digest, stored.depends):
+            if now is None or _get_inherited(now) != _get_inherited(stored):
                 changed.append(task)
         if not changed or self._outdated is None:
             return False

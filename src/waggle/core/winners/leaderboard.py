@@ -19,7 +19,7 @@ from waggle.core.votes.ballot import Ballot, BallotCandidate
 from waggle.core.votes.briefings import Briefing, read_briefings
 from waggle.core.votes.outcome import Outcome, Stage
 from waggle.core.votes.rules import DEFAULT_RULE
-from waggle.core.winners.chosen_answers import AnswerReader, find_outdated_candidates
+from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.representatives import find_landed, find_representative
 from waggle.core.winners.text_versions import OUTDATED_REASON
 
@@ -44,7 +44,10 @@ def _read_ballot(space: LocalSpace, task: Task, *, with_track_records: bool = Tr
     """
     view = space.read_snapshot()
     base = task.body.base
-    stored_ballot = ballot.read_ballot(view, task.id, with_track_records=with_track_records)
+    sources = AnswerReader(space).read_sources(task)
+    stored_ballot = sources.read_ballot(
+        view, with_track_records=with_track_records, with_tests=True
+    )
 
     def correct_base(candidate: BallotCandidate) -> BallotCandidate:
         if candidate.base in {base, None}:
@@ -55,7 +58,7 @@ def _read_ballot(space: LocalSpace, task: Task, *, with_track_records: bool = Tr
             return candidate
         return msgspec.structs.replace(candidate, base=base)
 
-    outdated = find_outdated_candidates(space, task)
+    outdated = sources.find_outdated_candidates()
     if outdated and find_landed(view, stored_ballot):
         outdated = {}  # an edit has no effect on a task that has landed
     corrected = []

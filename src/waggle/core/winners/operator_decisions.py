@@ -8,6 +8,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.format import statements
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.task_lists import add_twins
 from waggle.core.votes import candidates, rulings
 from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.winners.representatives import find_landed_candidate
@@ -20,11 +21,13 @@ def sign_ruling(
     space: LocalSpace, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
 ) -> Ruling:
     """Return a ruling on `task` for `candidate`, or for none, signed with `key`."""
+    if candidate is not None:  # it may belong to a twin, where its rejections are recorded too
+        task = candidates.get_task_id(space.refresh_view(), candidate)
     unsigned = Ruling(
         task=task,
         candidate=candidate,
         reason=reason,
-        made=space.next_decision_time(rulings.get_latest_decision_time(space.refresh_view(), task)),
+        made=_find_next_decision_time(space, task),
         operator="",
         signature="",
     )
@@ -35,13 +38,18 @@ def sign_rejection(
     space: LocalSpace, key: Ed25519PrivateKey, candidate: str, reason: str
 ) -> Rejection:
     """Return a rejection of `candidate`, signed with `key`."""
-    db = space.refresh_view()
-    task = candidates.get_task_id(db, candidate)
-    made_ms = space.next_decision_time(rulings.get_latest_decision_time(db, task))
+    task = candidates.get_task_id(space.refresh_view(), candidate)
+    made_ms = _find_next_decision_time(space, task)
     unsigned = Rejection(
         task=task, candidate=candidate, reason=reason, made=made_ms, operator="", signature=""
     )
     return statements.sign_statement(key, unsigned, space.name)
+
+
+def _find_next_decision_time(space: LocalSpace, task: str) -> int:
+    db = space.refresh_view()
+    times = (rulings.get_latest_decision_time(db, item) for item in add_twins(db, [task]))
+    return space.next_decision_time(max(times))
 
 
 def require_well_formed(space: LocalSpace, candidate: str, refusal: str) -> None:

@@ -1,84 +1,50 @@
-"""Steps are the questions that `decide` asks. Devices that work apart each add their own task."""
+"""What devices have decided differently, and what this device would pay for a second time."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.ids import get_writer_replica
 from waggle.core.state import task_lists
-from waggle.core.state.tasks import Task, list_tasks_by_id
-from waggle.core.votes import candidates
-from waggle.core.votes.question_records import list_counted_answers
+from waggle.core.state.tasks import list_tasks_by_id
+from waggle.core.votes import candidates, question_records
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.finished_questions import divide_questions
 
 if TYPE_CHECKING:
     from waggle.core.log.space import LocalSpace
-
-
-def list_step_tasks(space: LocalSpace, step: str) -> list[Task]:
-    """Return the tasks that trusted devices have added for `step`, oldest first."""
-    view = space.read_snapshot()
-    tasks = task_lists.list_tasks_of_step(view.db, step)
-    return [task for task in tasks if view.trusts(task.by)]
-
-
-def find_standing_task(reader: AnswerReader, tasks: Sequence[Task]) -> Task:
-    """Return the one of a step's `tasks` that every device continues from.
-
-    That is the one that a person has approved last, else the one that was decided first, and else
-    the oldest.
-    """
-    if len(tasks) == 1:
-        return tasks[0]
-
-    def sort_key(task: Task) -> tuple[int, bool, int]:
-        decision = reader.read_decision(task)
-        return -decision.approved_ms, decision.chosen is None, decision.chosen_at
-
-    return min(tasks, key=sort_key)
-
-
-def describe_step_conflict(reader: AnswerReader, tasks: Sequence[Task]) -> str:
-    """Return how devices have answered a step's `tasks` differently, or "" if they have not."""
-    if len(tasks) < 2:
-        return ""
-    standing = reader.read_decision(find_standing_task(reader, tasks))
-    if standing.chosen is None or standing.approved_ms:
-        return ""
-    for task in tasks:
-        other = reader.read_decision(task).chosen
-        if other and other.result != standing.chosen.result:
-            name = shorten_id(standing.chosen.id)
-            return (
-                f"conflicting choices: devices decided this step apart, and `decide` now returns "
-                f"answer {name}, which was chosen first, instead of {shorten_id(other.id)}. Check "
-                f"what was done with that one. `waggle approve {name}` confirms the first"
-            )
-    return ""
-
-
-def find_step_conflicts(space: LocalSpace) -> dict[str, str]:
-    """Return each step that devices have answered differently: its standing task, and how."""
-    repeated = task_lists.list_repeated_steps(space.refresh_view())
-    if not repeated:
-        return {}
-    reader = AnswerReader(space)
-    conflicts = {}
-    for step in repeated:
-        tasks = list_step_tasks(space, step)
-        if conflict := describe_step_conflict(reader, tasks):
-            conflicts[find_standing_task(reader, tasks).id] = conflict
-    return conflicts
+    from waggle.core.log.view.snapshot import ViewSnapshot
 
 
 def find_counting_conflicts(space: LocalSpace) -> dict[str, str]:
-    """Return `find_step_conflicts`, and the single tasks whose count has chosen differently."""
-    conflicts = find_step_conflicts(space)
+    """Return how the counts of devices have chosen differently, by one task for each decision."""
     db = space.refresh_view()
-    contested = candidates.list_tasks_with_differing(db, list_counted_answers(db))
+    counted = question_records.list_counted_answers(db)
+    tasks = list_tasks_by_id(db, candidates.list_tasks_with_differing(db, counted))
+    if task_lists.has_repeated_steps(db):
+        unfinished = list_tasks_by_id(db, divide_questions(space).unfinished)
+        tasks += [task for task in unfinished if task.body.step]
     reader = AnswerReader(space)
-    for task in list_tasks_by_id(db, contested):
-        if conflict := reader.read_decision(task).conflict:
-            conflicts[task.id] = conflict
-    return conflicts
+    reported: dict[str, str] = {}
+    for task in sorted(tasks, key=lambda task: (task.at, task.id)):
+        decision = reader.read_decision(task)
+        if decision.chosen and decision.conflict:
+            reported.setdefault(decision.conflict, task.id)
+            if candidates.get_task_id(db, decision.chosen.id) == task.id:
+                reported[decision.conflict] = task.id
+    return {task: conflict for conflict, task in reported.items()}
+
+
+def find_untrusted_decisions(view: ViewSnapshot, step: str) -> dict[str, str]:
+    """Return each device whose choice for `step` lacks only its trust, with the chosen digest."""
+    found = {}
+    for task in task_lists.list_tasks_of_step(view.db, step):
+        digests = candidates.read_stated_digests(view.db, task.id)
+        if not digests:
+            continue
+        for answer, at, replica, _ in question_records.list_all_counted_choices(view.db, digests):
+            if not view.trusts(replica, at):
+                found[replica] = digests[answer]
+            if not view.trusts(task.by, task.at):
+                found[get_writer_replica(task.by)] = digests[answer]
+    return found

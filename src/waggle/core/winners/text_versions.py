@@ -54,13 +54,18 @@ class TextVersion(Struct, frozen=True, dict=True):
         return self._hash_with_note
 
     @cached_property
+    def prompt(self) -> str:
+        """The whole prompt, if it has arrived."""
+        return prompts.load_full_prompt(self.space, self.task)
+
+    @cached_property
     def _hash_with_note(self) -> str:
         note = prompts.load_trusted_note(self.space, self.task)
-        return hash_text(prompts.load_full_prompt(self.space, self.task), note, *self.answers)
+        return hash_text(self.prompt, note, *self.answers)
 
     def hash_without_note(self) -> str:
         """Return the hash for a candidate that is published by hand, which holds under any note."""
-        return hash_text(prompts.load_full_prompt(self.space, self.task), "\0", *self.answers)
+        return hash_text(self.prompt, "\0", *self.answers)
 
     def list_valid_hashes(self) -> frozenset[str]:
         """Return its own hashes, and those of the texts that it merely corrects."""
@@ -69,14 +74,15 @@ class TextVersion(Struct, frozen=True, dict=True):
         kept = list_kept_hashes(view, self.task.id, current)
         return frozenset((current, self.hash_without_note(), *kept))
 
-    def find_outdated_candidates(self) -> dict[str, str]:
+    def find_outdated_candidates(self, twin: Task | None = None) -> dict[str, str]:
         """Return the candidates that were made for another text, oldest first, with its hash.
 
         A candidate whose agent missed a message counts too, with a hash of that message's id.
         This includes those that have landed. Candidates of earlier versions have no hash.
+        With `twin`, compare the candidates of that task with this text.
         """
         view = self.space.read_snapshot()
-        task = self.task
+        task = twin or self.task
         hashes = candidates.read_text_hashes(view.db, task.id)
         missed: dict[str, str] = {}
         for find_missed_messages in view.load_extensions(FIND_MISSED_MESSAGES):

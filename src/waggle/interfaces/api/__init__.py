@@ -8,6 +8,7 @@ race_handle       a race that runs in the background
 function_agents   Python functions as agents
 decide            takes one step of a chain from its first sample to its choice
 step_tasks        finds or adds the task of a step
+step_turns        lets one of several identical calls pay for a step
 step_agents       whose turn it is, and how a function is called
 step_models       the samples that a step takes from an endpoint
 step_programs     the agents of a step that need a race

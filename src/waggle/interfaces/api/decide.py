@@ -9,8 +9,9 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
+import warnings
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from typing import Any
@@ -32,7 +33,7 @@ from waggle.core.state.edit_rules import require_task_text
 from waggle.core.state.fences import update_fences
 from waggle.core.state.question_terms import apply_terms
 from waggle.core.state.task_entries import TaskAdd
-from waggle.core.state.tasks import Task, find_task
+from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction, RuleProposal
 from waggle.core.votes.ballot import BallotCandidate
@@ -42,11 +43,12 @@ from waggle.core.winners import samples
 from waggle.core.winners.answer_states import choose_answer_of_step, record_state_after_evidence
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.publishing import require_answer_size
-from waggle.core.winners.steps import describe_step_conflict
+from waggle.core.winners.steps import find_untrusted_decisions
 from waggle.interfaces.api import step_agents, step_tasks
 from waggle.interfaces.api.step_agents import SampleTurn, StepAgent
 from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
 from waggle.interfaces.api.step_tasks import CALLER, Premise
+from waggle.interfaces.api.step_turns import StepTurn
 from waggle.interfaces.api.value_types import ValueType
 
 DEFAULT_LEAD = 2
@@ -54,6 +56,7 @@ PLACE_LEASE_S = 900
 """How long workers leave a shared question's place to a function that has not returned."""
 TITLE_CHARS_MAX = 200
 CONCLUSIONS_SHOWN_MAX = 5
+DEVICES_SHOWN_MAX = 5
 _LOG = logging.getLogger("waggle")
 
 RunPrograms = Callable[[Task, Sequence[str], int], Awaitable[Sequence[str]]]
@@ -124,7 +127,10 @@ class StepDecider:
         # Threads start on demand, and each function of a round gets its own.
         self._threads = ThreadPoolExecutor(SAMPLES_MAX)
         self._premises: list[Premise] = []
-        self._tasks: list[Task] = []
+        self._task_id: str | None = None
+        self._has_chosen = False
+        self._untrusted: dict[str, str] | None = None
+        """The digest that each untrusted device has chosen, once this call is about to pay."""
         self._prompt_by_hash: dict[str, str] = {}
         value_type = request.value_type
         self._read_value = value_type.read_json_value if value_type.schema else None
@@ -135,47 +141,61 @@ class StepDecider:
         with self._open_space() as space, space.hold_snapshot():
             space.refuse_if_invited("decide questions")
             self._premises = step_tasks.read_premises(space, request.after)
-            body = step_tasks.identify_step(self._body, request.prompt, self._premises)
-            self._tasks = step_tasks.find_or_add_task(space, body, request.prompt, self._premises)
+            self._body = step_tasks.identify_step(self._body, request.prompt, self._premises)
+            turn = StepTurn(space.store_dir, space.name, self._body.step)
         try:
-            return await self._follow_rule()
+            return await self._follow_rule(turn)
         finally:
+            turn.release()
             self._threads.shutdown(wait=False)
 
-    async def _follow_rule(self) -> DecidedStep[Any]:
+    async def _follow_rule(self, turn: StepTurn) -> DecidedStep[Any]:
         pauses = iter_poll_intervals()
         repeated: tuple[AnswerDecision, Sequence[str]] | None = None
         while True:
+            # The turn comes before the read, so that it has the samples of whoever had it last.
+            has_turn = turn.try_to_take()
             with self._open_space() as space, space.hold_snapshot():
                 reader = AnswerReader(space)
-                task, decision = self._read_question(space, reader)
-                if decision.chosen:
-                    return self._build_result(space, reader, task, decision, decision.chosen)
-                if repeated and repeated[0] == decision:  # what was done has changed nothing
-                    raise _build_open_error(space, task, decision, repeated[1])
-                work = self._start_work(space, reader, task, decision)
+                work = None
+                if task := self._find_task(space, reader):
+                    decision = reader.read_decision(task).with_attempts(self._body.attempts)
+                    if decision.chosen:
+                        return self._build_result(space, reader, task, decision, decision.chosen)
+                    if repeated and repeated[0] == decision:  # what was done has changed nothing
+                        raise _build_open_error(space, task, decision, repeated[1])
+                    if has_turn:
+                        work = self._start_work(space, reader, task, decision)
+                elif has_turn:
+                    self._add_task(space)
+                    continue
             if work is None:
+                turn.release()  # another call may have the agents that this one waits for
                 await asyncio.sleep(next(pauses))
             else:
                 repeated = decision, await work
 
-    def _read_question(
-        self, space: LocalSpace, reader: AnswerReader
-    ) -> tuple[Task, AnswerDecision]:
-        task = find_task(space.view.db, self._tasks[0].id)
-        name = shorten_id(task.id)
-        if not step_tasks.has_premises(reader, task, self._premises):
+    def _find_task(self, space: LocalSpace, reader: AnswerReader) -> Task | None:
+        """Return the step's task, if it has one. Raise an error if it cannot be decided now."""
+        task = step_tasks.find_task_to_continue(space, reader, self._body.step)
+        # A task that can be continued has its premises, but they may come from other tasks.
+        if task is None or task.body.depends != self._body.depends:
+            step_tasks.require_premises(space, reader, self._premises)
+        if task is None:
+            return None
+        self._task_id = task.id
+        if task.state == "dropped":  # it was replaced, and its premises are chosen again
+            record_state_after_evidence(space, task.id, reader)
+        return task
+
+    def _add_task(self, space: LocalSpace) -> None:
+        if self._task_id is not None:
             raise WaggleError(
                 "failed",
-                f"step {name} was not decided, because an answer that it builds on has changed",
-                "Run the chain again from its start. It repeats only the steps after that answer.",
+                f"step {shorten_id(self._task_id)} was dropped, removed or replaced",
+                "Repeat the call to ask it again.",
             )
-        decision = reader.read_decision(task).with_attempts(self._body.attempts)
-        if not decision.chosen and (task.state == "dropped" or not task.visible):
-            raise WaggleError(
-                "failed", f"step {name} was dropped or removed", "Repeat the call to ask it again."
-            )
-        return task, decision
+        self._task_id = step_tasks.add_task(space, self._body, self._request.prompt)
 
     def _start_work(
         self, space: LocalSpace, reader: AnswerReader, task: Task, decision: AnswerDecision
@@ -186,6 +206,7 @@ class StepDecider:
             return self._start_samples(space, reader, task, decision, proposal.count)
         if proposal.action is QuestionAction.CHOOSE:
             choose_answer_of_step(space, task, proposal, CALLER)
+            self._has_chosen = True
             return _report_no_problem()
         if proposal.action is QuestionAction.CHECK and callable(self._request.check):
             return self._call_check(self._request.check, self._read_values(space, proposal))
@@ -211,6 +232,11 @@ class StepDecider:
             count -= _count_foreign_claims(space, task)
         if count <= 0 or not self._request.agents:
             return None
+        if self._untrusted is None:
+            self._untrusted = find_untrusted_decisions(space.read_snapshot(), task.body.step)
+            if self._untrusted:
+                # The logger is silent unless the program configures it.
+                warnings.warn(_describe_untrusted(self._untrusted), stacklevel=1)
         text_hash = reader.read_text_version(task).hash_with_note()
         if text_hash not in self._prompt_by_hash:
             _refuse_untrusted_text(space, task)
@@ -312,10 +338,12 @@ class StepDecider:
         decision: AnswerDecision,
         chosen: BallotCandidate,
     ) -> DecidedStep[Any]:
-        conflict = decision.conflict or describe_step_conflict(reader, self._tasks)
+        conflict = decision.conflict
+        if self._untrusted and not conflict and set(self._untrusted.values()) != {chosen.result}:
+            conflict = f"conflicting choices: {_describe_untrusted(self._untrusted)}"
         if conflict:
             _LOG.warning("step %s: %s", shorten_id(task.id), conflict)
-        record_state_after_evidence(space, task.id, reader)
+        record_state_after_evidence(space, task.id, reader, is_new=self._has_chosen)
         reader.read_digest(task)  # stores it, so that the next step need not read this one
         text = read_answer_text(space, chosen)
         try:
@@ -337,6 +365,15 @@ class StepDecider:
             chain=task.body.chain,
             conflict=conflict,
         )
+
+
+def _describe_untrusted(devices: Collection[str]) -> str:
+    """Say that the untrusted `devices` have decided a step, and how to use their work."""
+    names = " ".join(sorted(devices)[:DEVICES_SHOWN_MAX])
+    return (
+        "this step is asked again, although a device that is not trusted here has decided it. If "
+        f"that device is yours, `waggle members trust {names} --reason mine` uses its answers"
+    )
 
 
 async def _report_no_problem() -> Sequence[str]:

@@ -348,7 +348,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TrustDecisionRecorded:
-        """Stop accepting a device's log. Entries up to --after stay accepted. Nothing is deleted, and `waggle members trust` undoes this."""
+        """Stop accepting a device's log. Entries up to --after stay accepted, and trusted if they were. The result lists the decisions that this reopens. Nothing is deleted, and `waggle members trust` undoes this."""
     def admit(
         self,
         replica: str,
@@ -752,7 +752,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Digest:
-        """Print a digest of this device's state. Also prints the accepted position in each log. Devices with the same positions have the same digest."""
+        """Print a digest of this device's state. Also prints the accepted position in each log. Devices with the same positions and trust have the same digest."""
     def sync(
         self,
         remotes: str | Sequence[str] = ...,

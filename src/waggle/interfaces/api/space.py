@@ -178,6 +178,7 @@ class Space(Entries, MethodGroup):
         context = _create_context(
             self._repository.work_tree or self._repository.git_dir, self.name, by, key
         )
+        context.runtime = self._runtime
         with ExitStack() as stack:
             try:
                 context.use_already_open_space(stack.enter_context(self.stored()))
@@ -328,8 +329,13 @@ class Space(Entries, MethodGroup):
 
     @guarded_block
     def lock(self, name: str, *, lease: float = 1800.0, wait: float = 0.0) -> Iterator[int]:
-        """Hold a lock that is exclusive across all devices, and yield its fencing token."""
+        """Hold a lock that is exclusive across all devices, and yield its fencing token.
+
+        The `lease` is renewed while the block runs. If the lock is lost all the same, as on a
+        laptop that sleeps, the end of the block raises UndecidedError.
+        """
         from waggle.core.ledger import factory
+        from waggle.core.ledger.locked_block import keep_lock
         from waggle.core.ledger.locks import Lock
 
         with self.stored() as local_space:
@@ -339,12 +345,8 @@ class Space(Entries, MethodGroup):
                 name,
                 resolve_agent_fields(os.environ)["name"],
             )
-            fence, holder_pid = lock.acquire(lease, wait), os.getpid()
-            try:
+            with keep_lock(lock, lease, wait, _LOG.warning) as fence:
                 yield fence
-            finally:
-                if os.getpid() == holder_pid:  # a forked child must not release its parent's lock
-                    lock.release()
 
     def token(self) -> str:
         """Return a session token for everything visible here now, including local writes."""

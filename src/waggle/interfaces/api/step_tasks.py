@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from hashlib import blake2b
 from typing import Any
 
 import msgspec
@@ -14,12 +13,13 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.state import prompts, task_lists
+from waggle.core.state import prompts, steps
 from waggle.core.state.fences import update_fences
-from waggle.core.state.task_entries import TaskAdd, TaskEdit
-from waggle.core.state.tasks import Task, find_task, read_task_fields
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
+from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.candidates import get_task_id
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
-from waggle.core.winners.steps import find_standing_task, list_step_tasks
 from waggle.interfaces.api.step_result import DecidedStep
 
 CALLER = Agent(name="space.decide")
@@ -63,59 +63,51 @@ def list_given_answers(space: LocalSpace, premises: Sequence[Premise]) -> list[G
 
 def identify_step(body: TaskAdd, prompt: str, premises: Sequence[Premise]) -> TaskAdd:
     """Return `body` with its dependencies, and the hash by which every device finds it."""
-    # Without the check in it, adding one would return an answer that has never passed it.
-    terms = (body.lead, body.schema, body.check, body.has_check_function)
-    identity = (body.step_key, prompt, sorted(premise.digest for premise in premises), terms)
-    step = blake2b(msgspec.json.encode(identity), digest_size=16).hexdigest()
+    step = steps.hash_step(body, prompt, (premise.digest for premise in premises))
     chain = min((premise.chain for premise in premises if premise.chain), default=step)
     return replace(body, step=step, chain=chain, depends=tuple(item.task for item in premises))
 
 
-def find_or_add_task(
-    space: LocalSpace, body: TaskAdd, prompt: str, premises: Sequence[Premise]
-) -> list[Task]:
-    """Return the tasks of the step `body`, starting with the one to continue."""
-    tasks = _list_usable_tasks(space, body, premises)
-    if not tasks:
-        _drop_replaced_steps(space, body)
-        draft = Draft(body=body, content=prompts.build_prompt_attachment(prompt))
-        written = space.append(draft, CALLER)
-        if not body.assignee:
-            update_fences(space, [written.id])
-        # Another process may have added it meanwhile. Both then continue the same one.
-        tasks = _list_usable_tasks(space, body, premises)
-        tasks = tasks or [find_task(space.refresh_view(), written.id)]
-    if len(tasks) == 1:
-        return tasks
-    standing = find_standing_task(AnswerReader(space), tasks)
-    return [standing, *(task for task in tasks if task is not standing)]
+def require_premises(space: LocalSpace, reader: AnswerReader, premises: Sequence[Premise]) -> None:
+    """Raise `failed` unless each of `premises` still has the answer that the caller was given."""
+    for premise in premises:
+        found = list_tasks_by_id(space.view.db, [premise.task])
+        if not found or reader.read_digest(found[0]).digest != premise.digest:
+            raise WaggleError(
+                "failed",
+                "the step was not decided, because an answer that it builds on has changed, that "
+                f"of task {shorten_id(premise.task)}",
+                "Run the chain again from its start. It repeats only the steps after that answer.",
+            )
 
 
-def _list_usable_tasks(space: LocalSpace, body: TaskAdd, premises: Sequence[Premise]) -> list[Task]:
-    """Return the tasks of the step `body` whose dependencies still have the expected answers."""
-    usable = []
-    for task in list_step_tasks(space, body.step):
-        is_own = task.body.depends == body.depends
-        if is_own or has_premises(AnswerReader(space), task, premises):
-            usable.append(task)
-    return usable
+def find_task_to_continue(space: LocalSpace, reader: AnswerReader, step: str) -> Task | None:
+    """Return the task of `step` that every device continues, or None if it needs a new one.
+
+    That is the one with the chosen answer, or else the oldest.
+    """
+    view = space.read_snapshot()
+    tasks = [
+        task
+        for task in steps.list_trusted_tasks(view, step)
+        if not steps.is_withdrawn(view.db, task)
+    ]
+    usable = [task for task in tasks if _can_continue(reader.read_decision(task))]
+    if len(usable) > 1 and (chosen := reader.read_decision(usable[0]).chosen):
+        owner = get_task_id(view.db, chosen.id)
+        usable.sort(key=lambda task: task.id != owner)
+    return next(iter(usable), None)
 
 
-def has_premises(reader: AnswerReader, task: Task, premises: Sequence[Premise]) -> bool:
-    """Return whether the dependencies of `task` now have the answers in `premises`."""
-    given = reader.read_text_version(task).answers
-    return sorted(given) == sorted(premise.digest for premise in premises)
+def _can_continue(decision: AnswerDecision) -> bool:
+    # The caller has the whole prompt, so it need not wait for another device's file.
+    return decision.has_premises and not decision.lacks_prompt
 
 
-def _drop_replaced_steps(space: LocalSpace, body: TaskAdd) -> None:
-    """Drop the tasks that `body` replaces because an earlier answer has changed."""
-    db = space.refresh_view()
-    drafts = []
-    for task in task_lists.list_open_steps_with_key(db, body.chain, body.step_key):
-        reader = AnswerReader(space)
-        is_outdated = reader.read_text_version(task).find_outdated_candidates()
-        if is_outdated and not reader.read_decision(task).tally.authors:
-            seen = tuple(head.id for head in read_task_fields(db, task.id)["state"].heads)
-            drafts.append(Draft(body=TaskEdit(task=task.id, over=seen, state="dropped")))
-    if drafts:
-        space.append_all(drafts, CALLER)
+def add_task(space: LocalSpace, body: TaskAdd, prompt: str) -> str:
+    """Add the task `body` for a step, and return its id."""
+    draft = Draft(body=body, content=prompts.build_prompt_attachment(prompt))
+    written = space.append(draft, CALLER)
+    if not body.assignee:
+        update_fences(space, [written.id])
+    return written.id

@@ -64,6 +64,8 @@ def update_cached_tasks(
         previous = cached.get(task_id)
         if question.is_done:
             updated[task_id] = CachedTask(state="done", notice=question.notice)
+        elif question.is_replaced:
+            updated[task_id] = CachedTask(state="dropped")
         elif question.notice:
             updated[task_id] = CachedTask(
                 state="waiting", why=question.notice, notice=question.notice

@@ -87,6 +87,8 @@ class TaskAnswers(Model, frozen=True, kw_only=True):
     """Why the task stays open until a person or its voters act."""
     conflict: str = ""
     """How devices have acted on different answers."""
+    overruled: tuple[str, ...] = ()
+    """The differing answers that other devices chose before they knew of the chosen one."""
     untrusted: tuple[str, ...] = ()
     """The devices that have answered but are not trusted."""
     samples: int = 0
@@ -135,6 +137,9 @@ def format_answers(result: TaskAnswers, limits: AnswerLimits = SUMMARY) -> Itera
         yield f"on hold: {result.hold}"
     if result.conflict:
         yield f"! {result.conflict}"
+    elif result.overruled:
+        other = shorten_id(result.overruled[0])
+        yield f"another device chose {other} before it synced, and the earlier choice stands"
     yield from format_untrusted_devices(result.untrusted)
 
 

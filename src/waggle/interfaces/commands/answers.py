@@ -32,7 +32,6 @@ from waggle.core.votes.track_records import UNTRUSTED_GROUP
 from waggle.core.winners import leaderboard
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.samples import extract_conclusion
-from waggle.core.winners.steps import describe_step_conflict, list_step_tasks
 from waggle.interfaces.commands.answer_text import AnswerShape, AnswerState, TaskAnswers, VoteShape
 
 
@@ -48,8 +47,7 @@ def build_task_answers(
 ) -> TaskAnswers:
     """Return the `top` answers to `task` in the order of `outcome`, or `only` one candidate's."""
     outcome = outcome or leaderboard.rank_candidates(space, task.id)
-    reader = AnswerReader(space)
-    decision = reader.read_decision(task)
+    decision = AnswerReader(space).read_decision(task)
     ranked = [place.candidate for place in outcome.places]
     groups = _group_agreeing_answers(space, task, decision, ranked)
     if only:
@@ -61,21 +59,28 @@ def build_task_answers(
         hidden = _build_blind_answers(space, groups, decision)
         return TaskAnswers(task=task.id, title=task.body.title, others=hidden)
     answers = [_build_answer(space, group, decision, outcome, only) for group in groups[:top]]
-    conflict = decision.conflict
-    if task.body.step and not conflict:
-        conflict = describe_step_conflict(reader, list_step_tasks(space, task.body.step))
     return TaskAnswers(
         task=task.id,
         title=task.body.title,
         chosen=next((answer for answer in answers if answer.state == "chosen"), None),
         others=tuple(answer for answer in answers if answer.state != "chosen"),
-        why=outcome.said,
+        why=_explain_state(decision) or outcome.said,
         hold=decision.hold if task.state != "dropped" else "",
-        conflict=conflict,
+        conflict=decision.conflict,
+        overruled=decision.overruled,
         untrusted=list_untrusted_devices(ranked),
         samples=len(decision.tally.authors),
         next_step=_describe_next_step(space, task, decision, render_command),
     )
+
+
+def _explain_state(decision: AnswerDecision) -> str:
+    """Return why no answer of the question is read at all, or ""."""
+    if decision.lacks_prompt:
+        return "Its answers cannot be read until its whole prompt has arrived: run `waggle sync`"
+    if decision.replacement:
+        return f"This step has no answer: {decision.replacement}"
+    return ""
 
 
 def _describe_next_step(
@@ -206,7 +211,7 @@ def _list_votes(space: LocalSpace, identical: Sequence[BallotCandidate]) -> tupl
             stance=_classify_score(vote.score),
             score=vote.score,
             reason=vote.reason,
-            trusted=view.trusts(vote.voter),
+            trusted=view.trusts(vote.voter, vote.at),
         )
         for vote in votes.list_counted_votes(view.db, [item.id for item in identical])
     }

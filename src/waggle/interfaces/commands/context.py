@@ -231,7 +231,8 @@ class Context:
             )
             return await coroutine
 
-        return asyncio.run(run_cancellable())
+        with asyncio.Runner(loop_factory=self.runtime.create_loop) as runner:
+            return runner.run(run_cancellable())
 
     def emit(
         self, event: EventName, message: str, task: str = "", command: str | None = None

@@ -12,7 +12,6 @@ from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.finished_questions import divide_questions
-from waggle.core.winners.steps import find_step_conflicts
 from waggle.interfaces.registry import is_package_present
 
 
@@ -20,6 +19,8 @@ class QuestionState(Struct, frozen=True, kw_only=True):
     """How far a question has got."""
 
     is_done: bool = False
+    is_replaced: bool = False
+    lacks_prompt: bool = False
     notice: str = ""
     """Why it is on hold, or how its answers conflict if it is done."""
 
@@ -28,7 +29,7 @@ _DONE = QuestionState(is_done=True)
 
 
 def read_question_states(space: LocalSpace, only: Task | None = None) -> dict[str, QuestionState]:
-    """Return the state of each question, or of the question `only` and the conflicting steps."""
+    """Return the state of each question, or of the question `only`."""
     states: dict[str, QuestionState] = {}
     if only:
         tasks = [only]
@@ -39,8 +40,6 @@ def read_question_states(space: LocalSpace, only: Task | None = None) -> dict[st
     reader = AnswerReader(space)
     for task in tasks:
         states[task.id] = _read_question_state(space, reader, task)
-    for task_id, conflict in find_step_conflicts(space).items():
-        states[task_id] = QuestionState(is_done=True, notice=conflict)
     return states
 
 
@@ -48,6 +47,10 @@ def _read_question_state(space: LocalSpace, reader: AnswerReader, task: Task) ->
     decision = reader.read_decision(task)
     if decision.chosen:
         return QuestionState(is_done=True, notice=decision.conflict)
+    if decision.replacement:
+        return QuestionState(is_replaced=True)
+    if decision.lacks_prompt:
+        return QuestionState(lacks_prompt=True)
     if _is_closed_by_hand(space, task):
         return _DONE
     hold = decision.hold or _find_check_error(space, decision)

@@ -119,6 +119,9 @@ class _StageReader:
             stored = "removed"
         if stored in {"dropped", "removed"}:
             return StageFacts(stored=stored)
+        question = self._questions.get(task.id)
+        if question and question.is_replaced:
+            return StageFacts(stored="dropped")  # as it is once a device has recorded that
         cached = self._find_current_snapshot(task)
         queue = self._read_queue_facts(task, cached)
         if StageFacts(stored=stored, queue=queue).is_finished:
@@ -156,6 +159,8 @@ class _StageReader:
         if question and (question.is_done or question.notice):
             state = "done" if question.is_done else "waiting"
             return QueueFacts(state=state, has_notice=bool(question.notice))
+        if question and question.lacks_prompt:
+            return QueueFacts(state="waiting")
         if question and (cached is None or cached.is_from_decision):
             return QueueFacts(state="ready")  # even if it was marked as done with an old answer
         return self._snapshots.describe(cached) if cached else QueueFacts()
@@ -198,7 +203,7 @@ class _StageReader:
     def _read_result(self, task: Task, cached: CachedTask | None) -> TaskStage | None:
         """Return what became of the candidate of the finished `task`, if the log says."""
         db = self._view.db
-        if not candidates.exist_for_task(db, task.id):
+        if not (task.body.step or candidates.exist_for_task(db, task.id)):  # a twin may have them
             return None
         result = get_task_state_candidate(read_task_fields(db, task.id))
         if task.body.wants_answer:

@@ -13,7 +13,6 @@ from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.conclusions import remove_decoration
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.samples import extract_conclusion
-from waggle.core.winners.steps import find_standing_task
 from waggle.interfaces.commands.answers import read_texts
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.web.site import PageRequest, PageView
@@ -66,17 +65,18 @@ def build_chain_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of the chain that a task is in, up to step `to` or else the newest."""
     task = context.resolve_task(request.path["task"])
     tasks = list_tasks_of_chain(context.space.read_snapshot(), task.body.chain or "")
-    # Devices that worked apart each have their own task for a step.
-    steps = list(group_by(tasks, lambda item: item.body.step).values())
+    reader = AnswerReader(context.space)
+    current = [item for item in tasks if not reader.read_digest(item).is_replaced]
+    # Devices that worked apart each have their own task for a step, and those have one decision.
+    steps = [twins[0] for twins in group_by(current, lambda item: item.body.step).values()]
     if not steps:
         raise WaggleError(
             "not_found", "this task is not a step of a chain", "The Tasks page lists the chains."
         )
     end = max(1, request.get_query_int("to", len(steps), len(steps)))
     start = max(0, end - PAGE_STEPS)
-    reader = AnswerReader(context.space)
     rows = [
-        _build_step_row(context.space, reader, find_standing_task(reader, step), number)
+        _build_step_row(context.space, reader, step, number)
         for number, step in enumerate(steps[start:end], start + 1)
     ]
     return PageView(

@@ -7,7 +7,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.answers import list_relying_tasks
-from waggle.core.state.task_lists import add_all_dependents
+from waggle.core.state.task_lists import add_all_dependents, add_twins
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_choice import is_answer
@@ -83,5 +83,6 @@ def find_consequences(space: LocalSpace, task: Task) -> AnswerConsequences:
 
 def _list_all_dependents(space: LocalSpace, task: Task) -> list[Task]:
     db = space.refresh_view()
-    dependents = add_all_dependents(db, [task.id]) - {task.id}
+    twins = add_twins(db, [task.id])
+    dependents = add_all_dependents(db, twins) - twins
     return sorted(list_tasks_by_id(db, dependents), key=lambda dependent: dependent.at)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import IO
@@ -153,7 +152,7 @@ class Launcher:
             has_begun = effect_dir.find_running_attempt_id() not in {None, earlier_attempt}
             if has_begun or process.poll() is not None:
                 return
-            time.sleep(interval_s)
+            space.runtime.sleep_s(interval_s)
 
     def list_followed_keys(self) -> list[str]:
         """Return the keys whose process has not been collected yet."""

@@ -24,6 +24,8 @@ def apply_chosen_answers(
             applied[task.id] = replace(
                 task, given_answers=given, answer=chosen[task.id], done_manually=True
             )
+        elif task.id in decisions and decisions[task.id].replacement:
+            applied[task.id] = replace(task, dropped=True)  # even before its state says so
         elif given:
             applied[task.id] = replace(task, given_answers=given)
     return applied

@@ -44,7 +44,7 @@ def _find_repeated_lines(space: LocalSpace, *, for_removal: bool) -> dict[str, s
     assignee is an effect, so `for_removal` treats every assignee as one.
     """
     view = space.read_snapshot()
-    if not view.has_peers:
+    if len(view.trusted) < 2:
         return {}
     if len({*map(get_writer_replica, tasks.list_task_authors(view.db))} & view.trusted) < 2:
         return {}  # as in a fleet of invited workers, which add no tasks

@@ -77,7 +77,9 @@ class WorkingSet:
             self.settled = {task: item for task, item in status.tasks.items() if item.is_settled}
             self._continued = status if self.settled else None
             self._unseen = questions.finished.difference(status.tasks)
-            mentioned |= candidates.list_tasks_of(db, mentioned)
+            mentioned = task_lists.add_twins(
+                db, mentioned | candidates.list_tasks_of(db, mentioned)
+            )
             needed.update(mentioned - self._unseen)
         if self._unseen:
             self.settled.update(dict.fromkeys(self._unseen, _FINISHED_QUESTION))

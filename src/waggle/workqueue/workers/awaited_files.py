@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.prompts import is_cut_short
+from waggle.core.state.prompts import is_prompt_missing
 from waggle.core.state.tasks import find_task, read_task_fields
 from waggle.core.votes.ballot import read_ballot
 from waggle.workqueue.integration.model import LEASE_S, QueuedTask
@@ -21,6 +21,8 @@ FILES_WAIT_MS = LEASE_S * 1000
 
 def are_files_on_their_way(space: LocalSpace, task: QueuedTask, now_ms: int) -> bool:
     """Return whether work on `task` needs an attachment that its device has yet to push."""
+    if is_prompt_missing(space, find_task(space.refresh_view(), task.id)):
+        return True  # however long it takes, because the start of a prompt is another task
     if not space.read_snapshot().has_peers:
         return False
     reader = space.updater.reader
@@ -33,14 +35,20 @@ def are_files_on_their_way(space: LocalSpace, task: QueuedTask, now_ms: int) -> 
     return False
 
 
+def is_prompt_overdue(space: LocalSpace, task: QueuedTask, now_ms: int) -> bool:
+    """Return whether the prompt of `task` has been missing for too long to wait for it."""
+    stored = find_task(space.refresh_view(), task.id)
+    if not is_prompt_missing(space, stored):
+        return False
+    write = read_task_fields(space.view.db, task.id, "prompt")["prompt"].latest_head
+    return now_ms >= timestamp_to_millis(write.at) + FILES_WAIT_MS
+
+
 def _iter_entries_with_attachments(
     space: LocalSpace, task: QueuedTask
 ) -> Iterator[tuple[str, int]]:
     """Yield the writer and timestamp of each entry with an attachment that `task` needs."""
     view = space.read_snapshot()
-    if is_cut_short(find_task(view.db, task.id).prompt):
-        write = read_task_fields(view.db, task.id, "prompt")["prompt"].latest_head
-        yield write.by, write.at
     for owner in (task.id, *task.depends):
         ballot = read_ballot(view, owner, with_track_records=False, with_tests=False)
         for candidate in ballot.candidates:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import threading
 from collections.abc import Hashable
+from concurrent.futures import Executor, ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
 
 from msgspec.structs import replace
 
 from waggle.base.errors import InvalidError
+from waggle.base.utils.waiting import wait_at_most
 from waggle.core.ledger.requests import list_offered_names
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
@@ -17,7 +20,7 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.worker_setup import WorkerContext
 
 POLL_INTERVAL_S = 0.1
-"""How often the thread looks for a request from the worker, or for the end of an effect."""
+"""How often the rounds look for news from the worker, or for the end of an effect."""
 
 
 class EffectRounds:
@@ -29,7 +32,7 @@ class EffectRounds:
         self._space = space
         self._wakeup = wakeup
         self._job: asyncio.Task[None] | None = None
-        self._stopped = threading.Event()
+        self._stopped = asyncio.Event()
         self._last_warning = ""
         self._wanted: Hashable = None
         """The summary of the worker's latest snapshot."""
@@ -39,8 +42,7 @@ class EffectRounds:
     def follow_queue(self, snapshot: Snapshot) -> None:
         """Have the thread look at the queue if `snapshot` has news, and raise its error."""
         if self._job is None and self._is_needed():
-            serve = asyncio.to_thread(self._serve, asyncio.get_running_loop())
-            self._job = asyncio.create_task(serve)
+            self._job = asyncio.create_task(self._serve())
             self._job.add_done_callback(lambda _job: self._wakeup.set())
         if self._job is not None:
             self._wanted = _summarize_queue(snapshot)
@@ -64,42 +66,54 @@ class EffectRounds:
             return False
         return bool(list_offered_names(self._space) or read_own_open_reports(self._space))
 
-    def _serve(self, loop: asyncio.AbstractEventLoop) -> None:
+    async def _serve(self) -> None:
+        """Do rounds until the worker stops. Only the rounds leave the event loop."""
         effects = self._context.effects
         assert effects is not None  # noqa: S101 - checked by `_is_needed`
+        loop = asyncio.get_running_loop()
 
         def notify(task: Task, message: str) -> None:
             self._settled = None
             loop.call_soon_threadsafe(effects.notify, task, message)
 
-        def settle(summary: Hashable) -> None:
-            self._settled = summary
-            self._wakeup.set()
+        thread = ThreadPoolExecutor(1, "waggle-effects")  # a space belongs to one thread
+        run_in_thread = partial(loop.run_in_executor, thread)
+        stack = ExitStack()
 
-        with self._context.open_space() as space:
+        def open_service() -> EffectService:
+            space = stack.enter_context(self._context.open_space())
             service = EffectService(space, replace(effects, notify=notify))
-            seen: Hashable = None
-            try:
-                while not self._stopped.wait(POLL_INTERVAL_S):
-                    wanted = self._wanted
-                    is_busy = self._poll(service, loop, force=wanted != seen)
-                    seen = wanted
-                    settled = None if is_busy else seen
-                    if settled != self._settled:
-                        loop.call_soon_threadsafe(settle, settled)
-            finally:
-                service.detach()
+            stack.callback(service.detach)
+            return service
 
-    def _poll(
-        self, service: EffectService, loop: asyncio.AbstractEventLoop, *, force: bool
-    ) -> bool:
         try:
-            return service.poll(force=force)
+            service = await run_in_thread(open_service)
+            await self._repeat_rounds(service, thread)
+        finally:
+            closing = run_in_thread(stack.close)
+            thread.shutdown(wait=False)
+            await closing
+
+    async def _repeat_rounds(self, service: EffectService, thread: Executor) -> None:
+        seen: Hashable = None
+        while not await wait_at_most(self._stopped.wait(), POLL_INTERVAL_S):
+            wanted = self._wanted
+            is_busy = await self._poll(service, thread, force=wanted != seen)
+            seen = wanted
+            settled = None if is_busy else seen
+            if settled != self._settled:
+                self._settled = settled
+                self._wakeup.set()
+
+    async def _poll(self, service: EffectService, thread: Executor, *, force: bool) -> bool:
+        poll = partial(service.poll, force=force)
+        try:
+            return await asyncio.get_running_loop().run_in_executor(thread, poll)
         except InvalidError as error:  # a mistake in effects.toml must not stop running agents
             warning = f"no effect starts: {error.message}. {error.next_step}"
             if warning != self._last_warning:
                 self._last_warning = warning
-                loop.call_soon_threadsafe(self._context.notify, "warning", warning, "")
+                self._context.notify("warning", warning, "")
             return False
 
 

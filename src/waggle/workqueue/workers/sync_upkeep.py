@@ -45,7 +45,7 @@ def clean_up_after_sync(sync: FinishedSync) -> SyncUpkeep:
     """Remove the tasks that another device imported first, and the checkpoints that are spent."""
     space = sync.space
     duplicates = []
-    if len(get_accepted_seqs(space.refresh_view())) > 1:
+    if len(get_accepted_seqs(space.refresh_view())) > 1 and not space.is_cut_off:
         from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
 
         duplicates = remove_duplicate_tasks(space, sync.by)

@@ -28,7 +28,7 @@ from waggle.workqueue.scheduling.scheduler import ScheduledTask, map_exclusions_
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_order import list_startable_tasks
 from waggle.workqueue.scheduling.start_point import StartPoint, find_start_point
-from waggle.workqueue.workers.awaited_files import are_files_on_their_way
+from waggle.workqueue.workers.awaited_files import are_files_on_their_way, is_prompt_overdue
 from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, find_turn_to_review
 from waggle.workqueue.workers.running_attempts import RunningAttempts
@@ -98,7 +98,10 @@ class TaskStarter:
             return False
         has_work = scheduled.state == "ready" or self.find_review_turn(snapshot, task) is not None
         has_work = has_work or (scheduled.state == "waiting" and scheduled.round is not None)
-        return has_work and self._worker.conditions.may_take_task(snapshot.queue.tasks[task])
+        queued = snapshot.queue.tasks[task]
+        if not (has_work and self._worker.conditions.may_take_task(queued)):
+            return False
+        return not is_prompt_overdue(self._worker.attempts.space, queued, self._now_ms())
 
     def awaits_files(self, task: QueuedTask) -> bool:
         """Return whether `task` needs files or commits that are still on their way."""

@@ -101,11 +101,7 @@ class Worker:
             snapshot = await self._refresh_and_prepare()
             self._report_race_tasks(snapshot)
             while not self._may_exit(snapshot):
-                await self._act_on(snapshot)
-                await wait_at_most(self.wakeup.wait(), self._compute_pause_s(snapshot))
-                self.wakeup.clear()  # later events may be missing from the next snapshot
-                self._companion.collect_finished_round()
-                snapshot = await self._refresh_and_prepare()
+                snapshot = await self._run_round(snapshot)
             return await self._finish()
         except asyncio.CancelledError:
             self._companion.abandon_round()
@@ -115,6 +111,16 @@ class Worker:
             # worker here, the stop arrives while the agents' work is being saved.
             await finish_despite_cancellation(self._clean_up())
             await self._companion.wait_for_round()
+
+    async def _run_round(self, snapshot: Snapshot) -> Snapshot:
+        """Act on `snapshot`, wait for news, and return the next snapshot."""
+        await self._act_on(snapshot)
+        self.attempts.space.runtime.on_worker_round()
+        pause_s = self._compute_pause_s(snapshot)
+        await wait_at_most(self.wakeup.wait(), pause_s)
+        self.wakeup.clear()  # later events may be missing from the next snapshot
+        self._companion.collect_finished_round()
+        return await self._refresh_and_prepare()
 
     async def _act_on(self, snapshot: Snapshot) -> None:
         """Start and stop what `snapshot` calls for."""

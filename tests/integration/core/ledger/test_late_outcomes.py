@@ -52,7 +52,7 @@ def test_probe_resolves_the_attempt_of_a_lost_device(devices: Devices) -> None:
     assert EffectDirectory(other.space, other.ledger, REQUEST.key).begin(request).state == "done"
 
 
-def test_unreadable_record_blocks_no_lock_and_does_not_run(devices: Devices) -> None:
+def test_unreadable_record_is_a_held_lock_or_an_effect_in_doubt(devices: Devices) -> None:
     device = devices.add()
     for name in ("effect/deploy", "lock/staging"):
         device.ledger.put(name, b'{"state": "from a later version"}', None)
@@ -60,4 +60,6 @@ def test_unreadable_record_blocks_no_lock_and_does_not_run(devices: Devices) -> 
     with effect_dir.acquire(), pytest.raises(WaggleError) as raised:
         effect_dir.begin(REQUEST)
     assert raised.value.code == "undecided"
-    assert Lock(device.space, device.ledger, "staging", "ann").acquire(60) > 0
+    with pytest.raises(WaggleError, match="cannot read its record") as raised:
+        Lock(device.space, device.ledger, "staging", "ann").acquire(60)
+    assert raised.value.code == "not_run"

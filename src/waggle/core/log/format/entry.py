@@ -72,6 +72,15 @@ class Envelope(Struct, frozen=True, kw_only=True, gc=False):
     was: Id | None = None
 
 
+class _Criticality(Struct):
+    critical: msgspec.Raw = msgspec.Raw(b"false")
+
+
+def is_critical(line: bytes) -> bool:
+    """Return whether the entry in the valid `line` says that readers must understand it."""
+    return bytes(decode_json(line, _Criticality).critical) != b"false"
+
+
 class Body(Model, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """The fields of one entry kind. Subclasses set `KIND` and, if needed, `TEXTS` and `REFS`."""
 
@@ -87,6 +96,11 @@ class Body(Model, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """What the entry does, such as `add tasks`, if an invited worker may not write it."""
     INVITED_FIELDS: ClassVar[tuple[str, ...]] = ()
     """If there are any, an invited worker may set no other field, even one that is added later."""
+
+    @property
+    def affects_peers(self) -> bool:
+        """Whether its arrival changes what holds for entries that do not refer to it."""
+        return False
 
 
 class Entry(Model, frozen=True, kw_only=True, gc=False):

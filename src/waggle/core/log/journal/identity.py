@@ -197,6 +197,10 @@ def rotate_identity(
         for space in journal.list_spaces():
             uncommitted = _salvage_uncommitted_entries(store_dir, journal, space)
             pending_by_space[space] = [*committed.get(space, ()), *uncommitted]
+            # The copies of the later entries show which of those this store has written.
+            kept = journal.get_own_committed_seq(space) - len(committed.get(space, ()))
+            if kept or pending_by_space[space]:
+                journal.record_former_end(space, kept)
         journal.switch_replica(new_identity.replica, pending_by_space, wall_ms)
     journal.reload_replica()
     _finish_key_rotation(store_dir, journal)

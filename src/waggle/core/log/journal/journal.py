@@ -11,7 +11,7 @@ on it.
     carried  commits attached to lines
     frame    this replica's segments, planned and committed
     tip      how far each log in git is verified
-    meta     the current replica and a clock value
+    meta     the current replica, the former ones and a clock value
 
 Only this module queries these tables. Other modules may add their own; see `query_extra_table`.
 
@@ -430,6 +430,20 @@ class Journal:
     def list_former_replicas(self) -> list[str]:
         """Return the replicas that previously wrote to this store, oldest first."""
         return (self.get_meta("former") or "").split()
+
+    def read_former_ends(self, space: str) -> dict[str, int]:
+        """Return how many entries this store had committed to each former log in `space`.
+
+        Versions up to 0.17.1 did not record that when they switched replicas.
+        """
+        words = (self.get_meta(f"former ends {space}") or "").split()
+        return dict(zip(words[::2], map(int, words[1::2]), strict=True))
+
+    def record_former_end(self, space: str, seq: int) -> None:
+        """Record how much this store has committed to its present log. Requires a transaction."""
+        name = f"former ends {space}"
+        ends = f"{self.get_meta(name) or ''} {self.replica} {seq}".strip()
+        self.db.execute("INSERT OR REPLACE INTO meta VALUES(?,?)", (name, ends))
 
     def switch_replica(
         self, replica: str, pending: Mapping[str, Sequence[PendingLine]], wall_ms: int

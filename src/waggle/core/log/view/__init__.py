@@ -8,6 +8,9 @@ digest_cache     the digests of chosen answers, as readers have last computed th
 registry         how the packages above the core add their folds and extensions
 snapshot         one state of the tables, with the reader's trust applied
 updater          bring the tables up to date
+accepted_entries the entries themselves, reread from storage
+copies           which entry stands for one that was appended again
 trust            which logs are accepted and how far, according to the operator's decisions
+trusted_ranges   whose entries are evidence, and up to where
 pools            invited workers: their certificates, revocations and restrictions
 """

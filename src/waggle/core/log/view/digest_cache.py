@@ -21,9 +21,11 @@ CREATE INDEX chosen_digest_volatile ON chosen_digest(task) WHERE is_volatile;
 CREATE TABLE chosen_digest_state(premises TEXT NOT NULL, batch INTEGER NOT NULL,
   token INTEGER NOT NULL);
 """
-# Running workers of older versions share these tables, so `is_volatile` holds both flags.
+# Running workers of older versions share these tables, so `is_volatile` holds all flags.
 _VOLATILE = 1
 _MISRECORDED = 2
+_REPLACED = 4
+_CONFLICT = 8
 
 
 class CachedDigest(Struct, frozen=True, gc=False):
@@ -37,11 +39,19 @@ class CachedDigest(Struct, frozen=True, gc=False):
     """The ids of its dependencies that had arrived, separated by spaces."""
     is_misrecorded: bool = False
     """Whether its task is marked as done with an answer that is not the chosen one."""
+    is_replaced: bool = False
+    """Whether it is a step that is no longer asked."""
+    has_conflict: bool = False
 
     @property
     def flags(self) -> int:
         """The value of the column `is_volatile`."""
-        return _VOLATILE * self.is_volatile + _MISRECORDED * self.is_misrecorded
+        return (
+            _VOLATILE * self.is_volatile
+            + _MISRECORDED * self.is_misrecorded
+            + _REPLACED * self.is_replaced
+            + _CONFLICT * self.has_conflict
+        )
 
 
 class CacheState(Struct, frozen=True):
@@ -69,7 +79,14 @@ def find_digest(db: sqlite3.Connection, task: str) -> CachedDigest | None:
 
 
 def _build_digest(digest: str, flags: int, depends: str) -> CachedDigest:
-    return CachedDigest(digest, bool(flags & _VOLATILE), depends, bool(flags & _MISRECORDED))
+    return CachedDigest(
+        digest,
+        is_volatile=bool(flags & _VOLATILE),
+        depends=depends,
+        is_misrecorded=bool(flags & _MISRECORDED),
+        is_replaced=bool(flags & _REPLACED),
+        has_conflict=bool(flags & _CONFLICT),
+    )
 
 
 def read_flags(db: sqlite3.Connection) -> dict[str, int]:

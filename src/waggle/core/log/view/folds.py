@@ -34,6 +34,7 @@ class Tables:
         self.operators = operators
         """All operators, including delegated ones that are not in the store's settings."""
         self._configured_operators = operators
+        self._cut_off_operators: dict[str, str] = {}
         self._intern_cache: dict[str, int] = {}
 
     def intern_name(self, text: str) -> int:
@@ -47,15 +48,25 @@ class Tables:
                 self._intern_cache[text] = inserted.lastrowid or 0
         return self._intern_cache[text]
 
-    def is_signed_by_operator(self, statement: SignedStatement, payload: bytes) -> bool:
-        """Return whether an operator signed `statement`. `waggle log` shows it either way."""
-        return find_rejection_reason(statement, payload, self.operators) is None
+    def is_signed_by_operator(
+        self, statement: SignedStatement, payload: bytes, replica: str = ""
+    ) -> bool:
+        """Return whether an operator signed `statement`. `waggle log` shows it either way.
+
+        With `replica`, in whose log it is, the operator of that device also counts after a cut.
+        """
+        operators = self.operators
+        if replica in self._cut_off_operators:
+            operators |= {self._cut_off_operators[replica]}
+        return find_rejection_reason(statement, payload, operators) is None
 
     def refresh_operators(self) -> bool:
         """Recompute the set of operators and return whether it changed."""
-        before = self.operators
-        self.operators = trust.get_effective_operators(self.db, self._configured_operators)
-        return before != self.operators
+        before = (self.operators, self._cut_off_operators)
+        delegations = trust.read_delegations(self.db, self._configured_operators)
+        self.operators = self._configured_operators.union(filter(None, delegations.active.values()))
+        self._cut_off_operators = delegations.cut_off
+        return before != (self.operators, self._cut_off_operators)
 
     def clear_intern_cache(self) -> None:
         """Forget the interned names, which a rollback or another process may have changed."""

@@ -29,6 +29,8 @@ def record_mentions(db: sqlite3.Connection, entries: Iterable[Entry]) -> None:
     ids: set[str] = set()
     dependencies: set[str] = set()
     for entry in entries:
+        if entry.body.affects_peers:
+            ids.add(entry.id)
         for name in entry.body.REFS:
             value = getattr(entry.body, name)
             if isinstance(value, str):

@@ -18,7 +18,7 @@ from waggle.base.utils.sqlite import begin_reading
 from waggle.core.log.view import pools
 from waggle.core.log.view.accepted_vector import get_accepted_seqs
 from waggle.core.log.view.registry import EMPTY_REGISTRY, ExtensionPoint, Registry
-from waggle.core.log.view.trust import get_trusted_replicas
+from waggle.core.log.view.trusted_ranges import TrustedRanges, read_trusted_ranges
 from waggle.core.log.view.view import encode_json_array, list_used_folds
 
 F = TypeVar("F")
@@ -36,9 +36,13 @@ class ViewSnapshot:
         self._registry = registry
 
     @cached_property
+    def _ranges(self) -> TrustedRanges:
+        return read_trusted_ranges(self.db, self.replica)
+
+    @cached_property
     def trusted(self) -> frozenset[str]:
-        """This device, and those that its operator has trusted or invited."""
-        return get_trusted_replicas(self.db, self.replica)
+        """The devices all of whose accepted entries are evidence; see trusted_ranges.py."""
+        return self._ranges.whole
 
     @cached_property
     def deciders(self) -> frozenset[str]:
@@ -53,21 +57,39 @@ class ViewSnapshot:
     @cached_property
     def trust_digest(self) -> str:
         """A hash that tells a cache when trust has changed, which no entry of a task shows."""
-        devices = [sorted(self.trusted), sorted(self.deciders)]
+        devices = [
+            sorted(self.trusted),
+            sorted(self.deciders),
+            sorted(self._ranges.foreign_at.items()),
+        ]
         return blake2b(repr(devices).encode(), digest_size=16).hexdigest()
 
     @property
     def has_peers(self) -> bool:
-        """Whether this device trusts any other."""
-        return len(self.trusted) > 1
+        """Whether this device trusts any other that may still be at work."""
+        return len(self._ranges.active) > 1
 
-    def trusts(self, author: str) -> bool:
-        """Return whether the entries of `author`, a replica or `replica/agent`, are evidence."""
-        return author.partition("/")[0] in self.trusted
+    def is_active(self, replica: str) -> bool:
+        """Return whether `replica` is trusted for what it does now, also outside its log."""
+        return replica in self._ranges.active
 
-    def may_decide(self, author: str) -> bool:
-        """Return whether `author`, a replica or `replica/agent`, may choose and cause effects."""
-        return author.partition("/")[0] in self.deciders
+    def trusts(self, author: str, at: int | None = None) -> bool:
+        """Return whether the entry of `author`, a replica or `replica/agent`, is evidence.
+
+        Without its timestamp `at`, return whether all accepted entries of that device are.
+        """
+        replica = author.partition("/")[0]
+        return replica in self.trusted or self._was_written_here(replica, at)
+
+    def may_decide(self, author: str, at: int | None = None) -> bool:
+        """Do as `trusts` for an entry that chooses an answer or causes an effect."""
+        replica = author.partition("/")[0]
+        if replica in self.deciders:
+            return True
+        return self._was_written_here(replica, at) and not pools.is_enrolled(self.db, replica)
+
+    def _was_written_here(self, replica: str, at: int | None) -> bool:
+        return at is not None and at < self._ranges.foreign_at.get(replica, 0)
 
     def list_untrusted(self) -> list[str]:
         """Return the devices that have accepted entries but are not trusted."""
@@ -76,7 +98,8 @@ class ViewSnapshot:
     def trust_only(self, replicas: Iterable[str]) -> ViewSnapshot:
         """Return the same state for reading what `replicas` have written, whoever they are."""
         snapshot = ViewSnapshot(self.db, self.replica, self._registry)
-        snapshot.trusted = frozenset(replicas)
+        trusted = frozenset(replicas)
+        snapshot._ranges = TrustedRanges(trusted, trusted, {})
         return snapshot
 
     @cached_property

@@ -69,9 +69,17 @@ class TrustLimits(Struct, frozen=True):
 
 
 def compute_trust_limits(
-    policy: TrustPolicy, decisions: TrustDecisions, replica: str, own_replica: str
+    policy: TrustPolicy,
+    decisions: TrustDecisions,
+    replica: str,
+    own_replica: str,
+    former_end: int = 0,
 ) -> TrustLimits:
-    """Return the limits for `replica`. The log of `own_replica` is implicitly listed."""
+    """Return the limits for `replica`.
+
+    The log of `own_replica` is implicitly listed. So is a former log of the same store, up to the
+    seq `former_end`.
+    """
     decision = decisions.effective.get(replica)
     invited = decisions.invited.get(replica)
     if decision is not None:
@@ -79,7 +87,7 @@ def compute_trust_limits(
     elif invited is not None:
         limit = UNLIMITED_SEQ if invited.last_seq is None else invited.last_seq
     elif policy.listed and replica != own_replica and replica not in policy.trusted:
-        limit = 0
+        limit = former_end
     else:
         limit = UNLIMITED_SEQ
     return TrustLimits(limit, decisions.admitted.get(replica, ()))
@@ -277,10 +285,11 @@ def record_decisions(
 def load_decisions(db: sqlite3.Connection, replica: str | None = None) -> TrustDecisions:
     """Return the trust decisions stored in the view, with all invited workers or only `replica`."""
     invited = pools.load_invited_devices(db, replica)
-    return msgspec.structs.replace(_load_device_decisions(db), invited=invited)
+    return msgspec.structs.replace(load_device_decisions(db), invited=invited)
 
 
-def _load_device_decisions(db: sqlite3.Connection) -> TrustDecisions:
+def load_device_decisions(db: sqlite3.Connection) -> TrustDecisions:
+    """Return the trust decisions stored in the view, without the invited workers."""
     return resolve_decisions(
         db.execute("SELECT kind, replica, detail, made, operator, reason FROM decree")
     )
@@ -354,30 +363,40 @@ def get_device_operator_key(db: sqlite3.Connection, replica: str) -> str:
     return row[0] if row else ""
 
 
+class Delegations(Struct, frozen=True):
+    """The operators of other devices, by device. A key is "" if its log does not reveal it yet."""
+
+    active: dict[str, str]
+    cut_off: dict[str, str]
+    """Those whose devices were then distrusted after an entry. Their rulings before it stand."""
+
+
+def read_delegations(db: sqlite3.Connection, configured_operators: frozenset[str]) -> Delegations:
+    """Return the operators to whom `configured_operators` have delegated."""
+    # In a tie, the distrust decision sorts last and wins.
+    rows = db.execute(
+        "SELECT replica, kind, detail, operator FROM decree WHERE kind IN (?,?)"
+        " ORDER BY made, kind DESC, detail",
+        (AdoptOperator.KIND, Distrust.KIND),
+    )
+    active: dict[str, str] = {}
+    cut_off: dict[str, str] = {}
+    for replica, kind, detail, operator in rows.fetchall():
+        if operator not in configured_operators:
+            continue
+        key = active.pop(replica, None) or cut_off.pop(replica, None)
+        if kind == AdoptOperator.KIND:
+            active[replica] = detail or get_device_operator_key(db, replica)
+        elif key and detail != "0":
+            cut_off[replica] = key
+    return Delegations(active, cut_off)
+
+
 def get_delegated_operators(
     db: sqlite3.Connection, configured_operators: frozenset[str]
 ) -> dict[str, str]:
-    """Return the operator key of each device to which `configured_operators` have delegated.
-
-    The key is "" if the device's log does not reveal it yet.
-    """
-    latest_by_replica: dict[str, tuple[int, bool, str]] = {}
-    rows = db.execute(
-        "SELECT replica, made, kind, detail, operator FROM decree WHERE kind IN (?,?)",
-        (AdoptOperator.KIND, Distrust.KIND),
-    )
-    for replica, made_ms, kind, detail, operator in rows:
-        if operator not in configured_operators:
-            continue
-        decision = (made_ms, False, detail)
-        if kind == Distrust.KIND:
-            decision = (made_ms, True, "")  # in a tie, the revocation sorts last and wins
-        latest_by_replica[replica] = max(decision, latest_by_replica.get(replica, decision))
-    return {
-        replica: key or get_device_operator_key(db, replica)
-        for replica, (_, is_revoked, key) in latest_by_replica.items()
-        if not is_revoked
-    }
+    """Return the operator key of each device to which `configured_operators` still delegate."""
+    return read_delegations(db, configured_operators).active
 
 
 def get_effective_operators(
@@ -388,21 +407,24 @@ def get_effective_operators(
     return configured_operators | {key for key in delegated.values() if key}
 
 
-def get_trusted_replicas(db: sqlite3.Connection, own_replica: str) -> frozenset[str]:
-    """Return the replicas whose test results are accepted: this one and the trusted ones.
+def was_trusted_before_cut(db: sqlite3.Connection, replica: str, *, is_invited: bool) -> bool:
+    """Return whether `replica` was trusted until it was cut off. A cut makes nobody trusted."""
+    # In a tie, the distrust decision sorts first and wins.
+    row = db.execute(
+        "SELECT kind FROM decree WHERE replica = ?1 AND kind IN (?2, ?3)"
+        " AND (kind = ?2 OR detail = '0') ORDER BY made DESC, kind LIMIT 1",
+        (replica, Trust.KIND, Distrust.KIND),
+    ).fetchone()
+    if row is None:
+        return is_invited
+    return bool(row[0] == Trust.KIND)
 
-    This requires the operator's signed decision or invitation. A log that is accepted only by the
-    trust-on-first-use policy still belongs to an untrusted device. A revoked pool's workers stay
-    trusted for the part of their logs that is accepted. Readers ask their `ViewSnapshot` instead.
-    """
-    effective = _load_device_decisions(db).effective
-    trusted = (
-        replica for replica, decision in effective.items() if decision.limit == UNLIMITED_SEQ
-    )
-    invited = pools.get_invited_replicas(db)
-    if effective:
-        invited = invited.difference(effective)
-    return invited.union(trusted, [own_replica])
+
+def may_be_limited(db: sqlite3.Connection, replica: str) -> bool:
+    """Return False if no decision or revocation limits the log of `replica`. This is quick."""
+    query = f"""SELECT 1 FROM decree WHERE kind = '{Distrust.KIND}' AND replica = ?1
+      UNION ALL SELECT 1 FROM scanned WHERE replica = ?1 AND reach < {UNLIMITED_SEQ}"""
+    return db.execute(query, (replica,)).fetchone() is not None
 
 
 def format_trust_command(replica: str) -> str:

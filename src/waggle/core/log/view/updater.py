@@ -18,137 +18,21 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import is_in_future
 from waggle.base.utils.sqlite import open_cache_transaction
 from waggle.core.log.format.chain import Head, Link
-from waggle.core.log.format.entry import Entry, map_references_to_original_ids
+from waggle.core.log.format.entry import Entry, is_critical, map_references_to_original_ids
 from waggle.core.log.storage.reader import HistoryChangedError, LogEnds, LogReader, get_head_after
-from waggle.core.log.view import trust
+from waggle.core.log.view import trust, trusted_ranges
+from waggle.core.log.view.accepted_entries import AcceptedEntries
 from waggle.core.log.view.accepted_vector import set_accepted_head
+from waggle.core.log.view.copies import EntryVersion, choose_representatives, is_choice_outdated
 from waggle.core.log.view.folds import Decoders
 from waggle.core.log.view.trust import (
     LogScan,
     TrustDecisions,
     TrustLimits,
-    compute_trust_limits,
     count_accepted_entries,
     resolve_fork,
 )
 from waggle.core.log.view.view import FaultyEntryError, View
-
-# --- accepted entries ----------------------------------------------------------------------------
-# The view contains only what the folds derived. This class returns the entries themselves, which it
-# rereads from storage and verifies again.
-
-
-class AcceptedEntries:
-    """Reads the accepted entries of a space's logs, using the trust decisions in the view."""
-
-    def __init__(
-        self,
-        reader: LogReader,
-        view: View,
-        now_ms: Callable[[], int],
-        decoders: Decoders,
-    ) -> None:
-        self._reader = reader
-        self._view = view
-        self._now_ms = now_ms
-        self._decoders = decoders
-
-    def get_trust_limits(self, decisions: TrustDecisions, replica: str) -> TrustLimits:
-        """Return the limits on how much of a replica's log may be accepted."""
-        return compute_trust_limits(
-            self._view.policy, decisions, replica, self._reader.journal.replica
-        )
-
-    def read_history_batches(
-        self, replica: str, ends: LogEnds, limits: TrustLimits, after: Head
-    ) -> Iterable[list[Link]]:
-        """Return batches of the chosen history that follow position `after`."""
-        if len(ends) > 1:
-            histories = self._reader.read_histories(replica)
-            chosen, _ = resolve_fork(histories, limits.admits)
-            rest = chosen[after.seq :]
-        elif limits.admits:
-            stored_batches = self._reader.read_batches(replica, ends[0][0], after)
-            rest = [link for links in stored_batches for link in links]
-        else:
-            return self._reader.read_batches(replica, ends[0][0], after)
-        if not rest:
-            return []
-        return [rest]
-
-    def iter_batches_after(self, replica: str, head: Head) -> Iterator[list[Link]]:
-        """Yield batches of the accepted entries that follow `head`."""
-        ends = self._reader.get_log_ends()[replica]
-        wall_ms = self._now_ms()
-        limits = self.get_trust_limits(trust.load_decisions(self._view.db, replica), replica)
-        for links in self.read_history_batches(replica, ends, limits, head):
-            accepted_count = count_accepted_entries(links, limits, wall_ms)
-            if accepted_count:
-                yield links[:accepted_count]
-            if accepted_count < len(links):
-                return
-
-    def iter_links(self, replica: str) -> Iterator[Link]:
-        """Yield all accepted entries of a log, oldest first."""
-        for links in self.iter_batches_after(replica, self._reader.get_initial_head(replica)):
-            yield from links
-
-    def read_latest(self, replica: str, limit: int) -> list[Link]:
-        """Return the last `limit` accepted entries, reading only the segments that contain them."""
-        admitted = self._view.get_accepted_heads().get(replica)
-        if admitted is None:
-            return []
-        head = self._reader.find_segment_boundary(replica, admitted.seq - limit)
-        links = [link for batch in self.iter_batches_after(replica, head) for link in batch]
-        return links[-limit:]
-
-    def get_id_at(self, replica: str, seq: int) -> str | None:
-        """Return the id of the accepted entry at `seq`, reading as few segments as possible."""
-        head = self._reader.find_segment_boundary(replica, seq)
-        if head.seq == seq:
-            return head.id
-        for links in self.iter_batches_after(replica, head):
-            if links[-1].seq >= seq:
-                return links[seq - links[0].seq].id
-        return None
-
-    def read_new_entries(self, seen: dict[str, Head]) -> list[Entry]:
-        """Return the entries accepted since `seen`, in order for each log, and advance `seen`.
-
-        Entries that no fold could handle, such as those of unknown kinds, are omitted.
-        """
-        entries: list[Entry] = []
-        for replica, head in self._view.get_accepted_heads().items():
-            seen_head = seen.get(replica, self._reader.get_initial_head(replica))
-            if head.seq > seen_head.seq:
-                links = [
-                    link for batch in self.iter_batches_after(replica, seen_head) for link in batch
-                ]
-                entries += self._decode_entries(replica, links[: head.seq - seen_head.seq])
-            seen[replica] = head
-        return entries
-
-    def _decode_entries(self, replica: str, links: Sequence[Link]) -> list[Entry]:
-        entries = []
-        skipped = self._view.get_skip_reasons_by_seq(replica)
-        for link in links:
-            if link.seq in skipped:
-                continue
-            envelope = link.envelope
-            body = self._decoders[envelope.kind](link.line)
-            entries.append(
-                Entry(
-                    id=envelope.was or link.id,
-                    replica=replica,
-                    seq=link.seq,
-                    at=envelope.at,
-                    by=envelope.by,
-                    key=envelope.key,
-                    body=body,
-                )
-            )
-        return entries
-
 
 FOLD_PASSES_MAX = 64
 """The most consecutive passes over the logs. Each further one follows a new discovery."""
@@ -194,6 +78,7 @@ class _LogBookkeeping(Struct, frozen=True):
     moved: Mapping[str, str]
     scans: dict[str, LogScan]
     admitted: dict[str, Head]
+    former_ends: Mapping[str, int]
 
 
 class ViewUpdater:
@@ -259,6 +144,8 @@ class ViewUpdater:
         """Return whether the view may be missing entries that are available locally."""
         if not self.view.is_schema_current():
             return True
+        if trusted_ranges.read_former_ends(self.view.db) != self._read_former_ends():
+            return True
         scans = trust.load_scans(self.view.db)
         decisions = trust.load_decisions(self.view.db)
         self._update_fork_and_future_flags(scans)
@@ -271,6 +158,9 @@ class ViewUpdater:
             if not scans[replica].is_current(ends, limits, wall_ms):
                 return True
         return False
+
+    def _read_former_ends(self) -> dict[str, int]:
+        return self.journal.read_former_ends(self.view.tables.space)
 
     def _update_fork_and_future_flags(self, scans: Mapping[str, LogScan]) -> None:
         self.forked = any(scan.forked for scan in scans.values())
@@ -317,12 +207,15 @@ class ViewUpdater:
                     raise HistoryChangedError(self.journal.replica)
                 if not has_new_decision:
                     return
+                if is_choice_outdated(self.view.db, self.journal.replica):
+                    raise HistoryChangedError(self.journal.replica)
                 # A new trust decision was found. The next pass folds the entries that it allows.
                 moved = {}
                 self._bookkeeping = None
             except HistoryChangedError:
                 # This normally happens once, and again only if rereading reveals further changes.
                 self.view.clear()
+                trusted_ranges.store_former_ends(self.view.db, self._read_former_ends())
                 self._scan_all_logs()
                 if self.view.tables.refresh_operators():
                     self._scan_all_logs()  # the new operators' decisions apply too
@@ -373,6 +266,7 @@ class ViewUpdater:
                 self.view.get_reappended_ids(),
                 trust.load_scans(self.view.db),
                 self.view.get_accepted_heads(),
+                trusted_ranges.read_former_ends(self.view.db),
             )
         return self._bookkeeping
 
@@ -382,6 +276,8 @@ class ViewUpdater:
         logs = self.get_log_ends()
         bookkeeping = self._get_bookkeeping()
         scans = bookkeeping.scans
+        if bookkeeping.former_ends != self._read_former_ends():
+            raise HistoryChangedError(self.journal.replica)  # the store has switched replicas
         copies = _ReappendedEntries(
             original_by_copy=bookkeeping.moved,
             original_ids=frozenset(bookkeeping.moved.values()),
@@ -416,20 +312,23 @@ class ViewUpdater:
         return has_new_decision
 
     def _map_original_to_chosen_ids(self, moved: Mapping[str, str]) -> dict[str, str]:
-        """Map each original id to the id of the one entry that represents it.
+        """Map each original id to the id of the one entry that represents it."""
+        if not moved:
+            return {}
+        originals = set(moved.values())
+        versions = [
+            EntryVersion(link.envelope.was or link.id, link.id, replica, link.seq)
+            for replica in self.get_log_ends()
+            for link in self.accepted.iter_links(replica)
+            if link.id in moved or link.id in originals
+        ]
+        return choose_representatives(self.view.db, self.journal.replica, versions)
 
-        That is the original itself if it is present, and otherwise one of its copies. There can be
-        several, because each copy of a store appends the entry again.
-        """
-        representatives: dict[str, str] = {}
-        for copy_id, original_id in moved.items():
-            representatives[original_id] = min(copy_id, representatives.get(original_id, copy_id))
-        if representatives:
-            for replica in self.get_log_ends():
-                for link in self.accepted.iter_links(replica):
-                    if link.id in representatives:
-                        representatives[link.id] = link.id
-        return representatives
+    def _skip_entry(self, replica: str, link: Link, error: Exception | None) -> None:
+        kind = link.envelope.kind
+        self.view.record_skipped(replica, link.seq, kind, error)
+        if is_critical(link.line):
+            self.view.record_critical(replica, link.seq, kind)
 
     def _decode_entries(
         self, replica: str, links: Sequence[Link], copies: _ReappendedEntries
@@ -441,20 +340,19 @@ class ViewUpdater:
             envelope = link.envelope
             decode = decoders[envelope.kind]
             if decode is None:
-                self.view.record_skipped(replica, link.seq, envelope.kind, None)
+                self._skip_entry(replica, link, None)
                 continue
             try:
                 body = decode(link.line)
             except msgspec.DecodeError as error:
-                self.view.record_skipped(replica, link.seq, envelope.kind, error)
+                self._skip_entry(replica, link, error)
                 continue
-            if envelope.was is not None:
-                if envelope.was not in copies.representatives:
+            if envelope.was is not None or link.id in copies.original_ids:
+                representative = copies.representatives.get(envelope.was or link.id)
+                if representative is None:
                     raise HistoryChangedError(link.id)
-                if copies.representatives[envelope.was] != link.id:
+                if representative != link.id:
                     continue
-            elif link.id in copies.original_ids and link.id not in copies.representatives:
-                raise HistoryChangedError(link.id)
             if copies.original_by_copy:
                 body = map_references_to_original_ids(body, copies.original_by_copy)
             entries.append(
@@ -533,7 +431,10 @@ class ViewUpdater:
             if len(self._unfolded) >= FOLD_BATCH_ENTRIES:
                 self._fold_pending_entries()
             head = get_head_after(links)
-            self._get_bookkeeping().admitted[replica] = head
+            bookkeeping = self._get_bookkeeping()
+            bookkeeping.admitted[replica] = head
+            if replica in bookkeeping.former_ends:
+                trusted_ranges.record_foreign_entries(self.view.db, replica, links)
             set_accepted_head(self.view.db, replica, head.seq, head.id, head.at)
 
     def _fold_pending_entries(self) -> None:

@@ -27,7 +27,7 @@ from waggle.base.utils.sqlite import (
 )
 from waggle.core.log.format.chain import Head
 from waggle.core.log.format.entry import Body, Entry
-from waggle.core.log.view import accepted_vector, mentions, pools, trust
+from waggle.core.log.view import accepted_vector, copies, mentions, pools, trust, trusted_ranges
 from waggle.core.log.view.folds import NAMES_SCHEMA, may_handle_kind
 from waggle.core.log.view.folds import Fold as Fold
 from waggle.core.log.view.folds import LazyFold as LazyFold
@@ -46,12 +46,14 @@ FOLD_CACHE_KIB = 64 * 1024
 """The page cache once an update has FOLD_CACHE_ENTRIES_MIN entries, which touch random pages."""
 FOLD_CACHE_ENTRIES_MIN = 500
 CHECKPOINT_PAGES = 16_384
-_VERSION = 10
+_VERSION = 11
 _SCHEMA = """
 CREATE TABLE meta(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE used_fold(name TEXT PRIMARY KEY) WITHOUT ROWID;
 CREATE TABLE moved(id TEXT PRIMARY KEY, was TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE skipped(replica TEXT, seq INTEGER, kind TEXT, reason TEXT, PRIMARY KEY(replica, seq))
+  WITHOUT ROWID;
+CREATE TABLE critical(replica TEXT, seq INTEGER, kind TEXT, PRIMARY KEY(replica, seq))
   WITHOUT ROWID;
 """
 _DIGEST_QUERIES = {
@@ -135,6 +137,8 @@ class View:
             mentions.SCHEMA,
             digest_cache.SCHEMA,
             trust.SCANNED_SCHEMA,
+            trusted_ranges.SCHEMA,
+            copies.SCHEMA,
             *(fold.schema for fold in self.folds),
         ):
             for statement in split_sql_statements(schema):
@@ -245,6 +249,10 @@ class View:
         row = (replica, seq, kind, reason)
         self.db.execute("INSERT OR IGNORE INTO skipped VALUES(?,?,?,?)", row)
 
+    def record_critical(self, replica: str, seq: int, kind: str) -> None:
+        """Record that an entry which must be understood was not."""
+        self.db.execute("INSERT OR IGNORE INTO critical VALUES(?,?,?)", (replica, seq, kind))
+
     def get_skip_reasons_by_seq(self, replica: str) -> dict[int, str]:
         """Return the reason for each skipped entry of a log, by seq."""
         rows = self.db.execute("SELECT seq, reason FROM skipped WHERE replica=?", (replica,))
@@ -333,6 +341,11 @@ def build_upsert_sql(table: str, key: str, values: str, order_columns: str = "at
 def list_used_folds(db: sqlite3.Connection) -> frozenset[str]:
     """Return the names of the folds that have had any entry."""
     return frozenset(name for (name,) in db.execute("SELECT name FROM used_fold"))
+
+
+def read_critical_kinds(db: sqlite3.Connection) -> dict[str, str]:
+    """Return a kind for each log with an entry that must be understood and was not."""
+    return dict(db.execute("SELECT replica, min(kind) FROM critical GROUP BY replica"))
 
 
 def get_folded_seq_and_faulty_count(db: sqlite3.Connection, replica: str) -> tuple[int, int]:

@@ -243,8 +243,8 @@ def _format_state_hash(result: Digest) -> Iterator[str]:
 def digest(context: Context) -> Digest:
     """Print a digest of this device's state.
 
-    Also prints the accepted position in each log. Devices with the same positions have the same
-    digest.
+    Also prints the accepted position in each log. Devices with the same positions and trust
+    have the same digest.
     """
     version, admitted, digest = context.space.compute_digest()
     return Digest(

@@ -16,6 +16,7 @@ from waggle.base.utils.text import (
     format_epoch_ms,
     format_timestamp,
     format_truncated_list,
+    quote_untrusted,
     sanitize_line,
     shorten_id,
 )
@@ -37,6 +38,7 @@ from waggle.core.membership.trust_decisions import (
 )
 from waggle.core.state.replicas import Replica, list_replicas
 from waggle.core.state.retirement import get_retired_replicas
+from waggle.core.winners.reopened import ReopenedTask, list_reopened_tasks, read_outcomes
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.members.output import (
@@ -49,6 +51,7 @@ from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
 RECENT_ENTRIES = 50
 """How many of a device's newest entries are searched for agent activity."""
 MAX_AGENTS_SHOWN = 6
+REOPENED_SHOWN_MAX = 100
 
 
 class TrustDecisionShape(Model, frozen=True, kw_only=True):
@@ -317,6 +320,8 @@ class TrustDecisionRecorded(Model, frozen=True, kw_only=True):
     trust_command: str | None = None
     """The command with which they trust this device, if one has signed nothing that is here."""
     notes: list[str]
+    reopened: tuple[ReopenedTask, ...] = ()
+    """The tasks that were decided, and are now open, gone, or decided otherwise."""
     durable: Durable = Durable()
 
 
@@ -342,6 +347,7 @@ def _record_trust_decision(
     body, *extra_bodies = sign_trust_decisions(
         space, key, kind, replicas, reason, extra_fields, include_operator=include_operator
     )
+    outcomes = read_outcomes(space)
     written, body = context.append(body, *extra_bodies)
     space.commit_journal()
     known = {item.replica: item for item in list_replicas(space)}
@@ -356,6 +362,7 @@ def _record_trust_decision(
         member=_build_member_model(known[body.replica]),
         others=tuple(_build_member_model(known[replica]) for replica in replicas[1:]),
         notes=notes,
+        reopened=list_reopened_tasks(space, outcomes),
         trust_command=format_trust_command(space.replica) if is_pending else None,
         durable=Durable(frame=True),
     )
@@ -383,6 +390,13 @@ def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:
         else:
             yield f"{label}: {device}, from which nothing has arrived yet"
     yield from (f"note: {note}" for note in result.notes)
+    if result.reopened:
+        count = format_count(len(result.reopened), "decided task")
+        yield f"this reopens or changes {count}; check what was done with the earlier results:"
+    for item in result.reopened[:REOPENED_SHOWN_MAX]:
+        yield f"  {shorten_id(item.task)} {quote_untrusted(item.title, 80)}"
+    if len(result.reopened) > REOPENED_SHOWN_MAX:
+        yield f"  and {len(result.reopened) - REOPENED_SHOWN_MAX} more"
     if result.trust_command:
         place = "on each of them" if result.others else "on that device"
         yield f"to be trusted in return, run this {place}, unless you already have:"
@@ -439,7 +453,8 @@ def members_distrust(
 ) -> TrustDecisionRecorded:
     """Stop accepting a device's log.
 
-    Entries up to --after stay accepted. Nothing is deleted, and `waggle members trust` undoes this.
+    Entries up to --after stay accepted, and trusted if they were. The result lists the decisions
+    that this reopens. Nothing is deleted, and `waggle members trust` undoes this.
     """
     return _record_trust_decision(context, Distrust, [replica], reason, last=after)
 

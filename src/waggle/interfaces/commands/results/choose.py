@@ -11,6 +11,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import quote_untrusted, shorten_id, shorten_prose
 from waggle.core.log.format.device_labels import label_writer
+from waggle.core.state.task_lists import add_twins
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates, votes
 from waggle.core.votes.ballot import BallotCandidate
@@ -228,10 +229,8 @@ def ruling(
     key = context.load_operator_key()
     resolved_task = context.resolve_task(task)
     chosen = None if candidate == "none" else context.resolve_candidate(candidate, resolved_task.id)
-    if (
-        chosen is not None
-        and candidates.get_task_id(context.space.refresh_view(), chosen) != resolved_task.id
-    ):
+    db = context.space.refresh_view()
+    if chosen and candidates.get_task_id(db, chosen) not in add_twins(db, [resolved_task.id]):
         raise WaggleError(
             "invalid", "that candidate is not one of this task's", "See `waggle show TASK`."
         )

@@ -26,6 +26,7 @@ from waggle.core.state.assignees import find_start_obstacle
 from waggle.core.state.claim_rules import list_claimable_tasks, list_replaceable_claims
 from waggle.core.state.claims import LEASE_S_MAX, Claim, TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.fields import read_write_ids
+from waggle.core.state.prompts import require_whole_prompt
 from waggle.core.state.task_entries import SUPERSEDED_MAX, has_places
 from waggle.core.state.tasks import Task, find_task
 from waggle.interfaces.commands.context import Context, Durable
@@ -155,6 +156,7 @@ def task_take(
             "Take another with `waggle task take`. If this one really must be redone, run "
             f"`waggle task edit {shorten_id(selected.id)} --state open`.",
         )
+    require_whole_prompt(context.space, selected)
     winner = _find_own_place(context, selected.id, now_ms) or claims.find_winning_claim(
         context.space.refresh_view(), selected.id, now_ms
     )

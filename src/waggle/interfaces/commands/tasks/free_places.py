@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from waggle.core.state import claims, tasks
 from waggle.core.state.assignees import find_start_obstacle
+from waggle.core.state.prompts import is_prompt_missing
 from waggle.core.state.task_entries import has_places
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
@@ -20,6 +21,7 @@ def adjust_for_places(context: Context, ready: Sequence[Task]) -> list[Task]:
     # A question that an import has assigned has a claim, but counts as ready too.
     by_id = {task.id: task for task in (*_list_begun_questions(context), *ready)}
     takeable = [task for task in by_id.values() if not explain_missing_place(context, task)]
+    takeable = [task for task in takeable if not is_prompt_missing(context.space, task)]
     return sorted(takeable, key=lambda task: task.body.priority)
 
 

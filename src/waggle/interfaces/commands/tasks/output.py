@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
 from msgspec.structs import replace
@@ -19,7 +19,7 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.log.format.device_labels import label_writer
-from waggle.core.state import claims, task_lists, tasks
+from waggle.core.state import claims, steps, task_lists, tasks
 from waggle.core.state.claim_rules import (
     get_claim_state,
     list_claimed_tasks,
@@ -51,6 +51,9 @@ STAGE_COLUMN_MIN = 7
 NOT_EXCLUSIVE_NOTE = (
     "claimed, but not exclusively: another agent may claim it too before you both sync"
 )
+
+
+_REPLACED_NOTE = "replaced: its chain has gone on with another answer or text"
 
 
 class TaskShape(Model, frozen=True, kw_only=True):
@@ -127,6 +130,8 @@ class TaskRow(TaskShape, frozen=True, kw_only=True):
     """The branch that it is meant for; empty until it is named or a worker attempts it."""
     goal_state: str | None = None
     """If it is a goal's question, the state that `status` shows for that goal."""
+    replaced: bool = False
+    """Whether it is a step that is dropped because it builds on an answer which has lost."""
 
 
 class WriteShape(Model, frozen=True, kw_only=True):
@@ -181,15 +186,20 @@ def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[Task
     ]
     stages = read_stages(context.space, listed_tasks)
     goal_states = _read_goal_states(context, listed_tasks)
-    return [
-        replace(
-            row,
-            onto=targets.get(row.id, ""),
-            stage=stages[row.id],
-            goal_state=goal_states.get(row.id),
+    completed = []
+    for task, row in zip(listed_tasks, rows, strict=True):
+        is_replaced = stages[task.id] == "dropped" and not steps.is_withdrawn(db, task)
+        completed.append(
+            replace(
+                row,
+                onto=targets.get(task.id, ""),
+                stage=stages[task.id],
+                goal_state=goal_states.get(task.id),
+                replaced=is_replaced,
+                notes=(_REPLACED_NOTE, *row.notes) if is_replaced else row.notes,
+            )
         )
-        for row in rows
-    ]
+    return completed
 
 
 def _read_goal_states(context: Context, listed_tasks: Sequence[Task]) -> Mapping[str, str]:
@@ -253,7 +263,7 @@ def _query_task_row(
         notes=(
             *_format_removal_notes(db, task, fields),
             *_format_terms_notes(db, task),
-            *format_unblock_hints(task, waits, render_command),
+            *format_unblock_hints(task, waits, render_command, _filter_replaced(db, waits)),
         ),
         forge=links,
     )
@@ -302,8 +312,16 @@ def list_unfinished_dependencies(db: sqlite3.Connection, task: Task) -> tuple[Ta
     )
 
 
+def _filter_replaced(db: sqlite3.Connection, waits: Sequence[TaskDependency]) -> set[str]:
+    dropped = tasks.list_tasks_by_id(db, (item.id for item in waits if item.state == "dropped"))
+    return {task.id for task in dropped if steps.is_marked_replaced(db, task)}
+
+
 def format_unblock_hints(
-    task: Task, waits: Sequence[TaskDependency], render_command: Callable[[str], str]
+    task: Task,
+    waits: Sequence[TaskDependency],
+    render_command: Callable[[str], str],
+    replaced: Collection[str] = (),
 ) -> Iterator[str]:
     """Yield a task's dependencies that can never finish, and how to unblock it."""
     stuck = [dependency for dependency in waits if dependency.state != "open"]
@@ -314,6 +332,8 @@ def format_unblock_hints(
                 f"waiting for {name}, which is unknown on this device: run "
                 f"`{render_command('waggle sync')}`"
             )
+        elif dependency.id in replaced:
+            yield f"waiting for {name}, a step that was replaced when its chain went on otherwise"
         else:
             reopen_command = render_command(f"waggle task edit {name} --state open")
             yield (

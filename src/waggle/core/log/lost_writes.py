@@ -1,0 +1,55 @@
+"""Refuses the writes of a device whose own log is no longer accepted.
+
+No device would ever read them, not even this one. A program that waits for its own entry would
+write it again and again.
+"""
+
+from __future__ import annotations
+
+import json
+import sqlite3
+from collections.abc import Sequence
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import sanitize_line
+from waggle.core.log.journal.journal import Journal, PendingLine
+from waggle.core.log.view import trust
+
+REASON_BYTES_MAX = 200
+
+
+def find_write_refusal(
+    db: sqlite3.Connection, journal: Journal, space: str, count: int = 1
+) -> WaggleError | None:
+    """Return the error for appending `count` entries that would not be accepted, if they won't."""
+    replica = journal.replica
+    decisions = trust.load_decisions(db, replica)
+    limits = trust.compute_trust_limits(trust.TRUST_ON_FIRST_USE, decisions, replica, replica)
+    last_seq, _, _ = journal.get_head(space)
+    if last_seq + count <= limits.limit:
+        return None
+    decision = decisions.effective.get(replica)
+    if decision is None:
+        return WaggleError(
+            "not_allowed",
+            "the invitation of this worker was revoked, so it writes nothing",
+            "Ask the operator for a new invitation, and use it in a new clone.",
+        )
+    reason = sanitize_line(decision.reason, REASON_BYTES_MAX) or "no reason given"
+    return WaggleError(
+        "not_allowed",
+        f"this device is distrusted ({reason}), so it writes nothing: no device would accept that",
+        f"The operator can undo that with `waggle members trust {replica} --reason TEXT` on a "
+        "trusted device. Then run `waggle sync` there and here.",
+    )
+
+
+def refuse_unaccepted_lines(
+    db: sqlite3.Connection, journal: Journal, space: str, pending: Sequence[PendingLine]
+) -> None:
+    """Raise `not_allowed` if `pending` would not be accepted. Trust decisions apply regardless."""
+    kinds = {json.loads(line.encoded)["kind"] for line in pending}
+    if kinds <= trust.DECISION_KIND_NAMES:
+        return
+    if error := find_write_refusal(db, journal, space, len(pending)):
+        raise error

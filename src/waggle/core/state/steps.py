@@ -1,0 +1,128 @@
+"""The identity of a step of `decide`, and which tasks are that step.
+
+Devices that work apart each add their own task for a step. Those tasks are twins, and have one
+decision (winners/chosen_answers.py). A task is its step only while its dependencies have the
+answers that the identity was computed from. Otherwise it is replaced.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from hashlib import blake2b
+from itertools import permutations
+
+import msgspec
+
+from waggle.base.utils.ids import get_writer_name
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.task_lists import list_tasks_of_step
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+
+BOOKKEEPER_NAME = f"{WORKER_NAME_PREFIX}answers"
+"""Writes the states of questions. Under any other name, a state would be a person's decision."""
+UNMATCHED_PREMISES_MAX = 5
+"""Every order of up to so many premises is tried if two twins got them from different tasks."""
+
+
+def hash_step(body: TaskAdd, prompt: str, digests: Iterable[str]) -> str:
+    """Return the identity of the step `body`, given its whole `prompt` and its premises' `digests`.
+
+    The hash is stored in the log, so this function must not change.
+    """
+    # Without the check in it, adding one would return an answer that has never passed it.
+    terms = (body.lead, body.schema, body.check, body.has_check_function)
+    identity = (body.step_key, prompt, sorted(digests), terms)
+    return blake2b(msgspec.json.encode(identity), digest_size=16).hexdigest()
+
+
+def is_marked_replaced(db: sqlite3.Connection, task: Task) -> bool:
+    """Return whether `task` is dropped only because waggle has found it replaced."""
+    if not (task.body.step and task.visible and task.state == "dropped"):
+        return False
+    heads = read_task_fields(db, task.id, "state")["state"].heads
+    return all(get_writer_name(head.by) == BOOKKEEPER_NAME for head in heads)
+
+
+def is_withdrawn(db: sqlite3.Connection, task: Task) -> bool:
+    """Return whether somebody has dropped or removed `task`."""
+    if not task.visible:
+        return True
+    return task.state == "dropped" and not is_marked_replaced(db, task)
+
+
+def list_trusted_tasks(view: ViewSnapshot, step: str, excluded: str = "") -> list[Task]:
+    """Return the tasks that trusted devices have added for `step`, apart from `excluded`."""
+    tasks = list_tasks_of_step(view.db, step, excluded)
+    return [task for task in tasks if view.trusts(task.by, task.at)]
+
+
+def list_twins(view: ViewSnapshot, task: Task) -> list[Task]:
+    """Return the other tasks of the step of `task`, even withdrawn ones, oldest first.
+
+    Anyone can state any identity, so a task of an untrusted device has no twins.
+    """
+    if not task.body.step:
+        return []
+    twins = list_trusted_tasks(view, task.body.step, task.id)
+    if twins and (is_withdrawn(view.db, task) or not view.trusts(task.by, task.at)):
+        return []
+    return twins
+
+
+def list_premise_orders(
+    db: sqlite3.Connection, twin: Task, digests: Mapping[str, str]
+) -> list[tuple[str, ...]]:
+    """Return the orders in which `twin` may have had the premises `digests`, which are by task.
+
+    The hash of a text lists the premises by their tasks' ids, and those differ between twins.
+    """
+    if len(digests) < 2:
+        return [tuple(digests.values())]
+    by_identity = {_identify(task): digests[task.id] for task in list_tasks_by_id(db, digests)}
+    identities = {task.id: _identify(task) for task in list_tasks_by_id(db, twin.body.depends)}
+    matched = [by_identity.get(identities.get(task, task)) for task in twin.body.depends]
+    unmatched = sorted((Counter(digests.values()) - Counter(filter(None, matched))).elements())
+    if len(unmatched) != matched.count(None) or len(unmatched) > UNMATCHED_PREMISES_MAX:
+        return [tuple(digests.values())]
+    return [_fill_gaps(matched, order) for order in dict.fromkeys(permutations(unmatched))]
+
+
+def _fill_gaps(items: Sequence[str | None], fillers: Sequence[str]) -> tuple[str, ...]:
+    remaining = iter(fillers)
+    return tuple(item or next(remaining) for item in items)
+
+
+def _identify(task: Task) -> str:
+    return task.body.step or task.id
+
+
+def find_edited_twin(view: ViewSnapshot, task: Task, twins: Sequence[Task]) -> Task | None:
+    """Return the twin whose text has replaced that of `task`, because it was edited last.
+
+    A twin that got its premises from other questions could be replaced itself, and does not count.
+    """
+    db = view.db
+    texts = {item.id: read_task_fields(db, item.id, "prompt", "note") for item in (task, *twins)}
+
+    def read_text(item: Task) -> list[str]:
+        return [register.latest_head.value for register in texts[item.id].values()]
+
+    def rank_text(item: Task) -> tuple[bool, int]:
+        heads = [register.latest_head for register in texts[item.id].values()]
+        is_trusted = all(view.trusts(head.by, head.at) for head in heads)
+        return is_trusted, max((head.at for head in heads if head.id != item.id), default=0)
+
+    def list_premises(item: Task) -> list[str]:
+        return sorted(map(_identify, list_tasks_by_id(db, item.body.depends)))
+
+    if all(read_text(twin) == read_text(task) for twin in twins):
+        return None
+    comparable = [twin for twin in twins if list_premises(twin) == list_premises(task)]
+    latest = max([task, *comparable], key=rank_text)
+    if read_text(latest) == read_text(task):
+        return None
+    return latest

@@ -1,0 +1,124 @@
+"""Which tasks' answers count for a question: its own, and for a step those of its twins too."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.view.digest_cache import CachedDigest
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state import prompts, steps
+from waggle.core.state.tasks import Task, read_added_body
+from waggle.core.votes import candidates
+from waggle.core.votes.ballot import Ballot, read_ballot
+from waggle.core.winners.text_versions import TextVersion
+
+_PREMISE_CHANGED = "it was replaced, because an answer that it builds on is no longer chosen"
+
+
+class AnswerSources(Struct, frozen=True, kw_only=True):
+    """The tasks whose candidates are read for one question."""
+
+    version: TextVersion
+    twins: Sequence[Task] = ()
+    withdrawn: Sequence[Task] = ()
+    """The twins that were dropped or removed. Only their rejections still apply."""
+    premises: Mapping[str, str] = {}
+    """The digest of each dependency's answer."""
+    has_premises: bool = True
+    """False for a step whose dependencies do not have the answers that it was asked with."""
+    replacement: str = ""
+    """Why the step is no longer asked, if that does not just wait for an answer."""
+
+    @property
+    def tasks(self) -> list[Task]:
+        """The question and its twins."""
+        return [self.version.task, *self.twins]
+
+    def find_outdated_candidates(self) -> dict[str, str]:
+        """Return the candidates of all its tasks that do not count, each with its text's hash."""
+        version = self.version
+        db = version.space.view.db
+        if not self.has_premises:
+            return candidates.read_text_hashes(db, version.task.id)
+        outdated = version.find_outdated_candidates()
+        for twin in (*self.twins, *self.withdrawn):
+            orders = steps.list_premise_orders(db, twin, self.premises)
+            first, *others = (
+                self._reorder(order).find_outdated_candidates(twin) for order in orders
+            )
+            for candidate, text_hash in first.items():
+                if all(candidate in other for other in others):
+                    outdated[candidate] = text_hash
+        return outdated
+
+    def _reorder(self, answers: tuple[str, ...]) -> TextVersion:
+        if answers == self.version.answers:
+            return self.version  # it has already loaded its prompt
+        return replace(self.version, answers=answers)
+
+    def read_ballot(
+        self, view: ViewSnapshot, *, with_track_records: bool, with_tests: bool
+    ) -> Ballot:
+        """Return one ballot with the candidates and rulings of all its tasks."""
+        task = self.version.task.id
+        own = read_ballot(view, task, with_track_records=with_track_records, with_tests=with_tests)
+        if not (self.twins or self.withdrawn):
+            return own
+        pooled = list(own.candidates)
+        rulings = list(own.rulings)
+        for twin in self.twins:
+            other = read_ballot(view, twin.id, with_track_records=False, with_tests=with_tests)
+            pooled += other.candidates
+            rulings += other.rulings
+        for twin in self.withdrawn:
+            other = read_ballot(view, twin.id, with_track_records=False, with_tests=False)
+            pooled += [item for item in other.candidates if item.rejected is not None]
+        pooled.sort(key=lambda candidate: candidate.id)
+        rulings.sort(
+            key=lambda item: (item.made, item.operator, item.candidate or ""), reverse=True
+        )
+        return replace(own, candidates=tuple(pooled), rulings=tuple(rulings))
+
+
+def find_sources(
+    view: ViewSnapshot, version: TextVersion, dependencies: Mapping[str, CachedDigest]
+) -> AnswerSources:
+    """Return the sources of the question `version`, given what is known of its `dependencies`."""
+    task = version.task
+    if not task.body.step:
+        return AnswerSources(version=version)
+    if not _has_premises(view, version):
+        # An answer that is open or has not arrived may yet turn out to be the expected one.
+        is_final = len(version.answers) >= len(task.body.depends)
+        is_final = is_final or any(item.is_replaced for item in dependencies.values())
+        replacement = _PREMISE_CHANGED if is_final else ""
+        return AnswerSources(version=version, has_premises=False, replacement=replacement)
+    twins = []
+    withdrawn = []
+    for twin in steps.list_twins(view, task):
+        if steps.is_withdrawn(view.db, twin):
+            withdrawn.append(twin)
+        else:
+            twins.append(twin)
+    if twins and (edited := steps.find_edited_twin(view, task, twins)):
+        replacement = f"it was replaced by task {shorten_id(edited.id)}, which has a later text"
+        return AnswerSources(version=version, has_premises=False, replacement=replacement)
+    premises = {item: known.digest for item, known in dependencies.items() if known.digest}
+    return AnswerSources(version=version, twins=twins, withdrawn=withdrawn, premises=premises)
+
+
+def _has_premises(view: ViewSnapshot, version: TextVersion) -> bool:
+    """Return whether the identity of the step `version` follows from its dependencies' answers."""
+    task = version.task
+    if not task.body.depends:
+        return True
+    if steps.hash_step(task.body, version.prompt, version.answers) == task.body.step:
+        return True
+    # The identity is that of the first prompt, which may have been edited since.
+    added = read_added_body(view.db, task.id)
+    prompt = prompts.complete_prompt(version.space, added.prompt, task.by, task.at)
+    return steps.hash_step(added, prompt, version.answers) == task.body.step
