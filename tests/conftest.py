@@ -380,9 +380,10 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
     """
     # With random examples the number varies, so a limit would fail only now and then.
     has_random_examples = item.get_closest_marker("hypothesis") is not None
+    is_simulation = item.get_closest_marker("simulation") is not None
     with ExitStack() as checks:
         checks.enter_context(forbid_shared_spaces())
-        if is_in_fast_tier(item) and not (IS_SOAK or has_random_examples):
+        if is_in_fast_tier(item) and not (IS_SOAK or has_random_examples or is_simulation):
             checks.enter_context(limit_processes(PROCESSES_PER_TEST_MAX))
         return (yield)
 

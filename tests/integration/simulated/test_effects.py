@@ -1,0 +1,111 @@
+"""What is missing or unreadable never counts as permission to act."""
+
+import threading
+from random import Random
+
+import pytest
+from tests.support.simulation import actors, faults, programs
+from tests.support.simulation.runtime import Killed
+from tests.support.simulation.scenarios import start_world
+
+import waggle
+from waggle.core.ledger.locks import Lock
+
+__all__ = ["start_world"]
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_an_attempt_that_only_a_log_knows_is_in_doubt(start_world, is_killed):
+    world = start_world()
+
+    def pay():
+        world.devices["a"].process.is_dead = is_killed
+        raise ConnectionError
+
+    with pytest.raises(Killed if is_killed else ConnectionError):
+        world.get_space("a").once("pay", pay)
+    world.shut_down("a")
+    faults.sync_everyone(world)
+    faults.restore_remote(world, "a", Random(0))
+    space = world.get_space("b")
+    with pytest.raises(waggle.UndecidedError, match="ledger has lost") as doubt:
+        space.once("pay", pytest.fail)
+    assert ("asleep" in doubt.value.next_step) == is_killed
+
+    def decline():
+        raise waggle.NothingHappenedError
+
+    space.effects.resolve("pay", not_done=True)
+    with pytest.raises(waggle.NothingHappenedError):
+        space.once("pay", decline)
+    assert space.once("pay", lambda: "paid") == "paid"
+
+
+def test_a_key_that_comes_back_with_other_arguments_gets_a_warning(start_world):
+    world = start_world()
+
+    def pay(_client, amount):
+        return amount
+
+    assert world.get_space("a").once("pay", pay, object(), amount=8) == 8
+    assert world.get_space("b").once("pay", pay, object(), amount=8) == 8
+    with pytest.warns(UserWarning, match="other arguments") as warned:
+        assert world.get_space("b").once("pay", pay, object(), amount=108) == 8
+    assert warned[0].filename == __file__
+
+
+def test_a_lock_is_renewed_while_its_block_runs(start_world, monkeypatch):
+    world = start_world()
+    renewed = threading.Event()
+    renew = Lock.renew
+
+    def renew_an_hour_later(lock, _lease_s):
+        world.clock.advance(3600)
+        delay_s = renew(lock, 3600)
+        renewed.set()
+        return delay_s
+
+    monkeypatch.setattr(Lock, "renew", renew_an_hour_later)
+    with world.get_space("a").lock("door", lease=0.01):
+        assert renewed.wait(60)
+        with pytest.raises(waggle.NotRunError), world.get_space("b").lock("door"):
+            pytest.fail("both devices are inside")
+
+
+def test_a_holder_that_slept_past_its_lease_is_told(start_world):
+    world = start_world()
+
+    def sleep_in_lock():
+        with world.get_space("a").lock("door"):
+            world.clock.advance(3600)
+            with world.get_space("b").lock("door"):
+                pass
+
+    with pytest.raises(waggle.UndecidedError, match="another holder may have run"):
+        sleep_in_lock()
+
+
+def test_an_entry_that_must_be_understood_stops_effects_and_landings(start_world):
+    world = start_world()
+    space = world.get_space("b")
+    space.task.add("write good to f0.py")
+    world.start_worker("b", world.mood, lands=False)
+    actors.run_worker(world, "b")
+    faults.write_unknown_entry(world, "a", world.get_space("a"), Random(0))
+    faults.sync_everyone(world)
+    target = world.read_target()
+    with pytest.raises(waggle.NotRunError, match=r"future\.hold.*Upgrade waggle"):
+        space.once("pay", pytest.fail)
+    with pytest.raises(waggle.WaggleError, match=r"future\.hold"):
+        space.land()
+    space.task.add("write good to f1.py")
+    with pytest.raises(waggle.NotAllowedError, match=r"worker has stopped.*future\.hold"):
+        space.work(agent=programs.AGENT, no_box=True, land=True)
+    assert world.read_target() == target
+
+
+def test_a_stranger_cannot_stop_a_device_with_such_an_entry(start_world):
+    world = start_world(is_trusting=False)
+    faults.write_unknown_entry(world, "a", world.get_space("a"), Random(0))
+    faults.sync_everyone(world)
+    assert world.get_space("b").once("pay", lambda: "paid") == "paid"

@@ -1,0 +1,83 @@
+"""A routine on devices that lose their network and sleep, with real workers on simulated time."""
+
+import pytest
+from tests.support.simulation import actors, faults
+from tests.support.simulation.scenarios import start_world
+
+__all__ = ["start_world"]
+
+FIRST_BRIEF = "brief of Fri 2026-03-27 02:30 CET"
+
+
+@pytest.fixture
+def world(start_world):
+    """Return a world in which both devices know a daily routine, before its first period."""
+    world = start_world()
+    actors.set_routine(world, "Write the brief")
+    actors.run_worker(world, "a")
+    actors.run_worker(world, "b")
+    return world
+
+
+def list_period_states(world, name):
+    (routine,) = world.get_space(name).status().routines
+    return [period.state for period in routine.periods]
+
+
+def test_each_period_is_sent_once_or_reported_although_the_clocks_change(world):
+    for days, name in ((1, "a"), (2, "b")):
+        world.clock.advance(days * faults.DAY_S)
+        actors.run_worker(world, name)
+    faults.sync_everyone(world)
+    assert world.oracle.list_briefs() == [FIRST_BRIEF, "brief of Sun 2026-03-29 03:00 CEST"]
+    assert list_period_states(world, "a") == ["done", "missed", "done"]
+
+
+def test_the_set_whose_mail_was_sent_stays_although_it_is_the_later_one(world):
+    world.clock.advance(faults.DAY_S)
+    world.devices["a"].is_online = False
+    actors.run_worker(world, "a")
+    actors.run_worker(world, "b")
+    (sent,) = world.get_space("b").status().routines[0].periods
+    world.devices["a"].is_online = True
+    actors.run_worker(world, "a")
+    assert world.oracle.list_briefs() == [FIRST_BRIEF]
+    assert {
+        task.id
+        for task in world.get_space("a").task.list(all=True).tasks
+        if task.stage != "removed"
+    } == set(sent.tasks)
+
+
+@pytest.mark.parametrize("title", ["", "Write a shorter brief"])
+def test_a_device_that_missed_a_change_of_the_schedule_does_not_run_the_old_one(world, title):
+    actors.set_routine(world, title)
+    actors.run_worker(world, "a")
+    world.clock.advance(faults.DAY_S)
+    world.devices["b"].is_online = False
+    actors.run_worker(world, "b")
+    assert world.get_space("b").status().routines[0].periods[0].tasks
+    world.devices["b"].is_online = True
+    actors.run_worker(world, "b")
+
+    tasks = world.get_space("b").task.list(all=True).tasks
+    titles = {task.title for task in tasks if task.stage != "removed"}
+    assert titles == ({title, "Send it"} if title else set())
+    assert len(world.oracle.list_briefs()) == bool(title)
+
+
+def test_a_refusal_ends_its_period_before_an_offering_device_has_noticed(world):
+    (world.root / "a/.git/waggle/effects.toml").unlink()
+    world.offer_mail("b", needs_approval=True)
+    world.clock.advance(faults.DAY_S)
+    actors.run_worker(world, "b")
+    space = world.get_space("a")
+    space.sync()
+    (effect,) = space.effects().tasks
+    space.effects.approve(effect.request, refuse=True)
+    assert list_period_states(world, "a") == ["refused"]
+
+    world.clock.advance(faults.DAY_S)
+    actors.run_worker(world, "a")
+    assert list_period_states(world, "a") == ["unfinished", "dropped"]
+    assert not world.oracle.list_briefs()

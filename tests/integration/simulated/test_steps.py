@@ -1,0 +1,196 @@
+"""All tasks of one step have one decision, for `decide`, effects, lists and a person's word."""
+
+import asyncio
+import subprocess
+import sys
+from random import Random
+
+import pytest
+from tests.support.simulation import actors, faults
+from tests.support.simulation.scenarios import CountingChain, list_values, start_world
+
+import waggle
+
+__all__ = ["start_world"]
+
+
+def decide_apart(world, first, second):
+    """Run the chain on two devices, sync them, and return the steps that each was given."""
+    chains = [CountingChain(world, "a").run(first), CountingChain(world, "b").run(second)]
+    faults.sync_everyone(world)
+    return chains
+
+
+def read_stages(space, steps):
+    tasks = [space.task.show(step.task).task for step in steps]
+    assert all(task.stage == "dropped" for task in tasks if task.replaced)
+    return ["replaced" if task.replaced else task.stage for task in tasks]
+
+
+@pytest.mark.parametrize("owner", [0, 1])
+def test_a_rejection_on_either_task_applies_to_the_step(start_world, owner):
+    world = start_world()
+    chains = decide_apart(world, [1, 100, 1], [1, 100, 1])
+    space = world.get_space("a")
+    space.reject(chains[owner][1].candidate, reason="wrong")
+    program = CountingChain(world, "a")
+    assert list_values(program.run([1, 1, 1])) == [1, 2, 3]
+    assert program.calls == 4
+    assert read_stages(space, [chains[0][2], chains[1][2]]) == ["replaced", "replaced"]
+    assert not space.task.list().tasks
+
+
+def test_a_rejection_outlasts_the_removal_of_its_task(start_world):
+    world = start_world()
+    (rejected,), _ = decide_apart(world, [100], [100])
+    world.get_space("a").reject(rejected.candidate, reason="wrong")
+    world.get_space("a").task.remove(rejected.task)
+    assert list_values(CountingChain(world, "a").run([1])) == [1]
+
+
+def test_a_lost_chain_is_replaced_and_returns_unpaid_if_a_person_prefers_it(start_world):
+    world = start_world()
+    won, lost = decide_apart(world, [1, 1, 1], [1, 100, 1])
+    space = world.get_space("b")
+    assert read_stages(space, lost) == ["answered", "conflict", "replaced"]
+    assert "replaced" in space.choose(lost[2].task).answers.why
+    program = CountingChain(world, "b")
+    with pytest.raises(waggle.FailedError, match="builds on has changed"):
+        program.run([1], after=lost[2])
+    steps = program.run([9, 9, 9])
+    assert [(step.value, bool(step.conflict)) for step in steps] == [
+        (1, False),
+        (2, True),
+        (3, False),
+    ]
+    space.sync()
+    assert list(world.get_space("a").sync().spaces[0].conflicts) == [won[1].task]
+
+    world.get_space("b").approve(lost[1].candidate)
+    assert read_stages(space, [won[2], lost[2]]) == ["replaced", "answered"]
+    assert (list_values(program.run([9, 9, 9])), program.calls) == ([1, 101, 102], 0)
+
+
+def test_an_effect_does_not_start_on_a_lost_chain_and_names_the_cause(start_world):
+    world = start_world()
+    _, lost = decide_apart(world, [1, 1, 1], [1, 100, 1])
+    space = world.get_space("b")
+    space.task.add("send", depends=[lost[2].task], assignee="mail")
+    actors.run_worker(world, "b")
+    (effect,) = space.effects().tasks
+    assert (effect.state, dict(world.oracle.runs)) == ("on hold", {})
+    assert lost[2].task[:8] in effect.why
+
+
+def test_the_answer_that_an_effect_has_sent_stands_against_an_earlier_choice(start_world):
+    world = start_world()
+    CountingChain(world, "a").run([1])
+    (sent,) = CountingChain(world, "b").run([2])
+    world.get_space("b").task.add("send", depends=[sent.task], assignee="mail")
+    actors.run_worker(world, "b")
+    faults.sync_everyone(world)
+    (step,) = CountingChain(world, "a").run([9])
+    assert step.value == 2
+    assert "relied on it" in step.conflict
+
+
+def test_an_ordinary_question_names_the_choice_that_has_lost(start_world):
+    world = start_world()
+    task = world.get_space("a").task.add("Which port?", answer=True).task.id
+    faults.sync_everyone(world)
+    answers = []
+    for name, port in (("a", "8001"), ("b", "8002")):
+        space = world.get_space(name)
+        answers.append(space.publish(task, text=port, by="ann").candidate.id)
+        space.task.done(task, by="ann")
+        world.clock.advance(1)
+    faults.sync_everyone(world)
+    shown = world.get_space("b").choose(task).answers
+    assert [shown.chosen.candidate, *shown.overruled] == answers
+
+
+def test_an_edit_of_one_task_asks_the_step_again(start_world):
+    world = start_world()
+    _, (edited,) = decide_apart(world, [1], [1])
+    world.get_space("a").task.edit(edited.task, prompt="Add two to 0")
+    (step,) = CountingChain(world, "a").run([2])
+    assert (step.value, step.task) == (2, edited.task)
+
+
+def test_twins_with_several_premises_share_their_samples(start_world):
+    world = start_world()
+
+    async def join_answers(name, total):
+        space = world.get_space(name)
+        # These are more premises than are tried in every order.
+        parts = [await space.decide(f"Part {n}", agents=lambda _, n=n: n) for n in range(6)]
+        return await space.decide("Sum", agents=lambda _: total, after=parts)
+
+    first = asyncio.run(join_answers("a", 15))
+    world.clock.advance(1)
+    second = asyncio.run(join_answers("b", 99))
+    faults.sync_everyone(world)
+    chosen = [world.get_space("b").choose(step.task).answers.chosen for step in (first, second)]
+    assert [answer.conclusion for answer in chosen] == ["15", "15"]
+
+
+def test_ten_concurrent_calls_pay_once(start_world):
+    space = start_world().get_space("a")
+    calls = []
+
+    async def model(prompt):
+        calls.append(prompt)
+        await asyncio.sleep(0)
+        return 7
+
+    async def call_ten_times():
+        return await asyncio.gather(*(space.decide("Seven?", agents=[model]) for _ in range(10)))
+
+    assert {step.value for step in asyncio.run(call_ten_times())} == {"7"}
+    assert (len(calls), len(space.task.list(all=True).tasks)) == (2, 1)
+
+
+def test_a_call_waits_for_another_process_and_takes_over_when_that_dies(tmp_path):
+    subprocess.run(["git", "init", "-q", str(tmp_path)], check=True)
+    program = (
+        "import asyncio, sys, waggle\n"
+        "def model(prompt):\n"
+        "    print('asked', flush=True)\n"
+        "    sys.stdin.read()\n"
+        "asyncio.run(waggle.open(sys.argv[1]).decide('Seven?', agents=[model], lead=1))"
+    )
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+
+    async def decide_beside(space, other):
+        call = asyncio.create_task(
+            space.decide("Seven?", agents=[lambda _prompt: other.poll()], lead=1)
+        )
+        await asyncio.sleep(0)  # the call finds the step taken
+        other.kill()
+        other.wait()
+        return await call
+
+    with (
+        waggle.open(tmp_path, init=True) as space,
+        subprocess.Popen([sys.executable, "-c", program, str(tmp_path)], **pipes) as other,
+    ):
+        assert other.stdout.readline() == b"asked\n"
+        assert asyncio.run(decide_beside(space, other)).value == "-9"
+
+
+def test_no_agent_gets_the_start_of_a_prompt_whose_file_has_not_arrived(start_world):
+    world = start_world()
+    prompt = "word " * 20_000
+    first = asyncio.run(world.get_space("a").decide(prompt, agents=lambda _: 1))
+    question = world.get_space("a").task.add("Long", prompt=prompt, answer=True).task.id
+    faults.send_live(world, "a", world.get_space("a"), Random(0))
+    space = world.get_space("b")
+    assert asyncio.run(space.decide(prompt, agents=lambda _: 2)).candidate == first.candidate
+    with pytest.raises(waggle.BehindError, match="only the start of its prompt"):
+        space.task.take(question, by="ann")
+    assert not space.task.ready().tasks
+    assert space.task.show(question).task.stage == "waiting"
+    actors.run_worker(world, "b")
+    assert not world.oracle.situations["an agent runs"]
+    faults.sync_everyone(world)
+    assert space.task.take(by="ann").task.id == question

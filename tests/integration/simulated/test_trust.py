@@ -1,0 +1,114 @@
+"""Trust covers a range of a log, so a restore or a cut leaves earlier decisions in force."""
+
+from random import Random
+
+import pytest
+from tests.support.simulation import faults
+from tests.support.simulation.promises import read_accepted, read_answer
+from tests.support.simulation.scenarios import CountingChain, list_values, start_world
+
+import waggle
+
+__all__ = ["start_world"]
+
+
+def restore(world, name):
+    faults.restore_clone(world, name, Random(0))
+    return world.get_space(name)
+
+
+@pytest.mark.parametrize("setting", ["", 'trust = "listed"\n'])
+def test_a_restored_clone_continues_its_own_chain(start_world, setting):
+    world = start_world(is_trusting=False)
+    config = world.root / "a/.git/waggle/config.toml"
+    lines = [
+        line
+        for line in config.read_text().splitlines(keepends=True)
+        if not line.startswith("trust =")
+    ]
+    config.write_text(setting + "".join(lines))
+    program = CountingChain(world, "a")
+    program.run([1, 1])
+    world.get_space("a").sync()
+    program.run([1, 1, 1])  # only its journal has the last step
+    for _ in range(2):
+        restore(world, "a")
+        assert (list_values(program.run([9, 9, 9])), program.calls) == ([1, 2, 3], 0)
+
+
+def test_an_old_backup_trusts_only_what_it_had_and_says_so_before_it_pays(start_world):
+    world = start_world(is_trusting=False)
+    program = CountingChain(world, "a")
+    program.run([1])
+    world.get_space("a").sync()
+    faults.back_up_clone(world, "a", Random(0))
+    program.run([1, 1])
+    world.get_space("a").sync()
+    restore(world, "a").sync()
+    former = world.devices["a"].replicas[0]
+    with pytest.warns(UserWarning, match=f"waggle members trust {former}"):
+        kept, asked = program.run([9, 9])
+    assert (kept.value, asked.value, program.calls) == (1, 10, 2)
+    assert former in asked.conflict
+
+    result = world.get_space("a").members.trust(former, reason="mine")
+    assert [item.task for item in result.reopened] == [asked.task]
+    assert list_values(program.run([9, 9])) == [1, 2]
+
+
+def test_a_cut_keeps_the_answers_and_rejections_before_it(start_world):
+    world = start_world()
+    stolen = world.devices["b"].replicas[0]
+    (wrong,) = CountingChain(world, "b").run([100])
+    world.get_space("b").reject(wrong.candidate, reason="wrong")
+    CountingChain(world, "b").run([1])
+    last = read_accepted(world.get_space("b"))[stolen]
+    _, later = CountingChain(world, "b").run([1, 1])
+    faults.sync_everyone(world)
+
+    result = world.get_space("a").members.distrust(stolen, after=last, reason="stolen")
+    assert [item.task for item in result.reopened] == [later.task]
+    program = CountingChain(world, "a")
+    assert (list_values(program.run([9])), program.calls) == ([1], 0)
+
+
+def test_a_cut_does_not_make_a_stranger_trusted(start_world):
+    world = start_world(is_trusting=False)
+    (step,) = CountingChain(world, "b").run([1])
+    faults.sync_everyone(world)
+    space = world.get_space("a")
+    space.members.distrust(world.devices["b"].replicas[0], after=1000, reason="noisy")
+    assert read_answer(space, step.task) == (None, "")
+
+
+def test_a_distrusted_device_refuses_to_write_until_its_advice_is_followed(start_world):
+    world = start_world()
+    replica = world.devices["b"].replicas[0]
+    world.get_space("a").members.distrust(replica, reason="sold")
+    faults.sync_everyone(world)
+    space = world.get_space("b")
+    with pytest.raises(waggle.NotAllowedError, match=r"distrusted \(sold\)") as refusal:
+        space.task.add("lost")
+    assert replica in refusal.value.next_step
+    with pytest.raises(waggle.NotRunError, match="distrusted"):
+        space.once("pay", pytest.fail)
+
+    world.get_space("a").members.trust(replica, reason="kept")
+    faults.sync_everyone(world)
+    assert [task.title for task in (space.task.add("seen").task, *space.task.list().tasks)] == [
+        "seen",
+        "seen",
+    ]
+
+
+def test_an_untrusted_copy_stands_for_no_answer(start_world):
+    world = start_world()
+    (step,) = CountingChain(world, "a").run([1])
+    copied = restore(world, "a")
+    faults.forge_answers(world, "a", copied, Random(0))
+    faults.sync_everyone(world)
+    assert read_answer(copied, step.task) == ("1", "")
+    other = world.get_space("b")
+    assert read_answer(other, step.task) == (None, "")
+    other.members.trust(world.devices["a"].replicas[-1], reason="restored")
+    assert read_answer(other, step.task) == ("1", "")

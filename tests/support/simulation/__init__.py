@@ -1,0 +1,15 @@
+"""One seeded simulation of several devices, whose oracle is what the manual promises.
+
+runtime   simulated time, randomness, kills, and the event loop that runs on them
+programs  the agents, tests and effects, as functions in this process
+world     the clones and their remote, and the processes that run in them
+promises  what users were shown and did, and the promises that follow from it
+chains    the program that calls `decide`
+actors    what programs, agents and people do
+faults    what happens to devices, their network and their trust
+settling  the promises that hold once the faults have stopped
+scenarios helpers for tests that play one chosen history
+history   generating, running and shrinking a list of operations
+
+docs/development/testing.md explains how to run it and how to add a promise.
+"""

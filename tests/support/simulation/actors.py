@@ -1,0 +1,293 @@
+"""What programs, agents and people do. An operation that cannot apply does nothing."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from random import Random
+
+from waggle import DamagedError, Space, WaggleError
+
+from . import programs
+from .chains import read_chain
+from .programs import Mood, is_goal_met
+from .promises import FORGED_TEXT, read_answer
+from .world import ROUNDS_MAX, SETTINGS, World
+
+SUBJECTS_MAX = 2
+"""With few tasks of each kind, the acts of different devices collide."""
+CHANGES_MAX = 3
+WORKER_ENTRIES_MAX = 150
+FACT_KEY = ("door", "color")
+LEASE_S = 60
+SCHEDULE = '''
+[schedules.brief]
+cron = "30 2 * * *"
+timezone = "Europe/Berlin"
+tasks = """
+[seq:1] [answer] {title}
+[seq:2] [depends:1] [agent:mail] Send it
+"""
+'''
+
+
+def pick_task(world: World, user: str, rng: Random, *kinds: str) -> str | None:
+    """Return a task of one of `kinds` that `user` knows, most likely a recent one."""
+    oracle = world.oracle
+    tasks = [task for task in oracle.memories[user].tasks if oracle.kinds[task] in kinds]
+    if not tasks:
+        return None
+    return tasks[-1 - int(rng.random() ** 2 * len(tasks))]
+
+
+def _count_tasks(world: World, kind: str) -> int:
+    return list(world.oracle.kinds.values()).count(kind)
+
+
+def _add_task(world, user, space, kind, title, parent, **terms) -> str:
+    oracle = world.oracle
+    task = space.task.add(title, depends=[parent] if parent else [], **terms).task.id
+    oracle.kinds[task] = kind
+    oracle.parents[task] = parent
+    oracle.memories[user].tasks[task] = task
+    world.log(f"    {task[:8]} {title} {terms} after {parent and parent[:8]}")
+    is_listed = any(item.id == task for item in space.task.list(all=True).tasks)
+    oracle.require("read-own-writes", is_listed, f"{user} cannot see its task {task[:8]}")
+    return task
+
+
+# --- questions -----------------------------------------------------------------------------------
+
+
+def ask_question(world: World, user: str, space: Space, rng: Random) -> None:
+    terms = rng.choice([{}, {}, {"lead": 2}, {"review": True}])
+    parent = pick_task(world, user, rng, "question") if rng.random() < 0.4 else None
+    if _count_tasks(world, "question") < SUBJECTS_MAX:
+        title = f"question {len(world.oracle.kinds)}"
+        _add_task(world, user, space, "question", title, parent, answer=True, **terms)
+
+
+def answer_question(world: World, user: str, space: Space, rng: Random) -> None:
+    task = pick_task(world, user, rng, "question")
+    agent = rng.choice(["ann", "bob"])
+    text = rng.choice("12")
+    if task and space.task.take(task, by=agent).claimed:
+        world.log(f"    {agent} answers {task[:8]} with {text}")
+        space.publish(task, text=text, by=agent)
+        space.task.done(task, by=agent)
+
+
+def edit_question(world: World, user: str, space: Space, rng: Random) -> None:
+    if task := pick_task(world, user, rng, "question"):
+        try:
+            space.task.edit(task, prompt=f"wording {rng.randrange(2)}")
+        finally:  # a killed command may have written its entry
+            _record_act(world, user, "edit", task)
+
+
+def approve_candidate(world: World, user: str, space: Space, rng: Random) -> None:
+    _decide_on_candidate(world, user, space, rng, "approve")
+
+
+def reject_candidate(world: World, user: str, space: Space, rng: Random) -> None:
+    _decide_on_candidate(world, user, space, rng, "reject")
+
+
+def _decide_on_candidate(world, user, space, rng, kind) -> None:
+    task = pick_task(world, user, rng, "question", "step", "change")
+    if task is None:
+        return
+    choice = space.choose(task)
+    options = [(place.candidate.id, "a change") for place in choice.places]
+    if choice.answers:
+        options = [(item.candidate, item.conclusion) for item in choice.answers.ranked]
+    options = [option for option in options if option[1] != FORGED_TEXT]
+    if kind == "approve" and not choice.answers:  # a person may overrule tests, but this one won't
+        options = [option for option in options if world.oracle.titles[task].split()[1] == "good"]
+    if options:
+        candidate, value = rng.choice(options)
+        subject = world.oracle.memories[user].tasks[task]
+        world.log(f"    {value} of {task[:8]} ({subject[:24]})")
+        getattr(space, kind)(candidate, reason="I looked")
+        _record_act(world, user, kind, subject, value)
+
+
+def _record_act(world, user, kind, subject, value=None) -> None:
+    world.oracle.record_act(user, world.devices[user].space, kind, subject, value)
+
+
+def write_fact(world: World, user: str, space: Space, _rng: Random) -> None:
+    """Give a fact its first value, unless this device has seen one, and pass on a token."""
+    if any(world.oracle.knows(space, mark) for mark in world.oracle.facts.values()):
+        return
+    value = f"{user} {len(world.oracle.facts)}"
+    space.fact.add(*FACT_KEY, value)
+    world.oracle.facts[value] = world.oracle.mark(user, space)
+    token = space.token()
+    for other in world.devices:
+        with world.use(other) as reader, suppress(WaggleError):
+            reader.wait_for(token, seconds=0)
+            has_it = world.oracle.knows(reader, world.oracle.facts[value])
+            world.oracle.require("session", has_it, f"{other} reads before {user}'s write")
+
+
+# --- the queue -----------------------------------------------------------------------------------
+
+
+def add_change(world: World, user: str, space: Space, rng: Random) -> None:
+    word = rng.choice(["good", "good", "bad", "clash", "clash"])
+    title = f"write {word} to f{rng.randrange(3)}.py"
+    parent = None
+    if rng.random() < 0.4:
+        parent = pick_task(world, user, rng, "question", "step", "change")
+    if _count_tasks(world, "change") < CHANGES_MAX:
+        task = _add_task(world, user, space, "change", title, parent, review=rng.random() < 0.2)
+        world.oracle.titles[task] = title
+
+
+def plan_goal(world: World, user: str, space: Space, rng: Random) -> None:
+    if _count_tasks(world, "goal"):
+        return
+    world.mood.plan = rng.choice(["good", "fair"])
+    options = {"agent": programs.PLANNER, "goal_test": programs.GOAL_TEST, "rounds": 2}
+    space.plan("have good in f0.py", yes=True, sandbox="none", **options)
+    for goal in space.status().goals:
+        world.oracle.kinds[goal.task] = "goal"
+        world.oracle.memories[user].tasks[goal.task] = goal.task
+
+
+def set_routine(world: World, title: str) -> None:
+    """Give the routine's question this `title` on the target, or remove the routine."""
+    world.push_settings(SETTINGS + (SCHEDULE.format(title=title) if title else ""))
+
+
+def has_routine(world: World) -> bool:
+    return "schedules" in world.git("-C", "hub.git", "show", "main:.waggle.toml")
+
+
+def change_routine(world: World, user: str, rng: Random) -> None:
+    if not has_routine(world):
+        set_routine(world, "Write the brief")
+    elif rng.random() < 0.3:
+        set_routine(world, rng.choice(["", "Write a shorter brief"]))
+    run_worker(world, user)
+
+
+def _draw_mood(rng: Random) -> Mood:
+    mail = rng.choice(["sent"] * 6 + ["refused", "lost", "killed"])
+    return Mood(answer=rng.choice("12"), mail=mail, do_tests_die=rng.random() < 0.2)
+
+
+def run_worker(world: World, user: str, rng: Random | None = None, rounds: int = ROUNDS_MAX):
+    """Let the worker of `user` do so many `rounds`. Without `rng`, its programs are healthy."""
+    if rng is None:
+        world.start_worker(user, Mood(), lands=True)
+    else:
+        world.start_worker(user, _draw_mood(rng), lands=rng.random() < 0.7)
+    before = _count_own_entries(world, user)
+    world.step_worker(user, rounds + 1)
+    written = _count_own_entries(world, user) - before
+    world.oracle.require("no-spin", written < WORKER_ENTRIES_MAX, f"{user} wrote {written} entries")
+
+
+def step_worker(world: World, user: str, rng: Random) -> None:
+    """Let a worker do a few rounds, and leave it in the middle of its work."""
+    run_worker(world, user, rng, rng.randrange(6))
+
+
+def _count_own_entries(world: World, user: str) -> int:
+    with world.use(user) as space:
+        return world.oracle.mark(user, space).places[0][1]
+    return 0
+
+
+# --- effects -------------------------------------------------------------------------------------
+
+
+def order_mail(world: World, user: str, space: Space, rng: Random) -> None:
+    parent = pick_task(world, user, rng, "question", "step", "change", "goal")
+    if parent and _count_tasks(world, "effect") < SUBJECTS_MAX:
+        title = f"send {len(world.oracle.kinds)}"
+        task = _add_task(world, user, space, "effect", title, parent, assignee="mail")
+        world.oracle.subjects[task] = world.oracle.memories[user].tasks[parent]
+
+
+def check_mail(world: World, user: str, key: str, text: str, files: dict[str, str]) -> None:
+    """Check a mail that is being sent, from a checkout with `files`."""
+    oracle = world.oracle
+    space = world.devices[user].space
+    world.log(f"    {user} sends {text!r} for {key}")
+    oracle.check_effect(user, space, key)
+    if text.startswith("brief"):  # the tasks of one period must share a key
+        oracle.check_effect(user, space, text)
+    task = next((task for task in oracle.subjects if task[:16] in key), None)
+    if task is None:
+        return
+    parent = oracle.parents[task]
+    subject = oracle.subjects[task]
+    kind = oracle.kinds[parent]
+    if kind == "goal":
+        is_met = is_goal_met(files) or oracle.has_changed_file("f0.py")
+        oracle.require("goal-holds", is_met, f"{user} acts on a goal that is not met")
+    if kind in {"step", "question"}:
+        if kind == "step":
+            current = (read_chain(world, user, space) or {}).get(subject)
+        else:
+            current, _ = read_answer(space, parent)
+        oracle.require(f"current-{kind}", text == current, f"{user} sends {text}, not {current}")
+        oracle.require("authentic", text != FORGED_TEXT, f"{user} sends a forged text")
+        oracle.sent[subject].append((text, oracle.mark(user, space)))
+
+
+def pay_once(world: World, user: str, space: Space, rng: Random) -> None:
+    key = f"pay-{rng.randrange(2)}"
+    outcome = rng.choice(["paid", "paid", "lost", "killed"])
+
+    def pay():
+        world.log(f"    {user}: {key} is {outcome}")
+        world.oracle.check_effect(user, space, key)
+        if outcome == "killed":
+            world.devices[user].process.is_dead = True
+        if outcome == "lost":
+            raise ConnectionError
+
+    with suppress(ConnectionError):
+        try:
+            space.once(key, pay)
+        except DamagedError as error:
+            if "ledger.restore" not in error.next_step:
+                raise
+            world.oracle.count("the ledger is restored")
+            space.ledger.restore()
+            space.once(key, pay)
+
+
+def resolve_effects(world: World, _user: str, space: Space, _rng: Random) -> None:
+    """Tell waggle the truth about each effect that is in doubt."""
+    for effect in space.effects().effects:
+        if effect.state == "in doubt":
+            world.oracle.count("an effect is resolved")
+            has_run = bool(world.oracle.runs[effect.key])
+            space.effects.resolve(effect.key, done=has_run, not_done=not has_run, reason="seen")
+
+
+def require_approval(world: World, user: str, _rng: Random) -> None:
+    world.oracle.needs_approval = True
+    world.offer_mail(user, needs_approval=True)
+
+
+def approve_requests(_world: World, _user: str, space: Space, rng: Random) -> None:
+    for request in space.effects().requests:
+        space.effects.approve(request.id, refuse=rng.random() < 0.2)
+
+
+def hold_lock(world: World, user: str, space: Space, rng: Random) -> None:
+    """Hold a lock, perhaps asleep for longer than its lease, while another device asks for it."""
+    rival = rng.choice([name for name in world.devices if name != user])
+    entered = []
+    with space.lock("door", lease=LEASE_S):
+        world.clock.advance(rng.choice([1, 3600]))
+        with world.use(rival) as other, other.lock("door", lease=LEASE_S):
+            entered.append(rival)
+            world.oracle.count("a lock changes hands")
+    is_fine = not entered or world.oracle.rollbacks
+    world.oracle.require("lock", is_fine, f"{rival} was inside, and {user} was not told")

@@ -1,0 +1,269 @@
+"""Generates, runs and shrinks histories.
+
+A history is a list of operations, each written as `NAME DEVICE NUMBER`. The number seeds the
+operation's choices, so any part of a history is a history too.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import tempfile
+import traceback
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from random import Random
+from typing import NamedTuple
+from unittest import mock
+
+from . import actors, chains, faults, settling
+from .promises import read_accepted
+from .world import World, build_environ
+
+COMMANDS = {
+    "chain": chains.decide_chain,
+    "ask": actors.ask_question,
+    "answer": actors.answer_question,
+    "edit": actors.edit_question,
+    "approve": actors.approve_candidate,
+    "reject": actors.reject_candidate,
+    "fact": actors.write_fact,
+    "change": actors.add_change,
+    "goal": actors.plan_goal,
+    "send": actors.order_mail,
+    "once": actors.pay_once,
+    "resolve": actors.resolve_effects,
+    "permit": actors.approve_requests,
+    "lock": actors.hold_lock,
+    "sync": faults.sync_logs,
+    "live": faults.send_live,
+    "uncache": faults.delete_caches,
+    "trust": faults.trust_others,
+    "distrust": faults.distrust_device,
+    "cut_off": faults.cut_off_device,
+    "retire": faults.retire_device,
+    "forge": faults.forge_answers,
+    "upgrade": faults.write_unknown_entry,
+}
+"""The operations that get the device's open space."""
+EVENTS = {
+    "work": actors.run_worker,
+    "step": actors.step_worker,
+    "routine": actors.change_routine,
+    "guard": actors.require_approval,
+    "meet": settling.meet,
+    "kill": faults.kill_worker,
+    "partition": faults.toggle_network,
+    "days": faults.pass_days,
+    "backup": faults.back_up_clone,
+    "restore": faults.restore_clone,
+    "clone": faults.replace_clone,
+    "backup_hub": faults.back_up_remote,
+    "restore_hub": faults.restore_remote,
+    "strangers": lambda *_: None,  # the devices of a history with this start without trust
+}
+FEATURES = (
+    (0.55, "chain chain chain"),
+    (0.4, "ask answer answer answer"),
+    (0.15, "once once once resolve"),
+    (0.12, "once once resolve meet restore_hub"),
+    (0.25, "send send work step"),
+    (0.1, "change change work step"),
+    (0.06, "goal work step"),
+    (0.06, "routine days days work work"),
+    (0.08, "guard permit"),
+    (0.06, "fact"),
+    (0.07, "lock"),
+    (1.0, "sync sync"),
+    (0.6, "meet"),
+    (0.1, "live live"),
+    (0.4, "approve"),
+    (0.4, "reject"),
+    (0.2, "edit"),
+    (0.2, "partition"),
+    (0.2, "kill"),
+    (0.15, "uncache"),
+    (0.25, "backup restore"),
+    (0.08, "clone"),
+    (0.25, "backup_hub restore_hub"),
+    (0.12, "strangers trust"),
+    (0.15, "distrust distrust trust"),
+    (0.2, "cut_off"),
+    (0.08, "retire"),
+    (0.08, "forge restore"),
+    (0.06, "upgrade once"),
+    (0.15, "days"),
+)
+"""How likely a seed is to have each feature, and its operations, which are repeated for weight.
+
+Short histories with a few features reach more situations in a second than long ones with all.
+"""
+WORKLOADS = frozenset({"chain", "ask", "once", "change", "goal", "routine"})
+OPENINGS = ("ask", "chain", "chain", "change", "goal", "routine")
+"""Without these first, most operations would find nothing to act on."""
+WORKER_OPERATIONS = frozenset({"work", "step", "routine"})
+TRUST_OPERATIONS = frozenset({"strangers", "restore", "clone", "distrust", "cut_off"})
+KILLABLE = frozenset({"chain", "answer", "once", "sync"})
+"""In a history with `kill`, these commands die too."""
+WRITING = frozenset({"chain", "ask", "answer", "once", "fact", "change", "send"})
+UNSEEN = frozenset({"partition", "backup", "backup_hub", "restore_hub", "once", "chain", "lock"})
+"""The operations after which the user has nothing new to look at."""
+LENGTH = 24
+
+
+class Operation(NamedTuple):
+    name: str
+    device: str
+    number: int
+
+
+@dataclass
+class Outcome:
+    """What a run of a history has found."""
+
+    broken: dict[str, tuple[str, int]]
+    """For each broken promise, how it broke and after how many operations."""
+    situations: Counter[str]
+    logs: dict[str, object]
+    """The end of each device's log. It is a hash of all entries, so it shows any difference."""
+
+
+def format_history(history: Sequence[Operation]) -> str:
+    return ", ".join(f"{name} {device} {number}" for name, device, number in history)
+
+
+def parse_history(text: str) -> list[Operation]:
+    words = (part.split() for part in text.split(","))
+    return [Operation(name, device, int(number)) for name, device, number in words]
+
+
+def generate_history(
+    seed: int, needed: Collection[str] = (), excluded: Collection[str] = ()
+) -> list[Operation]:
+    """Return the history of `seed`, with the operations `needed` and none of `excluded`."""
+    rng = Random(seed)
+    names: list[str] = []
+    while WORKLOADS.isdisjoint(names) or not set(needed) <= set(names):
+        features = [text.split() for chance, text in FEATURES if rng.random() < chance]
+        names = [
+            name for feature in features if set(excluded).isdisjoint(feature) for name in feature
+        ]
+    devices = rng.choice(["ab", "ab", "abc"])
+    opening = [name for name in OPENINGS if name in names] + ["meet"] * rng.randrange(2)
+    chosen = opening + rng.choices(names, k=LENGTH * 2 // 3 if "work" in names else LENGTH)
+    return [Operation(name, rng.choice(devices), rng.randrange(100)) for name in chosen]
+
+
+@functools.cache
+def _create_template(names: str, *, is_trusting: bool) -> tuple[World, object]:
+    """Return a closed world to copy, which is quicker than setting one up, and its directory."""
+    directory = tempfile.TemporaryDirectory(prefix="sim-")
+    root = Path(directory.name)
+    with _use_environ(root), closing(World(root, names, lambda _text: None)) as world:
+        world.create()
+        if is_trusting:
+            faults.trust_everyone(world)
+    return world, directory
+
+
+@contextmanager
+def _use_environ(root: Path) -> Iterator[None]:
+    with mock.patch.dict(os.environ, build_environ(root), clear=True):
+        yield
+
+
+@contextmanager
+def open_world(
+    names: str = "ab", *, is_trusting: bool = True, log: Callable[[str], None] = lambda _text: None
+) -> Iterator[World]:
+    """Yield a world with the devices `names`, and delete it afterwards."""
+    template, _ = _create_template(names, is_trusting=is_trusting)
+    with tempfile.TemporaryDirectory(prefix="sim-", ignore_cleanup_errors=True) as directory:
+        root = Path(directory)
+        with _use_environ(root), closing(World(root, names, log)) as world:
+            world.copy_from(template)
+            world.on_mail = functools.partial(actors.check_mail, world)
+            world.copy_directory("hub.git", "hub.backup")
+            yield world
+
+
+def perform(world: World, operation: Operation, *, may_kill: bool = False) -> None:
+    """Do `operation`, and let its user look at the result."""
+    name, user, number = operation
+    world.log(f"{name} {user} {number}")
+    world.clock.advance(1)
+    rng = Random(number)
+    cut_off_end = None
+    if name in WRITING:
+        with world.use(user) as space:
+            cut_off_end = world.oracle.find_cut_off_end(space)
+    if name in EVENTS:
+        EVENTS[name](world, user, rng)
+    else:
+        with world.use(user) as space:
+            process = world.devices[user].process
+            if may_kill and name in KILLABLE and number % 3 == 0:
+                process.reads_until_kill = rng.randrange(30)
+            try:
+                COMMANDS[name](world, user, space, rng)
+            finally:
+                process.reads_until_kill = None
+    if cut_off_end is not None:
+        with world.use(user) as space:
+            is_unchanged = world.oracle.find_cut_off_end(space) in {None, cut_off_end}
+            world.oracle.require("no-lost-write", is_unchanged, f"{user} writes what none accepts")
+    if name not in UNSEEN:
+        with world.use(user) as space:
+            world.oracle.look(user, space)
+
+
+def run_history(
+    history: Sequence[Operation], until: str = "", log: Callable[[str], None] = lambda _text: None
+) -> Outcome:
+    """Run `history` and let the world settle, or stop as soon as the promise `until` breaks."""
+    names = {operation.name for operation in history}
+    devices = "abc" if any(operation.device == "c" for operation in history) else "ab"
+    broken: dict[str, tuple[str, int]] = {}
+    with open_world(devices, is_trusting="strangers" not in names, log=log) as world:
+        oracle = world.oracle
+        oracle.has_trust_changed = not names.isdisjoint(TRUST_OPERATIONS)
+        world.has_long_prompts = "live" in names
+        for count, operation in enumerate([*history, None], 1):
+            try:
+                if operation is None:
+                    settling.settle(world, has_workers=not names.isdisjoint(WORKER_OPERATIONS))
+                else:
+                    perform(world, operation, may_kill="kill" in names)
+            except Exception:  # noqa: BLE001 - it is reported, and can be shrunk like any failure
+                oracle.require("no-crash", holds=False, text=traceback.format_exc())
+            broken = {promise: (text, count) for promise, text in oracle.broken.items()} | broken
+            if until in broken or "no-crash" in broken:
+                break
+        return Outcome(broken, oracle.situations, _read_log_ends(world))
+
+
+def _read_log_ends(world: World) -> dict[str, object]:
+    ends = {}
+    for name in world.devices:
+        with world.use(name) as space, space.stored() as local:
+            ends[name] = (local.journal.get_head(local.name), read_accepted(space))
+    return ends
+
+
+def shrink_history(history: Sequence[Operation], promise: str) -> list[Operation]:
+    """Remove ever shorter runs of operations from `history`, as long as `promise` still breaks."""
+    history = list(history)
+    size = len(history)
+    while size > 1:
+        size = (size + 1) // 2
+        start = 0
+        while start < len(history):
+            shorter = history[:start] + history[start + size :]
+            if promise in run_history(shorter, promise).broken:
+                history = shorter
+            else:
+                start += size
+    return history

@@ -1,0 +1,275 @@
+"""What users were shown and did, and the promises that follow from it.
+
+The oracle never works out a winner. Each promise has a name, which is passed to `Oracle.require`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from waggle import NotFoundError, Space
+
+from .programs import passes_tests
+
+FINISHED = frozenset({"accepted", "landed", "answered", "done", "dropped", "removed"})
+FORGED_TEXT = "9"
+"""No agent on a user's device gives this answer."""
+PROMPT_END = "That is all."
+
+
+@dataclass
+class Mark:
+    """The end of a device's log at some moment."""
+
+    user: str
+    places: list[tuple[str, int]]
+    """The replica and the seq, followed by those of the copies that restored clones have made."""
+
+
+@dataclass
+class Act:
+    """A person's decision on a subject, which is a task's id or a step's prompt."""
+
+    kind: str
+    subject: str
+    value: str | None
+    mark: Mark
+
+
+@dataclass
+class Memory:
+    """What the user of one clone has seen. It is backed up and restored with the clone."""
+
+    shown: dict[str, tuple[str | None, object]] = field(default_factory=dict)
+    """The last value of each subject, and the circumstances then."""
+    tasks: dict[str, str] = field(default_factory=dict)
+    """The subject of each task that the user can refer to."""
+    accepted: dict[str, int] = field(default_factory=dict)
+    losses: int = 0
+    """How often a distrust decision has taken entries away."""
+
+
+def read_accepted(space: Space) -> dict[str, int]:
+    """Return `status().admitted`, which is needed too often to build a whole status for it."""
+    with space.stored() as local:
+        return local.count_accepted_and_unaccepted()[0]
+
+
+def read_answer(space: Space, task: str) -> tuple[str | None, str]:
+    """Return the chosen answer of the question `task`, and any report of a conflict."""
+    with suppress(NotFoundError):
+        answers = space.choose(task).answers
+        if answers and answers.chosen:
+            return answers.chosen.conclusion, answers.conflict or " ".join(answers.overruled)
+    return None, ""
+
+
+class Oracle:
+    """Remembers a history as its users saw it, and records the promises that it breaks."""
+
+    def __init__(self, log: Callable[[str], None]) -> None:
+        self.broken: dict[str, str] = {}
+        self.situations = Counter[str]()
+        self.memories = defaultdict[str, Memory](Memory)
+        self.kinds: dict[str, str] = {}
+        """For each task: `question`, `step`, `change`, `goal` or `effect`."""
+        self.parents: dict[str, str | None] = {}
+        self.titles: dict[str, str] = {}
+        """The title of each change, which says what it writes."""
+        self.subjects: dict[str, str] = {}
+        """The subject that each effect's task depends on."""
+        self.acts: list[Act] = []
+        self.marks: list[Mark] = []
+        self.decided = defaultdict[str, list[Mark]](list)
+        """Where each step was decided."""
+        self.runs = defaultdict[str, list[tuple[Mark, int]]](list)
+        """Each run of an effect: what its device logged before it, and `rollbacks` by then."""
+        self.sent = defaultdict[str, list[tuple[str, Mark]]](list)
+        """The values of each subject that effects have sent."""
+        self.facts: dict[str, Mark] = {}
+        """The values that were written for one fact, each without reading any other."""
+        self.unknown_entries: list[Mark] = []
+        self.rollbacks = 0
+        self.needs_approval = False
+        self.has_trust_changed = False
+        self.doubted_users: set[str] = set()
+        """Those whose signature may have stopped counting for what they decided earlier."""
+        self._answers_at_start = defaultdict[str, dict[str, str | None]](dict)
+        self._log = log
+
+    def require(self, promise: str, holds: object, text: str) -> None:
+        if not holds and promise not in self.broken:
+            self.broken[promise] = text
+            self._log(f"    BROKEN {promise}: {text}")
+
+    def count(self, situation: str) -> None:
+        self.situations[situation] += 1
+
+    # --- who knows what --------------------------------------------------------------------------
+
+    def mark(self, user: str, space: Space) -> Mark:
+        """Return the present end of the log of `user`."""
+        with space.stored() as local:
+            place = (local.replica, local.journal.get_head(local.name)[0])
+        self.marks.append(Mark(user, [place]))
+        return self.marks[-1]
+
+    def knows(self, space: Space, mark: Mark) -> bool:
+        accepted = read_accepted(space)
+        return any(accepted.get(replica, 0) >= seq for replica, seq in mark.places)
+
+    def follow_copies(self, user: str, space: Space, former: str, had: int) -> None:
+        """Note that a restored clone has appended again what only its journal `had`."""
+        kept = read_accepted(space).get(former, 0)
+        copy = self.mark(user, space).places[0]
+        for mark in self.marks:
+            if any(replica == former and kept < seq <= had for replica, seq in mark.places):
+                mark.places.append(copy)
+
+    def record_act(self, user: str, space: Space, kind: str, subject: str, value=None) -> None:
+        self.acts.append(Act(kind, subject, value, self.mark(user, space)))
+
+    def list_trusted(self, space: Space) -> frozenset[str]:
+        """Return the devices that `members` lists as trusted, wholly or up to an entry."""
+        members = space.members(all=True).members
+        decided = [member for member in members if member.decree]
+        return frozenset(item.id for item in decided if item.decree.trusted or item.decree.last)
+
+    def find_cut_off_end(self, space: Space) -> int | None:
+        """Return how many entries this device has written, if it will accept no more of them."""
+        if self.has_trust_changed:
+            own = next(member for member in space.members().members if member.own)
+            if own.decree and not own.decree.trusted and own.decree.last <= own.entries:
+                return own.entries
+        return None
+
+    def read_circumstances(self, user: str, space: Space, subject: str) -> object:
+        """Return all that entitles waggle to change its mind about `subject` without a report."""
+        about = [act for act in self.acts if act.subject in {subject, "*"}]
+        acts = [id(act) for act in about if self.knows(space, act.mark)]
+        trust = None
+        if self.has_trust_changed:
+            trust = (self.list_trusted(space), self._count_losses(user, space))
+        premise = None
+        if parent := self.parents.get(subject):
+            parent_subject = self.memories[user].tasks.get(parent, parent)
+            earlier = self.read_circumstances(user, space, parent_subject)
+            premise = (read_answer(space, parent)[0], earlier)
+        return acts, trust, premise
+
+    def _count_losses(self, user: str, space: Space) -> int:
+        memory = self.memories[user]
+        accepted = read_accepted(space)
+        if any(accepted.get(replica, 0) < seq for replica, seq in memory.accepted.items()):
+            memory.losses += 1
+        memory.accepted = accepted
+        return memory.losses
+
+    # --- values ----------------------------------------------------------------------------------
+
+    def observe(self, user: str, space: Space, subject: str, value: str | None, report: str):
+        """Check the `value` that `user` is shown for `subject`, which is None if it is open."""
+        kind = self.kinds.get(subject, "step")
+        now = self.read_circumstances(user, space, subject)
+        shown = self.memories[user].shown
+        old, then = shown.get(subject, (None, now))
+        shown[subject] = (value, now)
+        if old not in {None, value}:
+            self.count(f"a {kind} changes")
+            text = f"{user}: {subject[:24]} was {old}, and is silently {value}"
+            self.require(f"stable-{kind}", then != now or report, text)
+        self.require("authentic", value != FORGED_TEXT, f"{user}: {subject[:24]} is forged")
+        if value is not None and self._is_rejected(space, subject, value):
+            self.require(f"rejected-{kind}", holds=False, text=f"{user}: {subject[:24]} is {value}")
+
+    def _is_rejected(self, space: Space, subject: str, value: str) -> bool:
+        acts = [act for act in self.acts if act.subject == subject]
+        if any(act.kind == "edit" or (act.kind, act.value) == ("approve", value) for act in acts):
+            return False
+        return any(
+            (act.kind, act.value) == ("reject", value)
+            and act.mark.user not in self.doubted_users
+            and self.knows(space, act.mark)
+            for act in acts
+        )
+
+    def look(self, user: str, space: Space) -> None:
+        """Check what `user` sees of all questions."""
+        memory = self.memories[user]
+        unseen = {task for task, kind in self.kinds.items() if kind != "step"} - memory.tasks.keys()
+        for task in space.task.list(all=True).tasks if unseen else ():
+            if task.id in unseen:
+                memory.tasks[task.id] = task.id
+        for task in memory.tasks:
+            if self.kinds[task] == "question":
+                self.observe(user, space, task, *read_answer(space, task))
+
+    # --- payments --------------------------------------------------------------------------------
+
+    def record_worker_start(self, user: str) -> None:
+        shown = self.memories[user].shown
+        self._answers_at_start[user] = {subject: value for subject, (value, _) in shown.items()}
+
+    def check_agent_call(self, user: str, space: Space, task: str, prompt: str) -> None:
+        """Check that a worker's agent gets a whole prompt, and no work that is done."""
+        self.count("an agent runs")
+        self.check_prompt(prompt)
+        if self.kinds.get(task) == "question":
+            self.observe(user, space, task, *read_answer(space, task))
+            value, _ = self.memories[user].shown[task]
+            # An answer that arrives while the agent is starting may not stop it in time.
+            was_answered = value is not None and value == self._answers_at_start[user].get(task)
+            self.require("paid-once-question", not was_answered, f"{user} asks {task[:8]} again")
+
+    def check_prompt(self, prompt: str) -> None:
+        if prompt.startswith("step"):
+            self.require("whole-prompt", PROMPT_END in prompt, f"{prompt[:24]} is cut")
+
+    def check_sample(self, user: str, space: Space, subject: str, *, was_warned: bool) -> None:
+        """Check that `user` does not pay in silence for a step whose decision is in the log."""
+        self.observe(user, space, subject, None, "")
+        if any(self.knows(space, mark) for mark in self.decided[subject]):
+            self.count("a decided step is asked again")
+            acts = [act for act in self.acts if act.subject in {subject, "*"}]
+            is_entitled = was_warned or any(self.knows(space, act.mark) for act in acts)
+            is_entitled = is_entitled or self._count_losses(user, space)
+            self.require("paid-once-step", is_entitled, f"{user} pays for {subject[:24]} again")
+
+    # --- effects ---------------------------------------------------------------------------------
+
+    def check_effect(self, user: str, space: Space, effect: str) -> None:
+        """Check the effect that is happening now, and remember it."""
+        self.count("an effect runs")
+        for mark, rollbacks in self.runs[effect]:
+            # The one documented limit: the ledger has forgotten, and no log here reveals that.
+            is_excused = rollbacks < self.rollbacks and not self.knows(space, mark)
+            self.require("at-most-once", is_excused, f"{user} repeats {effect}")
+        self.runs[effect].append((self.mark(user, space), self.rollbacks))
+        self.require("understood", not self.is_blocked(space), f"{user} starts {effect}")
+
+    def list_briefs(self) -> list[str]:
+        """Return the text of each mail that the routine has sent."""
+        return [effect for effect, runs in self.runs.items() if runs and effect.startswith("brief")]
+
+    def has_changed_file(self, name: str) -> bool:
+        """Return whether a task outside the goal writes to the file `name`."""
+        return any(title.endswith(name) for title in self.titles.values())
+
+    def check_landing(self, user: str, files: Mapping[str, str], *, was_blocked: bool) -> None:
+        """Check the target that `user` has just moved."""
+        self.count("a change lands")
+        self.require("target-passes", passes_tests(files), f"{user} has landed {files}")
+        self.require("understood", not was_blocked, f"{user} lands a change")
+
+    def is_blocked(self, space: Space) -> bool:
+        """Return whether `space` has an entry of a trusted device that it cannot understand."""
+        for mark in self.unknown_entries:
+            replica = mark.places[0][0]
+            members = [item for item in space.members(all=True).members if item.id == replica]
+            is_trusted = any(item.own or (item.decree and item.decree.trusted) for item in members)
+            if is_trusted and self.knows(space, Mark(mark.user, mark.places[:1])):
+                return True
+        return False

@@ -1,0 +1,187 @@
+"""The promises about devices that have synced, and about a world whose faults have stopped."""
+
+from __future__ import annotations
+
+import json
+
+from waggle import Space
+
+from . import actors, faults
+from .chains import STEPS, Chain, read_chain
+from .promises import FINISHED, read_accepted, read_answer
+from .world import World
+
+WAITS_FOR_PERSON = frozenset(
+    {"in review", "needs input", "needs approval", "on hold", "stopped", "failed", "refused"}
+    | {"in doubt", "conflict", "contested", "tied", "disputed"}
+)
+PAUSE_S = 2400
+"""Longer than the claims and locks of a killed process last."""
+
+
+def meet(world: World, *_) -> None:
+    """Sync all devices, and check that those with the same entries and trust show the same."""
+    faults.sync_everyone(world)
+    views = {}
+    for name, device in world.devices.items():
+        with world.use(name) as space:
+            trusted = world.oracle.list_trusted(space) | {device.replicas[-1]}
+            if not trusted.issuperset(device.replicas):
+                continue  # it trusts a part of its former log, as no other device does
+            premises = (frozenset(read_accepted(space).items()), trusted)
+            view = _read_view(space)
+            first, other = views.setdefault(premises, (name, view))
+            for task in sorted(view.keys() | other.keys()):
+                text = f"{task[:8]}: {first} shows {other.get(task)}, {name} {view.get(task)}"
+                world.oracle.require("agree", view.get(task) == other.get(task), text)
+
+
+def _read_view(space: Space) -> dict[str, tuple]:
+    view = {}
+    for task in space.task.list(all=True).tasks:
+        if task.answer:
+            view[task.id] = (task.stage, task.title, read_answer(space, task.id)[0])
+        else:  # the stage of a change is that of the device's last look at the target
+            view[task.id] = (task.state, task.title)
+    return view
+
+
+def settle(world: World, *, has_workers: bool) -> None:
+    """End all faults. Work must then finish, or be listed as waiting for a person."""
+    world.log("settle")
+    oracle = world.oracle
+    for device in world.devices.values():
+        device.is_online = True
+        world.kill_worker(device.name)
+    if oracle.has_trust_changed:
+        faults.trust_everyone(world)
+    meet(world)
+    if oracle.unknown_entries:
+        return  # only an upgrade lets the work go on
+    with world.use("a") as space:
+        _check_chain_finishes(world, space)
+    if has_workers:
+        _finish_work(world)
+    with world.use("a") as space:
+        if has_workers:  # they may have changed which answers stand
+            read_chain(world, "a", space)
+        oracle.look("a", space)
+        _check_tasks(world, space, has_workers=has_workers)
+        _check_sent_values(world, space)
+        _check_facts(world, space)
+    if has_workers and actors.has_routine(world):
+        _check_routine(world)
+
+
+def _finish_work(world: World) -> None:
+    for name in [*world.devices, "a"]:
+        with world.use("a") as space:
+            if not _list_stuck_tasks(space):
+                return
+        world.clock.advance(PAUSE_S)
+        actors.run_worker(world, name)
+        faults.sync_everyone(world)
+
+
+def _list_stuck_tasks(space: Space) -> list:
+    """Return the tasks that are neither finished nor held up by one that needs a person."""
+    tasks = {task.id: task for task in space.task.list(all=True).tasks}
+    for_person = [task for task in tasks.values() if task.stage in WAITS_FOR_PERSON]
+
+    def is_explained(task) -> bool:
+        if task.stage in WAITS_FOR_PERSON or task.assignee == "space.decide":
+            return True
+        needed = [tasks[item] for item in task.depends if item in tasks]
+        goal_states = {item.goal_state for item in needed}
+        if len(needed) < len(task.depends) or "stopped" in goal_states:
+            return True
+        if "working" in goal_states and for_person:
+            return True
+        return any(item.stage == "dropped" or is_explained(item) for item in _unfinished(needed))
+
+    return [
+        task for task in tasks.values() if task.stage not in FINISHED and not is_explained(task)
+    ]
+
+
+def _unfinished(tasks: list) -> list:
+    return [task for task in tasks if task.stage not in FINISHED - {"dropped"}]
+
+
+def _check_chain_finishes(world: World, space: Space) -> None:
+    oracle = world.oracle
+    if "step" not in oracle.kinds.values():
+        return
+    chain = Chain(world, "a", space, lambda _index: 3)
+    chain.run()
+    if len(chain.steps) < STEPS:
+        return  # the error has asked a person
+    # Every other task of a step agrees with this chain, or else has lost and is not open.
+    values = chain.list_values()
+    for task in space.task.list(all=True).tasks:
+        if task.assignee == "space.decide":
+            value, _ = read_answer(space, task.id)
+            is_fine = value == values.get(task.title) and (value or task.replaced)
+            text = f"{task.title} is {task.stage} with {value}, but the chain is {values}"
+            oracle.require("one-decision", is_fine, text)
+
+
+def _check_tasks(world: World, space: Space, *, has_workers: bool) -> None:
+    oracle = world.oracle
+    if has_workers:
+        stuck = [(task.title, task.stage) for task in _list_stuck_tasks(space)]
+        oracle.require("finishes", not stuck, str(stuck))
+    status = json.dumps(space.status().to_dict())
+    titles_in_status = set()
+    tasks = space.task.list(all=True).tasks
+    for task in tasks:
+        if task.id in status:
+            titles_in_status.add(task.title)  # one task of a step stands for the others
+    for task in tasks:
+        if task.stage in WAITS_FOR_PERSON:
+            oracle.count(f"a task ends {task.stage}")
+            oracle.require("listed", task.title in titles_in_status, f"{task.title}: {task.stage}")
+
+
+def _check_sent_values(world: World, space: Space) -> None:
+    oracle = world.oracle
+    for subject, sent in oracle.sent.items():
+        is_overruled = any(act.subject in {subject, "*"} for act in oracle.acts)
+        is_first = oracle.parents.get(subject) is None and not subject.startswith(
+            ("step 1", "step 2")
+        )
+        now, _ = oracle.memories["a"].shown.get(subject, (None, None))
+        texts = {text for text, mark in sent if oracle.knows(space, mark)}
+        if texts and is_first and not is_overruled:
+            oracle.require(
+                "sent-stands", now in texts, f"{texts} was sent, {subject[:24]} is {now}"
+            )
+
+
+def _check_facts(world: World, space: Space) -> None:
+    known = [value for value, mark in world.oracle.facts.items() if world.oracle.knows(space, mark)]
+    if known and not world.oracle.has_trust_changed:
+        shown = json.dumps(space.fact.get(*actors.FACT_KEY).to_dict())
+        lost = [value for value in known if value not in shown]
+        world.oracle.require("no-lost-fact", not lost, f"{lost} of {known}")
+
+
+def _check_routine(world: World) -> None:
+    """Check that a healthy day has its brief, and that `status` accounts for the earlier ones."""
+    oracle = world.oracle
+    if oracle.needs_approval or oracle.rollbacks:
+        return
+    actors.run_worker(world, "a")
+    count = len(oracle.list_briefs())
+    world.clock.advance(faults.DAY_S + 3600)
+    actors.run_worker(world, "a")
+    with world.use("a") as space:
+        (routine,) = space.status().routines
+        needs_person = any(task.stage in WAITS_FOR_PERSON for task in space.task.list().tasks)
+        goes_on = len(oracle.list_briefs()) > count or needs_person
+        oracle.require("routine-goes-on", goes_on, "a healthy day has no brief")
+        for period in routine.periods:
+            oracle.count(f"a period is {period.state}")
+            was_sent = f"brief of {period.time}" in oracle.list_briefs()
+            text = f"{period.time} is {period.state}"
+            oracle.require("period-reported", was_sent or period.state != "done", text)
