@@ -94,7 +94,7 @@ class Tool(Struct, frozen=True):
 
 TASK = Arg("task", "id; default the newest")
 REQUIRED_TASK = Arg("task", "task id")
-SUPERSEDES = Arg("supersedes", "to replace: `seen` from task_show")
+SUPERSEDES = Arg("supersedes", "`seen` from task_show")
 CANDIDATE = Arg("candidate", "candidate id")
 
 

@@ -107,7 +107,7 @@ def _format_sync(result: Synced) -> Iterator[str]:
     show=_format_sync,
     progress_style="progress",
     status=lambda result: 0 if result.whole else EXIT_PARTIAL,
-    tool=Tool("Sync with the git remotes."),
+    tool=Tool("Sync with git remotes."),
     race_refusal="only the user who started the race decides what leaves this device",
 )
 def sync(

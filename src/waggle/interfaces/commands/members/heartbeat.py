@@ -95,7 +95,7 @@ def _format_joined(result: Joined) -> Iterator[str]:
     show=_format_joined,
     writes=True,
     tool=Tool(
-        "Join as a member until the lease expires; beat renews it.",
+        "Join until the lease ends; beat renews it.",
         arguments=(Arg("role", "one word each", name="roles"), Arg("lease", "seconds")),
     ),
     in_race="freely",

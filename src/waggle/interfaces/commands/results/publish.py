@@ -42,7 +42,7 @@ OwnTaskArg = Annotated[
     str | None,
     arg("[TASK]", "the task id (default: WAGGLE_TASK, the task you claimed, or the newest)"),
 ]
-OWN_TASK = Arg("task", "task id; default the one you claimed")
+OWN_TASK = Arg("task", "id; default the one you claimed")
 
 
 def _resolve_current_task(context: Context, prefix: str | None) -> Task:

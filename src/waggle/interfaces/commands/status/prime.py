@@ -320,7 +320,7 @@ def _format_prime(result: Prime) -> Iterator[str]:
     reads=True,
     output_style="as it is",
     personal=True,
-    tool=Tool("Start here: your tasks, next steps, and what other agents know."),
+    tool=Tool("Start here: your tasks, next steps, and what others know."),
     in_race="freely",
 )
 def prime(context: Context) -> Prime:
