@@ -10,7 +10,7 @@ from waggle import DamagedError, Space, WaggleError
 from . import programs
 from .chains import read_chain
 from .programs import Mood, is_goal_met
-from .promises import FORGED_TEXT, read_answer
+from .promises import FORGED_TEXT, LONG_PADDING, PROMPT_END, read_answer
 from .world import ROUNDS_MAX, SETTINGS, World
 
 SUBJECTS_MAX = 2
@@ -49,7 +49,7 @@ def _add_task(world, user, space, kind, title, parent, **terms) -> str:
     oracle.kinds[task] = kind
     oracle.parents[task] = parent
     oracle.memories[user].tasks[task] = task
-    world.log(f"    {task[:8]} {title} {terms} after {parent and parent[:8]}")
+    world.log(f"    {task[:8]} {title} {terms!s:.80} after {parent and parent[:8]}")
     is_listed = any(item.id == task for item in space.task.list(all=True).tasks)
     oracle.require("read-own-writes", is_listed, f"{user} cannot see its task {task[:8]}")
     return task
@@ -60,6 +60,8 @@ def _add_task(world, user, space, kind, title, parent, **terms) -> str:
 
 def ask_question(world: World, user: str, space: Space, rng: Random) -> None:
     terms = rng.choice([{}, {}, {"lead": 2}, {"review": True}])
+    if world.has_live_sync:
+        terms["prompt"] = LONG_PADDING + PROMPT_END
     parent = pick_task(world, user, rng, "question") if rng.random() < 0.4 else None
     if _count_tasks(world, "question") < SUBJECTS_MAX:
         title = f"question {len(world.oracle.kinds)}"

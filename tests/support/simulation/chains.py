@@ -11,12 +11,10 @@ from random import Random
 
 from waggle import DecidedStep, OpenQuestionError, Space, WaggleError
 
-from .promises import PROMPT_END
+from .promises import LONG_PADDING, PROMPT_END
 from .world import World
 
 STEPS = 3
-LONG_PADDING = "word " * 12_000
-"""Makes a prompt too long for an entry, so that it is attached as a file."""
 CONCURRENT_CALLS = 3
 
 
@@ -29,7 +27,7 @@ def build_subject(index: int, previous: int) -> str:
 
 
 def build_prompt(world: World, subject: str) -> str:
-    padding = LONG_PADDING if world.has_long_prompts and subject.startswith("step 0") else ""
+    padding = LONG_PADDING if world.has_live_sync and subject.startswith("step 0") else ""
     return f"{subject}\n{padding}{PROMPT_END}"
 
 

@@ -114,6 +114,8 @@ def restore_clone(world: World, user: str, rng: Random) -> None:
     shutil.rmtree(world.root / "old")
     with world.use(user) as space:
         world.oracle.follow_copies(user, space, former, had)
+        # Entries move to the new log, which is no loss that would excuse a changed answer.
+        world.oracle.memories[user].accepted.pop(former, None)
         world.devices[user].replicas.append(world.oracle.mark(user, space).places[0][0])
 
 
@@ -213,6 +215,7 @@ def forge_answers(world: World, _user: str, space: Space, _rng: Random) -> None:
             lines.append(body)
     if lines:
         _push_as_stranger(world, list(dict.fromkeys(lines))[:4] * FORGERIES)
+        space.sync()
 
 
 def _push_as_stranger(world: World, lines: list[bytes]) -> None:

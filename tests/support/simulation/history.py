@@ -215,6 +215,9 @@ def perform(world: World, operation: Operation, *, may_kill: bool = False) -> No
         with world.use(user) as space:
             is_unchanged = world.oracle.find_cut_off_end(space) in {None, cut_off_end}
             world.oracle.require("no-lost-write", is_unchanged, f"{user} writes what none accepts")
+    if world.has_live_sync and name in WRITING and number % 2:  # the daemon sends it at once
+        with world.use(user) as space:
+            faults.send_live(world, user, space, rng)
     if name not in UNSEEN:
         with world.use(user) as space:
             world.oracle.look(user, space)
@@ -230,7 +233,7 @@ def run_history(
     with open_world(devices, is_trusting="strangers" not in names, log=log) as world:
         oracle = world.oracle
         oracle.has_trust_changed = not names.isdisjoint(TRUST_OPERATIONS)
-        world.has_long_prompts = "live" in names
+        world.has_live_sync = "live" in names
         for count, operation in enumerate([*history, None], 1):
             try:
                 if operation is None:

@@ -18,6 +18,9 @@ FINISHED = frozenset({"accepted", "landed", "answered", "done", "dropped", "remo
 FORGED_TEXT = "9"
 """No agent on a user's device gives this answer."""
 PROMPT_END = "That is all."
+PADDING = "word word "
+LONG_PADDING = PADDING * 6000
+"""Makes a prompt too long for an entry, so that it is attached as a file."""
 
 
 @dataclass
@@ -225,7 +228,7 @@ class Oracle:
             self.require("paid-once-question", not was_answered, f"{user} asks {task[:8]} again")
 
     def check_prompt(self, prompt: str) -> None:
-        if prompt.startswith("step"):
+        if PADDING in prompt:
             self.require("whole-prompt", PROMPT_END in prompt, f"{prompt[:24]} is cut")
 
     def check_sample(self, user: str, space: Space, subject: str, *, was_warned: bool) -> None:

@@ -82,7 +82,7 @@ class World:
         self.clock = Clock(START_MS)
         self.devices = {name: Device(name) for name in names}
         self.oracle = Oracle(log)
-        self.has_long_prompts = False
+        self.has_live_sync = False
         self.backups: dict[str, tuple[tuple[str, int], Memory]] = {}
         """For each clone with a backup, the end of its log then and what its user had seen."""
         self.mood = Mood()
