@@ -1,6 +1,7 @@
 """All tasks of one step have one decision, for `decide`, effects, lists and a person's word."""
 
 import asyncio
+import json
 import subprocess
 import sys
 from random import Random
@@ -69,6 +70,20 @@ def test_a_lost_chain_is_replaced_and_returns_unpaid_if_a_person_prefers_it(star
     world.get_space("b").approve(lost[1].candidate)
     assert read_stages(space, [won[2], lost[2]]) == ["replaced", "answered"]
     assert (list_values(program.run([9, 9, 9])), program.calls) == ([1, 101, 102], 0)
+
+
+def test_a_step_that_was_reopened_elsewhere_is_replaced_and_not_withdrawn(start_world):
+    world = start_world()
+    first, second = CountingChain(world, "a").run([1, 1])
+    faults.sync_everyone(world)
+    world.get_space("b").reject(second.candidate, reason="wrong")
+    world.clock.advance(1)
+    world.get_space("a").reject(first.candidate, reason="wrong")
+    CountingChain(world, "a").run([2, 1])
+    faults.sync_everyone(world)
+    space = world.get_space("b")
+    assert read_stages(space, [second]) == ["replaced"]
+    assert second.task not in json.dumps(space.status().to_dict())
 
 
 def test_an_effect_does_not_start_on_a_lost_chain_and_names_the_cause(start_world):

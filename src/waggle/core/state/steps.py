@@ -43,8 +43,10 @@ def is_marked_replaced(db: sqlite3.Connection, task: Task) -> bool:
     """Return whether `task` is dropped only because waggle has found it replaced."""
     if not (task.body.step and task.visible and task.state == "dropped"):
         return False
-    heads = read_task_fields(db, task.id, "state")["state"].heads
-    return all(get_writer_name(head.by) == BOOKKEEPER_NAME for head in heads)
+    state = read_task_fields(db, task.id, "state")["state"]
+    # Another device may have written another state at the same time, such as after a rejection.
+    drops = [head for head in state.heads if head.value == state.latest_head.value]
+    return all(get_writer_name(head.by) == BOOKKEEPER_NAME for head in drops)
 
 
 def is_withdrawn(db: sqlite3.Connection, task: Task) -> bool:
