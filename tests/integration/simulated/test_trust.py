@@ -77,7 +77,8 @@ def test_a_cut_does_not_make_a_stranger_trusted(start_world):
     (step,) = CountingChain(world, "b").run([1])
     faults.sync_everyone(world)
     space = world.get_space("a")
-    space.members.distrust(world.devices["b"].replicas[0], after=1000, reason="noisy")
+    (stranger,) = (member for member in space.members().members if not member.own)
+    space.members.distrust(stranger.id, after=stranger.entries, reason="noisy")
     assert read_answer(space, step.task) == (None, "")
 
 
@@ -99,6 +100,22 @@ def test_a_distrusted_device_refuses_to_write_until_its_advice_is_followed(start
         "seen",
         "seen",
     ]
+
+
+def test_a_cut_past_the_end_of_a_log_keeps_no_trust_and_its_advice_does(start_world):
+    world = start_world()
+    (step,) = CountingChain(world, "b").run([1])
+    faults.sync_everyone(world)
+    space = world.get_space("a")
+    stolen = world.devices["b"].replicas[0]
+    result = space.members.distrust(stolen, after=1000, reason="stolen")
+    assert (result.member.decree.last, result.member.held_back) == (1000, None)
+    assert [item.task for item in result.reopened] == [step.task]
+    (note,) = result.notes
+    assert note.endswith(f"--after {result.member.entries}")
+    space.members.trust(stolen, reason="until it was stolen")
+    space.members.distrust(stolen, after=result.member.entries, reason="stolen")
+    assert read_answer(space, step.task) == ("1", "")
 
 
 def test_an_untrusted_copy_stands_for_no_answer(start_world):

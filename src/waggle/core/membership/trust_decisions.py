@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from msgspec.structs import replace
+
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import is_replica_id, normalize_id_prefix, require_unique_match
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.format.statements import sign_statement
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import trust
-from waggle.core.log.view.trust import Admit, AdoptOperator, Trust, TrustDecision
+from waggle.core.log.view.trust import Admit, AdoptOperator, Distrust, Trust, TrustDecision
 from waggle.core.state.replicas import Replica, list_replicas
 
 if TYPE_CHECKING:
@@ -66,7 +68,7 @@ def sign_trust_decisions(
         entry = _resolve_entry_id(space, replicas[0], str(extra_fields["entry"]))
         extra_fields = {**extra_fields, "entry": entry}
     db = space.refresh_view()
-    unsigned = []
+    unsigned: list[TrustDecision] = []
     for replica in replicas:
         fields: dict[str, Any] = {
             "replica": replica,
@@ -75,7 +77,7 @@ def sign_trust_decisions(
             "operator": "",
             "signature": "",
         }
-        unsigned.append(kind(**{**fields, **extra_fields}))
+        unsigned += _limit_trust_to_received(space, kind(**{**fields, **extra_fields}))
         if include_operator:
             signer = trust.get_device_operator_key(db, replica)
             unsigned.append(AdoptOperator(**fields, signer=signer))
@@ -85,6 +87,19 @@ def sign_trust_decisions(
         raise WaggleError(
             "invalid", f"the reason is not valid Unicode: {error.reason}", "Write it in UTF-8."
         ) from error
+
+
+def _limit_trust_to_received(space: LocalSpace, decision: TrustDecision) -> list[TrustDecision]:
+    """Return `decision`, and an earlier one that ends all trust if it cuts a log past its end.
+
+    Otherwise whoever has the device could fill the gap with trusted entries and rulings.
+    """
+    if not isinstance(decision, Distrust):
+        return [decision]
+    received = {log.replica: log.entries for log in list_replicas(space)}
+    if decision.last <= received.get(decision.replica, 0):
+        return [decision]
+    return [replace(decision, made=decision.made + 1), replace(decision, last=0)]
 
 
 def are_operators_known(space: LocalSpace, replicas: Iterable[str]) -> bool:
@@ -115,6 +130,12 @@ def _iter_consequences(
         yield f"the log is {member.held_back}, so this changes nothing until you trust it"
     if isinstance(body, Trust) and member.forked == "open":
         yield "the log is forked: use `waggle members admit` on an entry of the history to keep"
+    if isinstance(body, Distrust) and body.last > member.entries:
+        yield (
+            f"entry {body.last} has not arrived and could still be written, so none of its entries "
+            "stays trusted; to keep what it has decided, trust it again and repeat this with "
+            f"--after {member.entries}"
+        )
     if member.own and member.replica in distrusted:
         yield (
             "other devices no longer fetch this store's log: make further trust decisions in "

@@ -348,7 +348,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TrustDecisionRecorded:
-        """Stop accepting a device's log. Entries up to --after stay accepted, and trusted if they were. The result lists the decisions that this reopens. Nothing is deleted, and `waggle members trust` undoes this."""
+        """Stop accepting a device's log. Entries up to --after stay accepted, and trusted if they were and have all arrived. The result lists the decisions that this reopens. Nothing is deleted. `waggle members trust` undoes this."""
     def admit(
         self,
         replica: str,

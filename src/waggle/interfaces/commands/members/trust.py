@@ -351,7 +351,8 @@ def _record_trust_decision(
     written, body = context.append(body, *extra_bodies)
     space.commit_journal()
     known = {item.replica: item for item in list_replicas(space)}
-    decisions = [body, *(extra for extra in extra_bodies if isinstance(extra, kind))]
+    further = [extra for extra in extra_bodies if extra.replica != body.replica]
+    decisions = [body, *(extra for extra in further if isinstance(extra, kind))]
     notes = list_consequences(space, decisions, known)
     is_pending = include_operator and not are_operators_known(space, replicas)
     if is_pending:
@@ -453,8 +454,8 @@ def members_distrust(
 ) -> TrustDecisionRecorded:
     """Stop accepting a device's log.
 
-    Entries up to --after stay accepted, and trusted if they were. The result lists the decisions
-    that this reopens. Nothing is deleted, and `waggle members trust` undoes this.
+    Entries up to --after stay accepted, and trusted if they were and have all arrived. The result
+    lists the decisions that this reopens. Nothing is deleted. `waggle members trust` undoes this.
     """
     return _record_trust_decision(context, Distrust, [replica], reason, last=after)
 
