@@ -15,7 +15,7 @@ from waggle.core.log.journal.journal import PendingLine
 from waggle.core.log.storage.live_ingest import LiveIngester
 from waggle.core.log.storage.segments import SegmentReader
 
-from .promises import FORGED_TEXT, Memory, read_accepted
+from .promises import FORGED_TEXT, Memory, read_accepted, read_answer
 from .world import Device, World
 
 DAY_S = 86_400
@@ -187,8 +187,8 @@ def _change_trust(world, space, replica, **options) -> None:
 def _read_chosen_answers(space: Space) -> dict[str, str]:
     chosen = {}
     for task in space.task.list(all=True).tasks:
-        if task.stage == "answered":
-            chosen[task.id] = space.choose(task.id).answers.chosen.conclusion
+        if task.answer and (answer := read_answer(space, task.id)[0]):
+            chosen[task.id] = answer
     return chosen
 
 
@@ -199,7 +199,7 @@ def retire_device(world: World, user: str, space: Space, rng: Random) -> None:
 # --- other writers -------------------------------------------------------------------------------
 
 
-def forge_answers(world: World, _user: str, space: Space, _rng: Random) -> None:
+def forge_answers(world: World, user: str, space: Space, _rng: Random) -> None:
     """Let a stranger push entries that claim to be copies of the answers on this device."""
     with space.stored() as local:
         accepted = local.get_accepted_entries()
@@ -213,7 +213,7 @@ def forge_answers(world: World, _user: str, space: Space, _rng: Random) -> None:
             was = fields.pop("was", link.id)
             body = encode_body("candidate.publish", by, fields | {"text": FORGED_TEXT}, was=was)
             lines.append(body)
-    if lines:
+    if lines and world.devices[user].is_online:  # otherwise the remote is hidden from everyone
         _push_as_stranger(world, list(dict.fromkeys(lines))[:4] * FORGERIES)
         space.sync()
 
