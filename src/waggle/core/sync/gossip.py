@@ -75,6 +75,11 @@ class Gossip:
         replica, after = self._last_published
         if replica != self.space.replica:
             after = 0  # a new identity has started its own log
+        unpublished = self.space.journal.read_entries(self.space.name, after, 1)
+        if not unpublished:
+            return
+        # Other processes may have committed and trimmed some. Receivers request what is skipped.
+        after = unpublished[0][0] - 1
         while signed_lines := self._sign_own_lines(after, SEGMENT_ENTRIES_MAX):
             message = wire.encode_message(signed_lines)
             after = signed_lines.head.seq
