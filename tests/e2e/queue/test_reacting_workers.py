@@ -170,7 +170,8 @@ def live_team(team):
     # Unix socket paths must be short.
     with tempfile.TemporaryDirectory(prefix="wg") as runtime, ExitStack() as stack:
         for device in devices:
-            stack.enter_context(run_daemon(device, env={"XDG_RUNTIME_DIR": runtime}))
+            env = {"XDG_RUNTIME_DIR": runtime, "REMOTE_CALLER": device.name}
+            stack.enter_context(run_daemon(device, env=env))
         wait_until(lambda: bool(team.json("status")["replicas"]), "the daemons are connected")
         yield devices, remote
         remote.set_mode("works")
@@ -193,10 +194,14 @@ def test_with_daemons_workers_need_no_remote_to_share_tasks_and_wait_for_files(t
         )
 
     remote.set_mode("stalls")
+    # A sync that has got through would end by sending the newest files to the other daemon.
+    for device in workers:
+        wait_until(partial(remote.has_held, device.name), "each daemon's sync has stalled")
     prompt = f"long: {ANSWER}\n{'€' * (ENTRY_BYTES_MAX // 3)}"  # too many bytes for an entry
     on_server = f"--label={server.name}"
     long = team.add_task("long", "--answer", "--prompt", prompt, on_server)
-    wait_for(workers[server], "waiting", long, "still on their way")
+    news = next(row for row in workers[server].iter_events() if row.get("task") == long)
+    assert "still on their way" in news["message"], workers[server].seen
     change = team.add_task("change", *everywhere)
     question = team.add_task(f"question: {ANSWER}", "--answer", on_server)
     wait_for(workers[server], "ended", question)

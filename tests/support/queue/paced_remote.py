@@ -13,7 +13,7 @@ from tests.support.queue.team import Team
 _SSH = """#!/bin/sh
 [ "$1" = -G ] && exit 0
 for last; do :; done
-while [ "$(cat {mode})" = stalls ]; do sleep 0.2; done
+while [ "$(cat {mode})" = stalls ]; do : > {mode}.holds-"$REMOTE_CALLER"; sleep 0.2; done
 [ "$(cat {mode})" = refuses ] && {{ echo "ssh: Connection refused" >&2; exit 255; }}
 exec sh -c "$last"
 """
@@ -31,6 +31,10 @@ class PacedRemote:
         for device in team.devices:
             team.git("config", "core.sshCommand", shlex.quote(str(ssh)), cwd=device)
             team.git("remote", "set-url", "origin", f"git@{host}:{team.hub}", cwd=device)
+
+    def has_held(self, caller: str) -> bool:
+        """Return whether it has stalled a process whose `REMOTE_CALLER` variable is `caller`."""
+        return Path(f"{self._mode}.holds-{caller}").exists()
 
     def set_mode(self, mode: str) -> None:
         """Switch to `works`, `stalls` or `refuses`. That also decides the requests that wait."""
