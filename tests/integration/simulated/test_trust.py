@@ -72,6 +72,24 @@ def test_a_cut_keeps_the_answers_and_rejections_before_it(start_world):
     assert (list_values(program.run([9])), program.calls) == ([1], 0)
 
 
+def test_distrust_lists_the_rejections_whose_answers_it_takes_away(start_world):
+    world = start_world()
+    (lost,) = CountingChain(world, "b").run([100])
+    (twin,) = CountingChain(world, "a").run([100])
+    (own,) = CountingChain(world, "a").run([5], after=twin)
+    faults.sync_everyone(world)
+    space = world.get_space("a")
+    for step in (own, lost):
+        space.reject(step.candidate, reason="wrong")
+
+    result = space.members.distrust(world.devices["b"].replicas[0], reason="faulty")
+    assert [item.task for item in result.lapsed_rejections] == [lost.task]
+    (again,) = CountingChain(world, "a").run([1])
+    assert again.value == 100
+    space.reject(again.candidate, reason="still wrong")
+    assert list_values(CountingChain(world, "a").run([1])) == [1]
+
+
 def test_a_cut_does_not_make_a_stranger_trusted(start_world):
     world = start_world(is_trusting=False)
     (step,) = CountingChain(world, "b").run([1])

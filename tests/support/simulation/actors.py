@@ -110,11 +110,11 @@ def _decide_on_candidate(world, user, space, rng, kind) -> None:
         subject = world.oracle.memories[user].tasks[task]
         world.log(f"    {value} of {task[:8]} ({subject[:24]})")
         getattr(space, kind)(candidate, reason="I looked")
-        _record_act(world, user, kind, subject, value)
+        _record_act(world, user, kind, subject, value, candidate)
 
 
-def _record_act(world, user, kind, subject, value=None) -> None:
-    world.oracle.record_act(user, world.devices[user].space, kind, subject, value)
+def _record_act(world, user, kind, subject, *details) -> None:
+    world.oracle.record_act(user, world.devices[user].space, kind, subject, *details)
 
 
 def write_fact(world: World, user: str, space: Space, _rng: Random) -> None:

@@ -15,7 +15,7 @@ from waggle.core.log.journal.journal import PendingLine
 from waggle.core.log.storage.live_ingest import LiveIngester
 from waggle.core.log.storage.segments import SegmentReader
 
-from .promises import FORGED_TEXT, Memory, read_accepted, read_answer
+from .promises import FORGED_TEXT, Memory, read_accepted
 from .world import Device, World
 
 DAY_S = 86_400
@@ -173,8 +173,9 @@ def cut_off_device(world: World, user: str, space: Space, rng: Random) -> None:
 
 
 def _change_trust(world, space, replica, **options) -> None:
-    """Distrust `replica`, and check that the command names each answer that this changes."""
+    """Distrust `replica`, and check that the command names each decision that this undoes."""
     before = _read_chosen_answers(space)
+    rejections = world.oracle.list_shown_rejections(space)
     result = space.members.distrust(replica, reason="lost", **options)
     after = _read_chosen_answers(space)
     report = json.dumps(result.to_dict())
@@ -182,13 +183,20 @@ def _change_trust(world, space, replica, **options) -> None:
         if after.get(task) != answer:
             world.oracle.count("distrust reopens a decision")
             world.oracle.require("reopened-listed", task in report, f"{task[:8]} is not")
+    lapsed = {item.task for item in result.lapsed_rejections}
+    for candidate in rejections.keys() - world.oracle.list_shown_rejections(space).keys():
+        world.oracle.count("distrust ends a rejection")
+        is_listed = rejections[candidate] in lapsed
+        world.oracle.require("reopened-listed", is_listed, f"{candidate[:8]} is not")
 
 
 def _read_chosen_answers(space: Space) -> dict[str, str]:
     chosen = {}
     for task in space.task.list(all=True).tasks:
-        if task.answer and (answer := read_answer(space, task.id)[0]):
-            chosen[task.id] = answer
+        # `choose` may fetch, and what arrives then is not the work of the trust command.
+        answers = space.show(task.id).answers if task.answer else None
+        if answers and answers.chosen:
+            chosen[task.id] = answers.chosen.conclusion
     return chosen
 
 

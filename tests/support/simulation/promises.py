@@ -40,6 +40,7 @@ class Act:
     subject: str
     value: str | None
     mark: Mark
+    candidate: str = ""
 
 
 @dataclass
@@ -68,6 +69,12 @@ def read_answer(space: Space, task: str) -> tuple[str | None, str]:
         if answers and answers.chosen:
             return answers.chosen.conclusion, answers.conflict or " ".join(answers.overruled)
     return None, ""
+
+
+def find_task_of_candidate(space: Space, candidate: str) -> str | None:
+    with suppress(NotFoundError):
+        return space.show(candidate).task
+    return None
 
 
 class Oracle:
@@ -132,8 +139,19 @@ class Oracle:
             if any(replica == former and kept < seq <= had for replica, seq in mark.places):
                 mark.places.append(copy)
 
-    def record_act(self, user: str, space: Space, kind: str, subject: str, value=None) -> None:
-        self.acts.append(Act(kind, subject, value, self.mark(user, space)))
+    def record_act(self, user, space, kind, subject, value=None, candidate="") -> None:
+        self.acts.append(Act(kind, subject, value, self.mark(user, space), candidate))
+
+    def list_shown_rejections(self, space: Space) -> dict[str, str]:
+        """Return the task of each candidate that `space` shows, and knows to be rejected."""
+        undone = {(act.subject, act.value) for act in self.acts if act.kind == "approve"}
+        tasks = {}
+        for act in self.acts:
+            is_rejection = act.kind == "reject" and (act.subject, act.value) not in undone
+            is_valid = is_rejection and act.mark.user not in self.doubted_users
+            if is_valid and self.knows(space, act.mark):
+                tasks[act.candidate] = find_task_of_candidate(space, act.candidate)
+        return {candidate: task for candidate, task in tasks.items() if task}
 
     def list_trusted(self, space: Space) -> frozenset[str]:
         """Return the devices that `members` lists as trusted, wholly or up to an entry."""
@@ -196,6 +214,8 @@ class Oracle:
             (act.kind, act.value) == ("reject", value)
             and act.mark.user not in self.doubted_users
             and self.knows(space, act.mark)
+            # The documented limit: a rejection ends with the log that held its answer or task.
+            and (not self.has_trust_changed or find_task_of_candidate(space, act.candidate))
             for act in acts
         )
 

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 from waggle.base.utils.model import Model
 from waggle.core.state.task_lists import list_tasks
+from waggle.core.state.tasks import list_tasks_by_id
+from waggle.core.votes import candidates, rulings
 from waggle.core.winners.chosen_answers import AnswerReader
 
 if TYPE_CHECKING:
@@ -46,3 +48,25 @@ def list_reopened_tasks(space: LocalSpace, before: Outcomes) -> tuple[ReopenedTa
         for task, (title, digest) in before.items()
         if task not in after or after[task][1] != digest
     )
+
+
+Rejections = Mapping[str, ReopenedTask]
+"""The task of each rejected candidate."""
+
+
+def read_rejections(space: LocalSpace) -> Rejections:
+    """Return the rejections that have an effect, since their candidates and tasks count here."""
+    view = space.read_snapshot()
+    rejections = {}
+    for candidate in rulings.get_rejection_times(view.db):
+        for task in list_tasks_by_id(view.db, candidates.list_tasks_of(view.db, [candidate])):
+            if not task.body.step or view.trusts(task.by, task.at):
+                rejections[candidate] = ReopenedTask(task=task.id, title=task.body.title)
+    return rejections
+
+
+def list_lapsed_rejections(space: LocalSpace, before: Rejections) -> tuple[ReopenedTask, ...]:
+    """Return the tasks with a rejection among those read `before` that has no effect any more."""
+    after = read_rejections(space)
+    lapsed = {item.task: item for candidate, item in before.items() if candidate not in after}
+    return tuple(lapsed.values())

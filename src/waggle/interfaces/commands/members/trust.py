@@ -38,7 +38,8 @@ from waggle.core.membership.trust_decisions import (
 )
 from waggle.core.state.replicas import Replica, list_replicas
 from waggle.core.state.retirement import get_retired_replicas
-from waggle.core.winners.reopened import ReopenedTask, list_reopened_tasks, read_outcomes
+from waggle.core.winners import reopened
+from waggle.core.winners.reopened import ReopenedTask
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.members.output import (
@@ -322,6 +323,8 @@ class TrustDecisionRecorded(Model, frozen=True, kw_only=True):
     notes: list[str]
     reopened: tuple[ReopenedTask, ...] = ()
     """The tasks that were decided, and are now open, gone, or decided otherwise."""
+    lapsed_rejections: tuple[ReopenedTask, ...] = ()
+    """The tasks with a rejection that no longer applies, so that the same result can win."""
     durable: Durable = Durable()
 
 
@@ -347,7 +350,8 @@ def _record_trust_decision(
     body, *extra_bodies = sign_trust_decisions(
         space, key, kind, replicas, reason, extra_fields, include_operator=include_operator
     )
-    outcomes = read_outcomes(space)
+    outcomes = reopened.read_outcomes(space)
+    rejections = reopened.read_rejections(space)
     written, body = context.append(body, *extra_bodies)
     space.commit_journal()
     known = {item.replica: item for item in list_replicas(space)}
@@ -363,7 +367,8 @@ def _record_trust_decision(
         member=_build_member_model(known[body.replica]),
         others=tuple(_build_member_model(known[replica]) for replica in replicas[1:]),
         notes=notes,
-        reopened=list_reopened_tasks(space, outcomes),
+        reopened=reopened.list_reopened_tasks(space, outcomes),
+        lapsed_rejections=reopened.list_lapsed_rejections(space, rejections),
         trust_command=format_trust_command(space.replica) if is_pending else None,
         durable=Durable(frame=True),
     )
@@ -394,14 +399,22 @@ def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:
     if result.reopened:
         count = format_count(len(result.reopened), "decided task")
         yield f"this reopens or changes {count}; check what was done with the earlier results:"
-    for item in result.reopened[:REOPENED_SHOWN_MAX]:
-        yield f"  {shorten_id(item.task)} {quote_untrusted(item.title, 80)}"
-    if len(result.reopened) > REOPENED_SHOWN_MAX:
-        yield f"  and {len(result.reopened) - REOPENED_SHOWN_MAX} more"
+        yield from _format_tasks(result.reopened)
+    if result.lapsed_rejections:
+        count = format_count(len(result.lapsed_rejections), "task")
+        yield f"this ends rejections on {count}; if the same result wins again, reject it again:"
+        yield from _format_tasks(result.lapsed_rejections)
     if result.trust_command:
         place = "on each of them" if result.others else "on that device"
         yield f"to be trusted in return, run this {place}, unless you already have:"
         yield f"  {result.trust_command}"
+
+
+def _format_tasks(tasks: Sequence[ReopenedTask]) -> Iterator[str]:
+    for item in tasks[:REOPENED_SHOWN_MAX]:
+        yield f"  {shorten_id(item.task)} {quote_untrusted(item.title, 80)}"
+    if len(tasks) > REOPENED_SHOWN_MAX:
+        yield f"  and {len(tasks) - REOPENED_SHOWN_MAX} more"
 
 
 ReplicaArg = Annotated[str, arg("DEVICE", "the device id or a unique prefix")]
