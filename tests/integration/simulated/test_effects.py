@@ -66,7 +66,9 @@ def test_a_lock_is_renewed_while_its_block_runs(start_world, monkeypatch):
         return delay_s
 
     monkeypatch.setattr(Lock, "renew", renew_an_hour_later)
-    with world.get_space("a").lock("door", lease=0.01):
+    space = world.get_space("a")
+    world.devices["a"].process.runtime.start_timer = None  # a real thread renews it
+    with space.lock("door", lease=0.01):
         assert renewed.wait(60)
         with pytest.raises(waggle.NotRunError), world.get_space("b").lock("door"):
             pytest.fail("both devices are inside")

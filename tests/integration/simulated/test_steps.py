@@ -7,7 +7,7 @@ import sys
 from random import Random
 
 import pytest
-from tests.support.simulation import actors, faults
+from tests.support.simulation import actors, faults, live
 from tests.support.simulation.scenarios import CountingChain, list_values, start_world
 
 import waggle
@@ -198,7 +198,7 @@ def test_no_agent_gets_the_start_of_a_prompt_whose_file_has_not_arrived(start_wo
     prompt = "word " * 20_000
     first = asyncio.run(world.get_space("a").decide(prompt, agents=lambda _: 1))
     question = world.get_space("a").task.add("Long", prompt=prompt, answer=True).task.id
-    faults.send_live(world, "a", world.get_space("a"), Random(0))
+    live.send_entries(world, "a", world.get_space("a"), Random(0))
     space = world.get_space("b")
     assert asyncio.run(space.decide(prompt, agents=lambda _: 2)).candidate == first.candidate
     with pytest.raises(waggle.BehindError, match="only the start of its prompt"):

@@ -7,6 +7,7 @@ promises  what users were shown and did, and the promises that follow from it
 chains    the program that calls `decide`
 actors    what programs, agents and people do
 faults    what happens to devices, their network and their trust
+live      what daemons send each other directly
 settling  the promises that hold once the faults have stopped
 scenarios helpers for tests that play one chosen history
 history   generating, running and shrinking a list of operations

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import warnings
 from contextlib import suppress
 from random import Random
 
 from waggle import DamagedError, Space, WaggleError
+from waggle.core.ledger import locks
+from waggle.core.ledger.factory import open_ledger
 
 from . import programs
 from .chains import read_chain
@@ -18,7 +21,8 @@ SUBJECTS_MAX = 2
 CHANGES_MAX = 3
 WORKER_ENTRIES_MAX = 150
 FACT_KEY = ("door", "color")
-LEASE_S = 60
+LEASE_S = 600
+"""Twice this is longer than a lease and the allowed difference between clocks."""
 SCHEDULE = '''
 [schedules.brief]
 cron = "30 2 * * *"
@@ -243,24 +247,29 @@ def check_mail(world: World, user: str, key: str, text: str, files: dict[str, st
 def pay_once(world: World, user: str, space: Space, rng: Random) -> None:
     key = f"pay-{rng.randrange(2)}"
     outcome = rng.choice(["paid", "paid", "lost", "killed"])
+    amount = rng.choice([5, 5, 7])
 
-    def pay():
+    def pay(amount):
         world.log(f"    {user}: {key} is {outcome}")
+        world.oracle.amounts[key].add(amount)
         world.oracle.check_effect(user, space, key)
         if outcome == "killed":
             world.devices[user].process.is_dead = True
         if outcome == "lost":
             raise ConnectionError
 
-    with suppress(ConnectionError):
+    with suppress(ConnectionError), warnings.catch_warnings(record=True) as warned:
+        warnings.simplefilter("always")
         try:
-            space.once(key, pay)
+            space.once(key, pay, amount)
         except DamagedError as error:
             if "ledger.restore" not in error.next_step:
                 raise
             world.oracle.count("the ledger is restored")
             space.ledger.restore()
-            space.once(key, pay)
+            space.once(key, pay, amount)
+        was_warned = any("other arguments" in str(item.message) for item in warned)
+        world.oracle.check_amount(user, key, amount, was_warned=was_warned)
 
 
 def resolve_effects(world: World, _user: str, space: Space, _rng: Random) -> None:
@@ -283,13 +292,33 @@ def approve_requests(_world: World, _user: str, space: Space, rng: Random) -> No
 
 
 def hold_lock(world: World, user: str, space: Space, rng: Random) -> None:
-    """Hold a lock, perhaps asleep for longer than its lease, while another device asks for it."""
+    """Hold a lock, perhaps for longer than its lease, while another device asks for it."""
+    oracle = world.oracle
     rival = rng.choice([name for name in world.devices if name != user])
+    holder = rng.choice(["quick", "asleep", "awake", "of a later version"])
+    if holder == "of a later version":
+        _hold_lock_in_unknown_format(world, space, rival)
+        return
     entered = []
     with space.lock("door", lease=LEASE_S):
-        world.clock.advance(rng.choice([1, 3600]))
+        if holder == "asleep":
+            world.clock.advance(2 * LEASE_S)
+        if holder == "awake":
+            world.devices[user].process.stay_awake(2 * LEASE_S)
         with world.use(rival) as other, other.lock("door", lease=LEASE_S):
             entered.append(rival)
-            world.oracle.count("a lock changes hands")
-    is_fine = not entered or world.oracle.rollbacks
-    world.oracle.require("lock", is_fine, f"{rival} was inside, and {user} was not told")
+            oracle.count("a lock changes hands")
+            is_fine = holder == "asleep" or oracle.rollbacks
+            oracle.require("lock-kept", is_fine, f"{rival} has taken the lock from {user}")
+    is_fine = not entered or oracle.rollbacks
+    oracle.require("lock", is_fine, f"{rival} was inside, and {user} was not told")
+
+
+def _hold_lock_in_unknown_format(world: World, space: Space, rival: str) -> None:
+    key = f"{locks.PREFIX}gate"
+    with space.stored() as local:
+        ledger = open_ledger(local)
+        ledger.put(key, b'{"holders": ["later"]}', ledger.fetch_value(key))
+    with world.use(rival) as other, other.lock("gate", lease=LEASE_S):
+        is_fine = world.oracle.rollbacks
+        world.oracle.require("lock-kept", is_fine, f"{rival} takes a lock that it cannot read")

@@ -5,15 +5,11 @@ from __future__ import annotations
 import copy
 import json
 import shutil
-from contextlib import closing
 from random import Random
 
 from waggle import Space
 from waggle.core.log.format.line import encode_body
-from waggle.core.log.format.signed_lines import Signer, sign_lines
 from waggle.core.log.journal.journal import PendingLine
-from waggle.core.log.storage.live_ingest import LiveIngester
-from waggle.core.log.storage.segments import SegmentReader
 
 from .promises import FORGED_TEXT, Memory, read_accepted
 from .world import Device, World
@@ -24,7 +20,7 @@ FORGERIES = 8
 """Of several copies of an entry, the one with the smallest id is the likeliest to be used."""
 
 
-def _pick_other(world: World, user: str, rng: Random) -> Device:
+def pick_other(world: World, user: str, rng: Random) -> Device:
     return rng.choice([device for name, device in world.devices.items() if name != user])
 
 
@@ -52,24 +48,6 @@ def sync_everyone(world: World) -> None:
 
 def toggle_network(world: World, user: str, _rng: Random) -> None:
     world.devices[user].is_online ^= True
-
-
-def send_live(world: World, user: str, space: Space, rng: Random) -> None:
-    """Hand another device this one's entries as the daemon does, without their attachments."""
-    with space.stored() as local:
-        signer = Signer(local.owner.get_private_key())
-        replica = local.replica
-        has_entries = replica in read_accepted(space)
-        links = list(local.get_accepted_entries().iter_links(replica)) if has_entries else []
-    with world.use(_pick_other(world, user, rng).name) as other:
-        known = read_accepted(other).get(replica, 0)
-        with other.stored() as local:
-            segments = SegmentReader(local.objects)
-            with closing(LiveIngester(local.store_dir, "main", local.journal, segments)) as buffer:
-                for link in links[known:]:
-                    buffer.ingest_message(
-                        sign_lines(signer, "main", link.seq, [link.line], link.id)
-                    )
 
 
 # --- processes and disks -------------------------------------------------------------------------
@@ -201,7 +179,7 @@ def _read_chosen_answers(space: Space) -> dict[str, str]:
 
 
 def retire_device(world: World, user: str, space: Space, rng: Random) -> None:
-    space.members.retire(_pick_other(world, user, rng).replicas[-1])
+    space.members.retire(pick_other(world, user, rng).replicas[-1])
 
 
 # --- other writers -------------------------------------------------------------------------------

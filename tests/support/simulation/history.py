@@ -19,7 +19,7 @@ from random import Random
 from typing import NamedTuple
 from unittest import mock
 
-from . import actors, chains, faults, settling
+from . import actors, chains, faults, live, settling
 from .promises import read_accepted
 from .world import World, build_environ
 
@@ -39,7 +39,8 @@ COMMANDS = {
     "permit": actors.approve_requests,
     "lock": actors.hold_lock,
     "sync": faults.sync_logs,
-    "live": faults.send_live,
+    "live": live.send_entries,
+    "exchange": live.exchange_claims,
     "uncache": faults.delete_caches,
     "trust": faults.trust_others,
     "distrust": faults.distrust_device,
@@ -80,6 +81,7 @@ FEATURES = (
     (1.0, "sync sync"),
     (0.6, "meet"),
     (0.1, "live live"),
+    (0.08, "exchange"),
     (0.4, "approve"),
     (0.4, "reject"),
     (0.2, "edit"),
@@ -217,7 +219,7 @@ def perform(world: World, operation: Operation, *, may_kill: bool = False) -> No
             world.oracle.require("no-lost-write", is_unchanged, f"{user} writes what none accepts")
     if world.has_live_sync and name in WRITING and number % 2:  # the daemon sends it at once
         with world.use(user) as space:
-            faults.send_live(world, user, space, rng)
+            live.send_entries(world, user, space, rng)
     if name not in UNSEEN:
         with world.use(user) as space:
             world.oracle.look(user, space)

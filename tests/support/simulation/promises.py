@@ -97,6 +97,8 @@ class Oracle:
         """Where each step was decided."""
         self.runs = defaultdict[str, list[tuple[Mark, int]]](list)
         """Each run of an effect: what its device logged before it, and `rollbacks` by then."""
+        self.amounts = defaultdict[str, set[int]](set)
+        """The arguments with which each payment has run."""
         self.sent = defaultdict[str, list[tuple[str, Mark]]](list)
         """The values of each subject that effects have sent."""
         self.facts: dict[str, Mark] = {}
@@ -272,6 +274,12 @@ class Oracle:
             self.require("at-most-once", is_excused, f"{user} repeats {effect}")
         self.runs[effect].append((self.mark(user, space), self.rollbacks))
         self.require("understood", not self.is_blocked(space), f"{user} starts {effect}")
+
+    def check_amount(self, user: str, key: str, amount: int, *, was_warned: bool) -> None:
+        """Check that `user` is warned just when a payment that is done had another `amount`."""
+        if not self.rollbacks:  # only the ledger knows the arguments
+            differs = amount not in self.amounts[key]
+            self.require("same-arguments", was_warned == differs, f"{user}: {amount} for {key}")
 
     def list_briefs(self) -> list[str]:
         """Return the text of each mail that the routine has sent."""

@@ -48,12 +48,15 @@ class Process:
         self.is_dead = False
         self.loop_errors: list[str] = []
         self.run_program: Callable[..., tuple[int, float]] | None = None
+        self._timers: dict[Callable[[], float], float] = {}
+        """When each call is due, on the monotonic clock."""
         self.runtime = Runtime(
             now_ms=self.read_clock,
             entropy=Random(seed).randbytes,
             on_crash_point=lambda _phase: self.read_clock(),
             sleep_s=lambda seconds: self.wait(max(seconds, SLEEP_S_MIN)),
             create_loop=lambda: SimulatedLoop(self),
+            start_timer=self._start_timer,
         )
 
     def read_clock(self) -> int:
@@ -68,6 +71,20 @@ class Process:
         self.uptime_s += seconds
         if not self.is_dead:
             self.clock.advance(seconds)
+
+    def stay_awake(self, seconds: float) -> None:
+        """Let `seconds` pass, and run the timers that are due meanwhile."""
+        end_s = self.uptime_s + seconds
+        while self._timers and min(self._timers.values()) <= end_s:
+            call = min(self._timers, key=self._timers.get)
+            self.wait(max(0, self._timers.pop(call) - self.uptime_s))
+            if delay_s := call():
+                self._timers[call] = self.uptime_s + delay_s
+        self.wait(max(0, end_s - self.uptime_s))
+
+    def _start_timer(self, delay_s, call):
+        self._timers[call] = self.uptime_s + delay_s
+        return lambda: self._timers.pop(call, None)
 
 
 class _SkippingSelector(selectors.DefaultSelector):

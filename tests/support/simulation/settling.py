@@ -22,6 +22,8 @@ PAUSE_S = 2400
 def meet(world: World, *_) -> None:
     """Sync all devices, and check that those with the same entries and trust show the same."""
     faults.sync_everyone(world)
+    if world.has_live_sync and not all(device.is_online for device in world.devices.values()):
+        return  # the same entries may have arrived with their files here, and without them there
     views = {}
     for name, device in world.devices.items():
         with world.use(name) as space:

@@ -6,15 +6,17 @@ import os
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.process import start_daemon_thread
 from waggle.core.ledger.locks import Lock
+from waggle.core.log.runtime import Runtime
 
 
 @contextmanager
 def keep_lock(
-    lock: Lock, lease_s: float, wait_s: float, warn: Callable[[str], object]
+    runtime: Runtime, lock: Lock, lease_s: float, wait_s: float, warn: Callable[[str], object]
 ) -> Iterator[int]:
     """Acquire `lock`, renew its lease in a thread, and yield its fencing token.
 
@@ -23,14 +25,13 @@ def keep_lock(
     """
     fence = lock.acquire(lease_s, wait_s)
     holder_pid = os.getpid()
-    has_ended = threading.Event()
-    renewer = start_daemon_thread(_renew_until, lock, lease_s, has_ended, warn)
+    start_timer = runtime.start_timer or start_timer_thread
+    stop_renewing = start_timer(lease_s / 2, partial(_renew_lease, lock, lease_s, warn))
     try:
         yield fence
     finally:
         if os.getpid() == holder_pid:  # a forked child must not release its parent's lock
-            has_ended.set()
-            renewer.join()
+            stop_renewing()
             lock.release()
     if not lock.was_kept:
         raise WaggleError(
@@ -41,12 +42,29 @@ def keep_lock(
         )
 
 
-def _renew_until(
-    lock: Lock, lease_s: float, has_ended: threading.Event, warn: Callable[[str], object]
-) -> None:
-    renew_in_s = lease_s / 2
+def start_timer_thread(delay_s: float, call: Callable[[], float]) -> Callable[[], None]:
+    """Run `call` after `delay_s`, and again after each positive delay that it returns.
+
+    Return a function that ends this, and waits for a call that is running.
+    """
+    has_ended = threading.Event()
+
+    def repeat(delay_s: float) -> None:
+        while delay_s > 0 and not has_ended.wait(min(delay_s, threading.TIMEOUT_MAX)):
+            delay_s = call()
+
+    def stop() -> None:
+        has_ended.set()
+        thread.join()
+
+    thread = start_daemon_thread(repeat, delay_s)
+    return stop
+
+
+def _renew_lease(lock: Lock, lease_s: float, warn: Callable[[str], object]) -> float:
+    """Return the seconds until the next renewal, or 0 if there will be none."""
     try:
-        while renew_in_s > 0 and not has_ended.wait(min(renew_in_s, threading.TIMEOUT_MAX)):
-            renew_in_s = lock.renew(lease_s)
+        return lock.renew(lease_s)
     except WaggleError as error:
         warn(f"the lease of the lock {lock.name} was not renewed: {error.message}")
+        return 0

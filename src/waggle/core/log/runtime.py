@@ -28,5 +28,7 @@ class Runtime(Struct, kw_only=True):
     """Makes a command's event loop, and so its timers, threads and programs. None is asyncio's."""
     spawn_effect: Callable[..., Popen[bytes]] | None = None
     """Starts `waggle once` for a request or a task. None is `subprocess.Popen`."""
+    start_timer: Callable[[float, Callable[[], float]], Callable[[], None]] | None = None
+    """Repeats a call beside the caller's code, as `start_timer_thread` does. None is that one."""
     on_worker_round: Callable[[], None] = lambda: None
     """Called after each round of a worker, which stands still until the call returns."""

@@ -345,7 +345,7 @@ class Space(Entries, MethodGroup):
                 name,
                 resolve_agent_fields(os.environ)["name"],
             )
-            with keep_lock(lock, lease, wait, _LOG.warning) as fence:
+            with keep_lock(local_space.runtime, lock, lease, wait, _LOG.warning) as fence:
                 yield fence
 
     def token(self) -> str:
