@@ -150,10 +150,21 @@ class Oracle:
         tasks = {}
         for act in self.acts:
             is_rejection = act.kind == "reject" and (act.subject, act.value) not in undone
-            is_valid = is_rejection and act.mark.user not in self.doubted_users
-            if is_valid and self.knows(space, act.mark):
+            if is_rejection and self._is_bound_by(space, act):
                 tasks[act.candidate] = find_task_of_candidate(space, act.candidate)
         return {candidate: task for candidate, task in tasks.items() if task}
+
+    def _is_bound_by(self, space: Space, act: Act) -> bool:
+        """Return whether `space` has the entry of `act`, and trusts the person who did it."""
+        user = act.mark.user
+        if user in self.doubted_users or not self.knows(space, act.mark):
+            return False
+        if not self.has_trust_changed:
+            return True
+        replicas = {mark.places[0][0] for mark in self.marks if mark.user == user}
+        with space.stored() as local:
+            is_own = local.replica in replicas
+        return is_own or not replicas.isdisjoint(self.list_trusted(space))
 
     def list_trusted(self, space: Space) -> frozenset[str]:
         """Return the devices that `members` lists as trusted, wholly or up to an entry."""
@@ -214,8 +225,7 @@ class Oracle:
             return False
         return any(
             (act.kind, act.value) == ("reject", value)
-            and act.mark.user not in self.doubted_users
-            and self.knows(space, act.mark)
+            and self._is_bound_by(space, act)
             # The documented limit: a rejection ends with the log that held its answer or task.
             and (not self.has_trust_changed or find_task_of_candidate(space, act.candidate))
             for act in acts
