@@ -106,6 +106,15 @@ def test_an_entry_that_must_be_understood_stops_effects_and_landings(start_world
     assert world.read_target() == target
 
 
+def test_a_worker_also_stops_at_such_an_entry_in_the_only_log(start_world):
+    world = start_world(is_trusting=False)
+    space = world.get_space("a")
+    space.task.add("write good to f0.py")
+    faults.write_unknown_entry(world, "a", space, Random(0))
+    actors.run_worker(world, "a")
+    assert world.oracle.situations["a worker does a round"] == 0
+
+
 def test_a_stranger_cannot_stop_a_device_with_such_an_entry(start_world):
     world = start_world(is_trusting=False)
     faults.write_unknown_entry(world, "a", world.get_space("a"), Random(0))

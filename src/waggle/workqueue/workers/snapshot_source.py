@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from functools import partial
 
+from waggle.core.state.start_gate import require_usable_log
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.integration.target import reread_target
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
@@ -33,6 +34,7 @@ class SnapshotSource:
         """Return the current snapshot on the target, as far as that has been `fetched`."""
         with self._lock:
             self._review_foreign_entries()
+            require_usable_log(self._space, "this worker has stopped")
             if (snapshot := self._find_current_snapshot(options, fetched)) is not None:
                 self._refresher.update_status_time()
                 return snapshot

@@ -18,7 +18,6 @@ from waggle.base.utils.text import format_count, sanitize_line
 from waggle.core.events import Event
 from waggle.core.log.space import LocalSpace
 from waggle.core.membership import enrollment
-from waggle.core.state.start_gate import require_usable_log
 from waggle.core.state.tasks import find_task
 from waggle.forge.config import load_forge_config
 from waggle.interfaces.commands.answer_status import list_answers_since, read_decisions
@@ -337,7 +336,6 @@ async def _run_worker(
 
     def review_news(space: LocalSpace) -> None:
         enrollment.raise_if_revoked(space)
-        require_usable_log(space, "this worker has stopped")
         background_sync.remove_duplicate_tasks(space)
 
     config = worker_factory.build_config(loaded_policy, effective_policy, onto.commit)
