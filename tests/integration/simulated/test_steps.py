@@ -209,3 +209,14 @@ def test_no_agent_gets_the_start_of_a_prompt_whose_file_has_not_arrived(start_wo
     assert not world.oracle.situations["an agent runs"]
     faults.sync_everyone(world)
     assert space.task.take(by="ann").task.id == question
+
+
+def test_a_step_waits_as_soon_as_a_rejection_of_its_premise_arrives(start_world):
+    world = start_world()
+    (twin,) = CountingChain(world, "a").run([1])
+    _, second = CountingChain(world, "b").run([1, 1])
+    world.get_space("a").reject(twin.candidate, reason="wrong")
+    faults.sync_everyone(world)
+    for name in world.devices:
+        stages = {task.id: task.stage for task in world.get_space(name).task.list(all=True).tasks}
+        assert stages[second.task] == "waiting"

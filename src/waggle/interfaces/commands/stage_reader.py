@@ -159,7 +159,7 @@ class _StageReader:
         if question and (question.is_done or question.notice):
             state = "done" if question.is_done else "waiting"
             return QueueFacts(state=state, has_notice=bool(question.notice))
-        if question and question.lacks_prompt:
+        if question and question.lacks_input:
             return QueueFacts(state="waiting")
         if question and (cached is None or cached.is_from_decision):
             return QueueFacts(state="ready")  # even if it was marked as done with an old answer
