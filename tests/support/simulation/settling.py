@@ -42,7 +42,9 @@ def _read_view(space: Space) -> dict[str, tuple]:
     view = {}
     for task in space.task.list(all=True).tasks:
         if task.answer:
-            view[task.id] = (task.stage, task.title, read_answer(space, task.id)[0])
+            # Only a device that has run the queue knows that its attempts are used up.
+            stage = "ready" if task.stage == "failed" else task.stage
+            view[task.id] = (stage, task.title, read_answer(space, task.id)[0])
         else:  # the stage of a change is that of the device's last look at the target
             view[task.id] = (task.state, task.title)
     return view
