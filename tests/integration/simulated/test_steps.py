@@ -220,3 +220,18 @@ def test_a_step_waits_as_soon_as_a_rejection_of_its_premise_arrives(start_world)
     for name in world.devices:
         stages = {task.id: task.stage for task in world.get_space(name).task.list(all=True).tasks}
         assert stages[second.task] == "waiting"
+
+
+def test_a_change_waits_as_soon_as_a_rejection_of_its_premise_arrives(start_world):
+    world = start_world()
+    (twin,) = CountingChain(world, "a").run([1])
+    (step,) = CountingChain(world, "b").run([1])
+    change = world.get_space("b").task.add("Use the total", depends=[step.task]).task
+    assert change.stage == "ready"
+    world.get_space("a").reject(twin.candidate, reason="wrong")
+    faults.sync_everyone(world)
+    for name in world.devices:
+        space = world.get_space(name)
+        stages = {task.id: task.stage for task in space.task.list(all=True).tasks}
+        assert stages[change.id] == "waiting"
+        assert space.task.show(change.id).task.stage == "waiting"

@@ -20,8 +20,7 @@ class QuestionState(Struct, frozen=True, kw_only=True):
 
     is_done: bool = False
     is_replaced: bool = False
-    lacks_input: bool = False
-    """Whether it waits for its long prompt, or for a question that is still marked as done."""
+    lacks_prompt: bool = False
     notice: str = ""
     """Why it is on hold, or how its answers conflict if it is done."""
 
@@ -51,24 +50,20 @@ def _read_question_state(space: LocalSpace, reader: AnswerReader, task: Task) ->
     if decision.replacement:
         return QuestionState(is_replaced=True)
     if decision.lacks_prompt:
-        return QuestionState(lacks_input=True)
+        return QuestionState(lacks_prompt=True)
     if _is_closed_by_hand(space, task):
         return _DONE
     hold = decision.hold or _find_check_error(space, decision)
     if hold and not _is_being_judged(space, task, decision):
         return QuestionState(notice=hold)
-    return QuestionState(lacks_input=_has_reopened_dependency(space, reader, task))
+    return QuestionState()
 
 
-def _has_reopened_dependency(space: LocalSpace, reader: AnswerReader, task: Task) -> bool:
-    """Return whether a dependency has lost its answer, before any device has recorded that."""
-    for dependency in list_tasks_by_id(space.view.db, task.body.depends):
-        is_marked_done = dependency.body.wants_answer and dependency.state == "done"
-        if not is_marked_done or reader.read_digest(dependency).digest:
-            continue
-        if not _is_closed_by_hand(space, dependency):
-            return True
-    return False
+def has_lost_answer(space: LocalSpace, reader: AnswerReader, question: Task) -> bool:
+    """Return whether the done `question` is open again, before any device has recorded that."""
+    if reader.read_digest(question).digest:
+        return False
+    return not _is_closed_by_hand(space, question)
 
 
 def _find_check_error(space: LocalSpace, decision: AnswerDecision) -> str:

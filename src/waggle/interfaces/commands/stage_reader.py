@@ -22,6 +22,7 @@ from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.core.votes.outcome import Outcome
+    from waggle.core.winners.chosen_answers import AnswerReader
     from waggle.interfaces.commands.question_state import QuestionState
     from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 
@@ -159,7 +160,7 @@ class _StageReader:
         if question and (question.is_done or question.notice):
             state = "done" if question.is_done else "waiting"
             return QueueFacts(state=state, has_notice=bool(question.notice))
-        if question and question.lacks_input:
+        if question and (question.lacks_prompt or self._has_reopened_dependency(task)):
             return QueueFacts(state="waiting")
         if question and (cached is None or cached.is_from_decision):
             return QueueFacts(state="ready")  # even if it was marked as done with an old answer
@@ -187,7 +188,33 @@ class _StageReader:
         cached = self._snapshots.tasks.get(task)
         return cached is None or cached.state == "done" or self._snapshots.may_be_behind(task)
 
+    def _has_reopened_dependency(self, task: Task) -> bool:
+        """Return whether `task` depends on a question that is marked as done but has no answer."""
+        # A list usually has the dependencies too, so this needs no query for each task.
+        listed = self._tasks_by_id
+        dependencies = [listed[item] for item in task.body.depends if item in listed]
+        if unlisted := [item for item in task.body.depends if item not in listed]:
+            dependencies += list_tasks_by_id(self._view.db, unlisted)
+        done = [item for item in dependencies if item.body.wants_answer and item.state == "done"]
+        if not done:
+            return False
+        from waggle.interfaces.commands.question_state import has_lost_answer
+
+        return any(has_lost_answer(self._space, self._answers, question) for question in done)
+
+    @cached_property
+    def _tasks_by_id(self) -> dict[str, Task]:
+        return {task.id: task for task in self._tasks}
+
+    @cached_property
+    def _answers(self) -> AnswerReader:
+        from waggle.core.winners.chosen_answers import AnswerReader
+
+        return AnswerReader(self._space)
+
     def _is_blocked(self, task: Task) -> bool:
+        if self._has_reopened_dependency(task):
+            return True
         if not task.blockers:
             return False
         for dependency in task_lists.list_dependencies(self._view.db, task.id):
