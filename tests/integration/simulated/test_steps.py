@@ -235,3 +235,15 @@ def test_a_change_waits_as_soon_as_a_rejection_of_its_premise_arrives(start_worl
         stages = {task.id: task.stage for task in space.task.list(all=True).tasks}
         assert stages[change.id] == "waiting"
         assert space.task.show(change.id).task.stage == "waiting"
+
+
+def test_a_ruling_for_no_answer_outlasts_the_twin_that_it_names(start_world):
+    world = start_world()
+    CountingChain(world, "b").run([100])
+    (twin,) = CountingChain(world, "a").run([100])
+    faults.sync_everyone(world)
+    space = world.get_space("a")
+    space.ruling(twin.task, "none", reason="all wrong")
+    space.task.edit(twin.task, state="dropped")
+    faults.sync_everyone(world)
+    assert list_values(CountingChain(world, "b").run([1])) == [1]

@@ -90,6 +90,18 @@ def test_distrust_lists_the_rejections_whose_answers_it_takes_away(start_world):
     assert list_values(CountingChain(world, "a").run([1])) == [1]
 
 
+def test_distrust_lists_a_ruling_for_no_answer_that_it_ends(start_world):
+    world = start_world()
+    (step,) = CountingChain(world, "a").run([100])
+    faults.sync_everyone(world)
+    world.get_space("b").ruling(step.task, "none", reason="all wrong")
+    faults.sync_everyone(world)
+
+    result = world.get_space("a").members.distrust(world.devices["b"].replicas[0], reason="faulty")
+    assert [item.task for item in result.lapsed_rejections] == [step.task]
+    assert list_values(CountingChain(world, "a").run([1])) == [100]
+
+
 def test_a_cut_does_not_make_a_stranger_trusted(start_world):
     world = start_world(is_trusting=False)
     (step,) = CountingChain(world, "b").run([1])

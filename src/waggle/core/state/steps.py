@@ -56,21 +56,23 @@ def is_withdrawn(db: sqlite3.Connection, task: Task) -> bool:
     return task.state == "dropped" and not is_marked_replaced(db, task)
 
 
+def may_have_twins(view: ViewSnapshot, task: Task) -> bool:
+    """Return whether `task` is a step of a trusted device, since anyone can state any identity."""
+    return bool(task.body.step) and view.trusts(task.by, task.at)
+
+
 def list_trusted_tasks(view: ViewSnapshot, step: str, excluded: str = "") -> list[Task]:
     """Return the tasks that trusted devices have added for `step`, apart from `excluded`."""
     tasks = list_tasks_of_step(view.db, step, excluded)
-    return [task for task in tasks if view.trusts(task.by, task.at)]
+    return [task for task in tasks if may_have_twins(view, task)]
 
 
 def list_twins(view: ViewSnapshot, task: Task) -> list[Task]:
-    """Return the other tasks of the step of `task`, even withdrawn ones, oldest first.
-
-    Anyone can state any identity, so a task of an untrusted device has no twins.
-    """
+    """Return the other tasks of the step of `task`, even withdrawn ones, oldest first."""
     if not task.body.step:
         return []
     twins = list_trusted_tasks(view, task.body.step, task.id)
-    if twins and (is_withdrawn(view.db, task) or not view.trusts(task.by, task.at)):
+    if twins and (is_withdrawn(view.db, task) or not may_have_twins(view, task)):
         return []
     return twins
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import sqlite3
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from waggle.base.utils.model import Model
+from waggle.core.state.steps import may_have_twins
 from waggle.core.state.task_lists import list_tasks
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes import candidates, rulings
@@ -50,23 +52,33 @@ def list_reopened_tasks(space: LocalSpace, before: Outcomes) -> tuple[ReopenedTa
     )
 
 
-Rejections = Mapping[str, ReopenedTask]
-"""The task of each rejected candidate."""
+Rejections = Mapping[tuple[str, str], ReopenedTask]
+"""Tasks by their id and either a rejected candidate, or an operator who has rejected them all."""
 
 
 def read_rejections(space: LocalSpace) -> Rejections:
     """Return the rejections that have an effect, since their candidates and tasks count here."""
     view = space.read_snapshot()
     rejections = {}
-    for candidate in rulings.get_rejection_times(view.db):
-        for task in list_tasks_by_id(view.db, candidates.list_tasks_of(view.db, [candidate])):
-            if not task.body.step or view.trusts(task.by, task.at):
-                rejections[candidate] = ReopenedTask(task=task.id, title=task.body.title)
+    for task in list_tasks_by_id(view.db, sorted(rulings.list_tasks_rejected_since(view.db, 0))):
+        if task.body.step and not may_have_twins(view, task):
+            continue  # `decide` does not read it
+        for rejection in _iter_rejections(view.db, task.id):
+            rejections[task.id, rejection] = ReopenedTask(task=task.id, title=task.body.title)
     return rejections
+
+
+def _iter_rejections(db: sqlite3.Connection, task: str) -> Iterator[str]:
+    for candidate in rulings.get_rejections(db, task):
+        if candidates.list_tasks_of(db, [candidate]):  # otherwise its log is not accepted
+            yield candidate
+    for ruling in rulings.list_for_task(db, task):
+        if ruling.candidate is None:
+            yield ruling.operator
 
 
 def list_lapsed_rejections(space: LocalSpace, before: Rejections) -> tuple[ReopenedTask, ...]:
     """Return the tasks with a rejection among those read `before` that has no effect any more."""
     after = read_rejections(space)
-    lapsed = {item.task: item for candidate, item in before.items() if candidate not in after}
+    lapsed = {item.task: item for key, item in before.items() if key not in after}
     return tuple(lapsed.values())

@@ -77,6 +77,8 @@ class AnswerSources(Struct, frozen=True, kw_only=True):
         for twin in self.withdrawn:
             other = read_ballot(view, twin.id, with_track_records=False, with_tests=False)
             pooled += [item for item in other.candidates if item.rejected is not None]
+            # A ruling for no candidate has rejected the answers of the other twins too.
+            rulings += [ruling for ruling in other.rulings if ruling.candidate is None]
         pooled.sort(key=lambda candidate: candidate.id)
         rulings.sort(
             key=lambda item: (item.made, item.operator, item.candidate or ""), reverse=True
