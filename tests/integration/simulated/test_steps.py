@@ -49,6 +49,50 @@ def test_a_rejection_outlasts_the_removal_of_its_task(start_world):
     assert list_values(CountingChain(world, "a").run([1])) == [1]
 
 
+def test_the_steps_after_a_dropped_one_stand_until_it_is_decided_otherwise(start_world):
+    world = start_world()
+    program = CountingChain(world, "a")
+    first, second = program.run([1, 1])
+    space = world.get_space("a")
+    space.approve(first.candidate)
+    space.task.edit(first.task, state="dropped")
+    (third,) = program.run([1], after=second)
+    assert read_stages(space, [first, second, third]) == ["dropped", "answered", "answered"]
+
+    assert list_values(program.run([5, 1])) == [5, 6]
+    assert read_stages(space, [first, second, third]) == ["dropped", "replaced", "replaced"]
+    with pytest.raises(waggle.FailedError, match="builds on has changed"):
+        program.run([1], after=third)
+
+    space.task.edit(first.task, state="open")
+    assert (list_values(program.run([9, 9, 9])), program.calls) == ([1, 2, 3], 0)
+
+
+def test_an_answer_of_a_removed_twin_can_be_approved_once_that_is_reopened(start_world):
+    world = start_world()
+    (kept,), (removed,) = decide_apart(world, [1], [2])
+    space = world.get_space("a")
+    space.task.remove(removed.task)
+    with pytest.raises(waggle.WaggleError, match="dropped or removed") as refusal:
+        space.approve(removed.candidate)
+    assert f"task.edit('{removed.task[:8]}', state='open')" in refusal.value.next_step
+    with pytest.raises(waggle.WaggleError, match="dropped or removed"):
+        space.ruling(kept.task, removed.candidate)
+    space.task.edit(removed.task, state="open")
+    space.approve(removed.candidate)
+    assert list_values(CountingChain(world, "a").run([9])) == [2]
+
+
+def test_a_rejection_reaches_the_steps_after_a_dropped_twin(start_world):
+    world = start_world()
+    kept, duplicate = decide_apart(world, [1, 1], [1, 1])
+    space = world.get_space("a")
+    space.task.edit(duplicate[0].task, state="dropped")
+    assert read_stages(space, duplicate) == ["dropped", "answered"]
+    space.reject(kept[0].candidate, reason="wrong")
+    assert read_stages(space, duplicate) == ["dropped", "waiting"]
+
+
 def test_a_lost_chain_is_replaced_and_returns_unpaid_if_a_person_prefers_it(start_world):
     world = start_world()
     won, lost = decide_apart(world, [1, 1, 1], [1, 100, 1])

@@ -72,7 +72,7 @@ def list_twins(view: ViewSnapshot, task: Task) -> list[Task]:
     if not task.body.step:
         return []
     twins = list_trusted_tasks(view, task.body.step, task.id)
-    if twins and (is_withdrawn(view.db, task) or not may_have_twins(view, task)):
+    if twins and not may_have_twins(view, task):
         return []
     return twins
 
@@ -126,7 +126,9 @@ def find_edited_twin(view: ViewSnapshot, task: Task, twins: Sequence[Task]) -> T
     if all(read_text(twin) == read_text(task) for twin in twins):
         return None
     comparable = [twin for twin in twins if list_premises(twin) == list_premises(task)]
-    latest = max([task, *comparable], key=rank_text)
+    if not is_withdrawn(db, task):  # otherwise its twins ignore its text
+        comparable.insert(0, task)
+    latest = max(comparable, key=rank_text, default=task)
     if read_text(latest) == read_text(task):
         return None
     return latest

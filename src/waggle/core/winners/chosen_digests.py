@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 
 LAG_BATCHES_MAX = 64
 """A reader with nothing new to store still advances a cursor that is this far behind."""
-_RULES_VERSION = 3
-"""Earlier versions, which may share the view, set fewer flags."""
+_RULES_VERSION = 4
+"""Earlier versions, which may share the view, compute the rows by other rules."""
 
 
 def group_by_cycle(tasks: Sequence[Task]) -> list[list[Task]]:

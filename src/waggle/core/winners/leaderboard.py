@@ -21,7 +21,6 @@ from waggle.core.votes.outcome import Outcome, Stage
 from waggle.core.votes.rules import DEFAULT_RULE
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.representatives import find_landed, find_representative
-from waggle.core.winners.text_versions import OUTDATED_REASON
 
 
 def load_ballot(space: LocalSpace, task: str, *, with_track_records: bool = True) -> Ballot:
@@ -64,7 +63,7 @@ def _read_ballot(space: LocalSpace, task: Task, *, with_track_records: bool = Tr
     corrected = []
     for candidate in map(correct_base, stored_ballot.candidates):
         if candidate.id in outdated:
-            corrected.append(_mark_outdated(candidate))
+            corrected.append(_mark_outdated(candidate, sources.explain_outdated(candidate.id)))
         else:
             corrected.append(candidate)
     # A ruling belongs to the text too.
@@ -74,12 +73,12 @@ def _read_ballot(space: LocalSpace, task: Task, *, with_track_records: bool = Tr
     )
 
 
-def _mark_outdated(candidate: BallotCandidate) -> BallotCandidate:
+def _mark_outdated(candidate: BallotCandidate, reason: str) -> BallotCandidate:
     return msgspec.structs.replace(
         candidate,
         is_outdated=True,
         ruling_effect=candidates.RulingEffect.NONE,
-        flags=(OUTDATED_REASON, *candidate.flags),
+        flags=(reason, *candidate.flags),
     )
 
 

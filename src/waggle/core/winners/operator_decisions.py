@@ -9,9 +9,12 @@ from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.format import statements
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import add_twins
+from waggle.core.state.tasks import find_task
 from waggle.core.votes import candidates, rulings
 from waggle.core.votes.rulings import Rejection, Ruling
+from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.representatives import find_landed_candidate
+from waggle.core.winners.step_evidence import WITHDRAWN_REASON
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -61,6 +64,18 @@ def require_well_formed(space: LocalSpace, candidate: str, refusal: str) -> None
             "invalid",
             f"answer {shorten_id(candidate)} is malformed: {sanitize_line(reason, 300)}",
             f"{refusal} Correct it with `waggle publish {task} --text TEXT`, and choose that one.",
+        )
+
+
+def require_not_withdrawn(space: LocalSpace, candidate: str, refusal: str) -> None:
+    """Raise `invalid` if `candidate` is on a withdrawn twin. `refusal` says what did not happen."""
+    db = space.refresh_view()
+    task = find_task(db, candidates.get_task_id(db, candidate))
+    if task.body.step and AnswerReader(space).read_sources(task).defers_to_twins:
+        raise WaggleError(
+            "invalid",
+            f"{refusal}: {shorten_id(candidate)} is {WITHDRAWN_REASON}",
+            f"Reopen its task with `waggle task edit {shorten_id(task.id)} --state open`.",
         )
 
 

@@ -14,9 +14,11 @@ from waggle.core.state import prompts, steps
 from waggle.core.state.tasks import Task, read_added_body
 from waggle.core.votes import candidates
 from waggle.core.votes.ballot import Ballot, read_ballot
-from waggle.core.winners.text_versions import TextVersion
+from waggle.core.votes.rulings import RulingInForce, get_rejections
+from waggle.core.winners.text_versions import OUTDATED_REASON, TextVersion
 
 _PREMISE_CHANGED = "it was replaced, because an answer that it builds on is no longer chosen"
+WITHDRAWN_REASON = "withdrawn: its task was dropped or removed, and another task has that step"
 
 
 class AnswerSources(Struct, frozen=True, kw_only=True):
@@ -26,6 +28,8 @@ class AnswerSources(Struct, frozen=True, kw_only=True):
     twins: Sequence[Task] = ()
     withdrawn: Sequence[Task] = ()
     """The twins that were dropped or removed. Only their rejections still apply."""
+    defers_to_twins: bool = False
+    """Whether the question is withdrawn itself, while its step goes on in `twins`."""
     premises: Mapping[str, str] = {}
     """The digest of each dependency's answer."""
     has_premises: bool = True
@@ -35,7 +39,9 @@ class AnswerSources(Struct, frozen=True, kw_only=True):
 
     @property
     def tasks(self) -> list[Task]:
-        """The question and its twins."""
+        """The tasks whose answers can win."""
+        if self.defers_to_twins:
+            return list(self.twins)
         return [self.version.task, *self.twins]
 
     def find_outdated_candidates(self) -> dict[str, str]:
@@ -45,6 +51,8 @@ class AnswerSources(Struct, frozen=True, kw_only=True):
         if not self.has_premises:
             return candidates.read_text_hashes(db, version.task.id)
         outdated = version.find_outdated_candidates()
+        if self.defers_to_twins:
+            outdated |= self._find_withdrawn_candidates()
         for twin in (*self.twins, *self.withdrawn):
             orders = steps.list_premise_orders(db, twin, self.premises)
             first, *others = (
@@ -54,6 +62,21 @@ class AnswerSources(Struct, frozen=True, kw_only=True):
                 if all(candidate in other for other in others):
                     outdated[candidate] = text_hash
         return outdated
+
+    def _find_withdrawn_candidates(self) -> dict[str, str]:
+        """Return its own candidates, except the rejected ones, which cover those that agree."""
+        db = self.version.space.view.db
+        task = self.version.task.id
+        rejected = get_rejections(db, task)
+        hashes = candidates.read_text_hashes(db, task)
+        own = candidates.read_stated_digests(db, task)
+        return {item: hashes.get(item, "") for item in own if item not in rejected}
+
+    def explain_outdated(self, candidate: str) -> str:
+        """Return why `candidate` is among `find_outdated_candidates`."""
+        if self.defers_to_twins and candidate in self._find_withdrawn_candidates():
+            return WITHDRAWN_REASON
+        return OUTDATED_REASON
 
     def _reorder(self, answers: tuple[str, ...]) -> TextVersion:
         if answers == self.version.answers:
@@ -70,6 +93,8 @@ class AnswerSources(Struct, frozen=True, kw_only=True):
             return own
         pooled = list(own.candidates)
         rulings = list(own.rulings)
+        if self.defers_to_twins:
+            rulings = _list_rulings_for_none(own)
         for twin in self.twins:
             other = read_ballot(view, twin.id, with_track_records=False, with_tests=with_tests)
             pooled += other.candidates
@@ -77,13 +102,17 @@ class AnswerSources(Struct, frozen=True, kw_only=True):
         for twin in self.withdrawn:
             other = read_ballot(view, twin.id, with_track_records=False, with_tests=False)
             pooled += [item for item in other.candidates if item.rejected is not None]
-            # A ruling for no candidate has rejected the answers of the other twins too.
-            rulings += [ruling for ruling in other.rulings if ruling.candidate is None]
+            rulings += _list_rulings_for_none(other)
         pooled.sort(key=lambda candidate: candidate.id)
         rulings.sort(
             key=lambda item: (item.made, item.operator, item.candidate or ""), reverse=True
         )
         return replace(own, candidates=tuple(pooled), rulings=tuple(rulings))
+
+
+def _list_rulings_for_none(ballot: Ballot) -> list[RulingInForce]:
+    """Return the rulings of `ballot` that reject all earlier answers, also those of its twins."""
+    return [ruling for ruling in ballot.rulings if ruling.candidate is None]
 
 
 def find_sources(
@@ -110,7 +139,14 @@ def find_sources(
         replacement = f"it was replaced by task {shorten_id(edited.id)}, which has a later text"
         return AnswerSources(version=version, has_premises=False, replacement=replacement)
     premises = {item: known.digest for item, known in dependencies.items() if known.digest}
-    return AnswerSources(version=version, twins=twins, withdrawn=withdrawn, premises=premises)
+    return AnswerSources(
+        version=version,
+        twins=twins,
+        withdrawn=withdrawn,
+        # Until its step is asked again, it keeps its answer for the steps that build on it.
+        defers_to_twins=bool(twins) and steps.is_withdrawn(view.db, task),
+        premises=premises,
+    )
 
 
 def _has_premises(view: ViewSnapshot, version: TextVersion) -> bool:

@@ -12,12 +12,14 @@ from waggle.core.state.tasks import find_task
 from waggle.core.votes import candidates
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.winners.leaderboard import load_ballot, rank_among, rank_candidates
+from waggle.core.winners.operator_decisions import require_not_withdrawn
 from waggle.core.winners.text_versions import OUTDATED_REASON
 from waggle.workqueue.records.forge import read_revision_runs
 
 
 def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: str) -> None:
     """Raise `invalid` if `candidate` is out of date. `refusal` says what did not happen."""
+    require_not_withdrawn(space, candidate, refusal)
     ballot = load_ballot(space, task, with_track_records=False)
     if any(item.id == candidate and item.is_outdated for item in ballot.candidates):
         raise WaggleError(

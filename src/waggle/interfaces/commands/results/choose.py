@@ -21,6 +21,7 @@ from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.chosen_answers import find_outdated_candidates
 from waggle.core.winners.operator_decisions import (
     find_other_landed_candidate,
+    require_not_withdrawn,
     require_well_formed,
     sign_ruling,
 )
@@ -244,6 +245,8 @@ def record_ruling(
     context: Context, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
 ) -> Ruled:
     """Sign and append a ruling for `candidate`, or for none if it is None."""
+    if candidate:
+        require_not_withdrawn(context.space, candidate, "no ruling was made")
     if candidate in find_outdated_candidates(context.space, context.resolve_task(task)):
         from waggle.workqueue.scheduling.queue_findings import require_current_text
 
