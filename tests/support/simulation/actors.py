@@ -114,11 +114,31 @@ def _decide_on_candidate(world, user, space, rng, kind) -> None:
         subject = world.oracle.memories[user].tasks[task]
         world.log(f"    {value} of {task[:8]} ({subject[:24]})")
         getattr(space, kind)(candidate, reason="I looked")
-        _record_act(world, user, kind, subject, value, candidate)
+        _record_act(world, user, kind, subject, value=value, candidate=candidate)
 
 
-def _record_act(world, user, kind, subject, *details) -> None:
-    world.oracle.record_act(user, world.devices[user].space, kind, subject, *details)
+def reject_all_answers(world: World, user: str, space: Space, rng: Random) -> None:
+    """Rule that none of the answers so far is good enough."""
+    task = pick_task(world, user, rng, "question", "step")
+    answers = space.choose(task).answers if task else None
+    if answers and answers.ranked:
+        subject = world.oracle.memories[user].tasks[task]
+        world.log(f"    all of {task[:8]} ({subject[:24]})")
+        space.ruling(task, "none", reason="I looked")
+        for answer in answers.ranked:
+            _record_act(world, user, "reject_all", subject, candidate=answer.candidate, task=task)
+
+
+def drop_step(world: World, user: str, space: Space, rng: Random) -> None:
+    """Drop one task of a step. It may then be asked again, but its rejections stay."""
+    if task := pick_task(world, user, rng, "step"):
+        world.log(f"    {task[:8]} ({world.oracle.memories[user].tasks[task]})")
+        space.task.edit(task, state="dropped")
+        _record_act(world, user, "drop", "*", task=task)
+
+
+def _record_act(world, user, kind, subject, **details) -> None:
+    world.oracle.record_act(user, world.devices[user].space, kind, subject, **details)
 
 
 def write_fact(world: World, user: str, space: Space, _rng: Random) -> None:

@@ -96,6 +96,7 @@ class Chain:
         text = f"{self._calls} calls for {step.samples} samples of {subject}"
         oracle.require("paid-once-call", self._calls <= step.samples, text)
         oracle.observe(user, space, subject, str(step.value), step.conflict)
+        oracle.check_chosen_answer(user, space, step.task)
         if self._calls:
             oracle.decided[subject].append(oracle.mark(user, space))
         if step.conflict:

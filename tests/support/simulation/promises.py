@@ -38,9 +38,10 @@ class Act:
 
     kind: str
     subject: str
-    value: str | None
     mark: Mark
+    value: str | None = None
     candidate: str = ""
+    task: str = ""
 
 
 @dataclass
@@ -75,6 +76,12 @@ def find_task_of_candidate(space: Space, candidate: str) -> str | None:
     with suppress(NotFoundError):
         return space.show(candidate).task
     return None
+
+
+def has_task(space: Space, task: str) -> bool:
+    with suppress(NotFoundError):
+        return bool(space.task.show(task))
+    return False
 
 
 class Oracle:
@@ -141,18 +148,28 @@ class Oracle:
             if any(replica == former and kept < seq <= had for replica, seq in mark.places):
                 mark.places.append(copy)
 
-    def record_act(self, user, space, kind, subject, value=None, candidate="") -> None:
-        self.acts.append(Act(kind, subject, value, self.mark(user, space), candidate))
+    def record_act(self, user, space, kind, subject, **details) -> None:
+        self.acts.append(Act(kind, subject, self.mark(user, space), **details))
 
     def list_shown_rejections(self, space: Space) -> dict[str, str]:
-        """Return the task of each candidate that `space` shows, and knows to be rejected."""
+        """Return the task of each rejection in `space`, by the rejected candidate or task."""
         undone = {(act.subject, act.value) for act in self.acts if act.kind == "approve"}
         tasks = {}
         for act in self.acts:
             is_rejection = act.kind == "reject" and (act.subject, act.value) not in undone
             if is_rejection and self._is_bound_by(space, act):
                 tasks[act.candidate] = find_task_of_candidate(space, act.candidate)
-        return {candidate: task for candidate, task in tasks.items() if task}
+        for act in self._list_rulings_for_none(space):
+            tasks[act.task] = act.task
+        return {rejected: task for rejected, task in tasks.items() if task}
+
+    def _list_rulings_for_none(self, space: Space) -> list[Act]:
+        """Return the rejections of all of a task's answers that must apply in `space`."""
+        # The documented limits: an approval replaces such a ruling, and it ends with its task.
+        approved = {act.subject for act in self.acts if act.kind == "approve"}
+        acts = [act for act in self.acts if act.kind == "reject_all"]
+        acts = [act for act in acts if act.subject not in approved]
+        return [act for act in acts if self._is_bound_by(space, act) and has_task(space, act.task)]
 
     def _is_bound_by(self, space: Space, act: Act) -> bool:
         """Return whether `space` has the entry of `act`, and trusts the person who did it."""
@@ -219,6 +236,14 @@ class Oracle:
         if value is not None and self._is_rejected(space, subject, value):
             self.require(f"rejected-{kind}", holds=False, text=f"{user}: {subject[:24]} is {value}")
 
+    def check_chosen_answer(self, user: str, space: Space, task: str) -> None:
+        """Check that no ruling for none has covered the answer that is chosen for `task`."""
+        ruled_out = {act.candidate for act in self._list_rulings_for_none(space)}
+        if ruled_out and has_task(space, task):
+            chosen = space.show(task).answers.chosen
+            is_fine = chosen is None or chosen.candidate not in ruled_out
+            self.require("ruled-out", is_fine, f"{user}: {task[:8]} has such an answer")
+
     def _is_rejected(self, space: Space, subject: str, value: str) -> bool:
         acts = [act for act in self.acts if act.subject == subject]
         if any(act.kind == "edit" or (act.kind, act.value) == ("approve", value) for act in acts):
@@ -241,6 +266,7 @@ class Oracle:
         for task in memory.tasks:
             if self.kinds[task] == "question":
                 self.observe(user, space, task, *read_answer(space, task))
+                self.check_chosen_answer(user, space, task)
 
     # --- payments --------------------------------------------------------------------------------
 

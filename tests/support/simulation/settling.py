@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import dataclass, field
 
 from waggle import Space
 
@@ -22,8 +23,33 @@ PAUSE_S = 2400
 def meet(world: World, *_) -> None:
     """Sync all devices, and check that those with the same entries and trust show the same."""
     faults.sync_everyone(world)
-    if world.has_live_sync and not all(device.is_online for device in world.devices.values()):
+    is_connected = all(device.is_online for device in world.devices.values())
+    if world.has_live_sync and not is_connected:
         return  # the same entries may have arrived with their files here, and without them there
+    differences = _list_differences(world)
+    # What only the queue works out is as of a clone's last `work` or `next`. A refresh needs the
+    # remote's target, and is done only on demand, so that the histories still have old snapshots.
+    if differences.stages and is_connected:
+        world.oracle.count("a stage needs a refresh")
+        for name in world.devices:
+            with world.use(name) as space:
+                space.next()
+        stages = _list_differences(world).stages
+        world.oracle.require("agree-on-stages", not stages, "; ".join(stages))
+    world.oracle.require("agree", not differences.facts, "; ".join(differences.facts))
+
+
+@dataclass
+class _Differences:
+    """What devices with the same entries and trust show differently."""
+
+    facts: list[str] = field(default_factory=list)
+    """Those in what follows from the log alone."""
+    stages: list[str] = field(default_factory=list)
+
+
+def _list_differences(world: World) -> _Differences:
+    differences = _Differences()
     views = {}
     for name, device in world.devices.items():
         with world.use(name) as space:
@@ -31,23 +57,30 @@ def meet(world: World, *_) -> None:
             if not trusted.issuperset(device.replicas):
                 continue  # it trusts a part of its former log, as no other device does
             premises = (frozenset(read_accepted(space).items()), trusted)
-            view = _read_view(space)
-            first, other = views.setdefault(premises, (name, view))
-            for task in sorted(view.keys() | other.keys()):
-                text = f"{task[:8]}: {first} shows {other.get(task)}, {name} {view.get(task)}"
-                world.oracle.require("agree", view.get(task) == other.get(task), text)
+            tasks = space.task.list(all=True).tasks
+            facts = {task.id: _read_logged_facts(space, task) for task in tasks}
+            stages = {task.id: task.stage for task in tasks}
+            first, first_facts, first_stages = views.setdefault(premises, (name, facts, stages))
+            differences.facts += _compare_views(first, first_facts, name, facts)
+            differences.stages += _compare_views(first, first_stages, name, stages)
+    return differences
 
 
-def _read_view(space: Space) -> dict[str, tuple]:
-    view = {}
-    for task in space.task.list(all=True).tasks:
-        if task.answer:
-            # Only a device that has run the queue knows that its attempts are used up.
-            stage = "ready" if task.stage == "failed" else task.stage
-            view[task.id] = (stage, task.title, read_answer(space, task.id)[0])
-        else:  # the stage of a change is that of the device's last look at the target
-            view[task.id] = (task.state, task.title)
-    return view
+def _compare_views(first: str, first_view: dict, second: str, second_view: dict) -> list[str]:
+    return [
+        f"{task[:8]}: {first} shows {first_view.get(task)}, {second} {second_view.get(task)}"
+        for task in sorted(first_view.keys() | second_view.keys())
+        if first_view.get(task) != second_view.get(task)
+    ]
+
+
+def _read_logged_facts(space: Space, task) -> tuple:
+    """Return what `space` must show of `task` even if its snapshot of the queue is old."""
+    if not task.answer:
+        return task.state, task.title
+    # Only the queue works out that the attempts are used up.
+    stage = "ready" if task.stage == "failed" else task.stage
+    return stage, task.title, read_answer(space, task.id)[0]
 
 
 def settle(world: World, *, has_workers: bool) -> None:
@@ -124,10 +157,12 @@ def _check_chain_finishes(world: World, space: Space) -> None:
         return  # the error has asked a person
     # Every other task of a step agrees with this chain, or else has lost and is not open.
     values = chain.list_values()
+    dropped = {act.task for act in oracle.acts if act.kind == "drop"}
     for task in space.task.list(all=True).tasks:
         if task.assignee == "space.decide":
             value, _ = read_answer(space, task.id)
-            is_fine = value == values.get(task.title) and (value or task.replaced)
+            is_closed = value or task.replaced or task.id in dropped
+            is_fine = value == values.get(task.title) and is_closed
             text = f"{task.title} is {task.stage} with {value}, but the chain is {values}"
             oracle.require("one-decision", is_fine, text)
 
