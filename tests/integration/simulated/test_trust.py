@@ -3,7 +3,7 @@
 from random import Random
 
 import pytest
-from tests.support.simulation import faults
+from tests.support.simulation import faults, live
 from tests.support.simulation.promises import read_accepted, read_answer
 from tests.support.simulation.scenarios import CountingChain, list_values, start_world
 
@@ -130,6 +130,32 @@ def test_a_distrusted_device_refuses_to_write_until_its_advice_is_followed(start
         "seen",
         "seen",
     ]
+
+
+def test_devices_that_have_distrusted_each_other_are_told_the_way_back(start_world):
+    world = start_world()
+    ids = {name: device.replicas[0] for name, device in world.devices.items()}
+    for name, other in ("ab", "ba"):
+        world.get_space(name).members.distrust(ids[other], reason="lost")
+        world.clock.advance(1)
+    for name in ids:
+        live.send_entries(world, name, world.get_space(name), Random(0))
+    faults.trust_everyone(world)  # each now obeys the other's distrust, and sends nothing
+    for name in ids:
+        with pytest.raises(waggle.NotAllowedError, match="distrusted"):
+            world.get_space(name).task.add("refused")
+
+    space = world.get_space("a")
+    (note,) = space.members.trust(ids["b"], reason="found").notes
+    assert "does not send" in note
+    assert ids["a"] in note
+    assert not space.members.trust(ids["a"], reason="found").notes
+    faults.sync_everyone(world)
+    for name in ids:
+        world.get_space(name).task.add(name)
+    faults.sync_everyone(world)
+    for name in ids:
+        assert {task.title for task in world.get_space(name).task.list().tasks} == {"a", "b"}
 
 
 def test_a_cut_past_the_end_of_a_log_keeps_no_trust_and_its_advice_does(start_world):

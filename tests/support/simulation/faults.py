@@ -117,12 +117,12 @@ def restore_remote(world: World, _user: str, _rng: Random) -> None:
 # --- trust ---------------------------------------------------------------------------------------
 
 
-def trust_others(world: World, user: str, space: Space, _rng: Random | None = None) -> None:
+def trust_others(world: World, user: str, space: Space, _rng: Random | None = None):
     """Trust every identity that any user's device has had, apart from this device's present one."""
     own = world.devices[user].replicas[-1]
     replicas = [replica for device in world.devices.values() for replica in device.replicas]
     first, *others = (replica for replica in replicas if replica != own)
-    space.members.trust(first, others, operator=True, reason="mine")
+    return space.members.trust(first, others, operator=True, reason="mine")
 
 
 def trust_everyone(world: World) -> None:
@@ -130,6 +130,31 @@ def trust_everyone(world: World) -> None:
         with world.use(name) as space:
             trust_others(world, name, space)
     sync_everyone(world)
+
+
+def restore_trust(world: World) -> None:
+    """Trust everyone, and follow the advice that a device gets if it still may not write."""
+    trust_everyone(world)
+    if not _list_cut_off_devices(world):
+        return
+    world.oracle.count("trust needs a second round")
+    for name, device in world.devices.items():
+        own = device.replicas[-1]
+        with world.use(name) as space:
+            if any(own in note for note in trust_others(world, name, space).notes):
+                space.members.trust(own, reason="none is left")
+    sync_everyone(world)
+    cut_off = _list_cut_off_devices(world)
+    world.oracle.require("trust-returns", not cut_off, f"{cut_off} still cannot write")
+
+
+def _list_cut_off_devices(world: World) -> list[str]:
+    names = []
+    for name in world.devices:
+        with world.use(name) as space:
+            if world.oracle.find_cut_off_end(space) is not None:
+                names.append(name)
+    return names
 
 
 def distrust_device(world: World, user: str, space: Space, rng: Random) -> None:

@@ -91,7 +91,7 @@ def settle(world: World, *, has_workers: bool) -> None:
         device.is_online = True
         world.kill_worker(device.name)
     if oracle.has_trust_changed:
-        faults.trust_everyone(world)
+        faults.restore_trust(world)
     meet(world)
     if oracle.unknown_entries:
         return  # only an upgrade lets the work go on

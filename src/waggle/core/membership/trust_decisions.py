@@ -120,6 +120,13 @@ def list_consequences(
             subject = f"{format_device(decision.replica)}: "
         consequences = _iter_consequences(decision, logs[decision.replica], distrusted)
         notes += [subject + note for note in consequences]
+    # A decision about this device itself has its own note.
+    if space.replica in distrusted and all(item.replica != space.replica for item in decisions):
+        notes.append(
+            "this device is distrusted itself, so sync does not send this decision: repeat it on a "
+            "trusted device. If none is left, also run "
+            f"`waggle members trust {space.replica} --reason TEXT` here"
+        )
     return notes
 
 
