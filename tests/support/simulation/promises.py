@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from waggle import NotFoundError, Space
 
 from .programs import passes_tests
+from .trust import list_trusted, list_trusted_operators
 
 FINISHED = frozenset({"accepted", "landed", "answered", "done", "dropped", "removed"})
 FORGED_TEXT = "9"
@@ -181,13 +182,8 @@ class Oracle:
         replicas = {mark.places[0][0] for mark in self.marks if mark.user == user}
         with space.stored() as local:
             is_own = local.replica in replicas
-        return is_own or not replicas.isdisjoint(self.list_trusted(space))
-
-    def list_trusted(self, space: Space) -> frozenset[str]:
-        """Return the devices that `members` lists as trusted, wholly or up to an entry."""
-        members = space.members(all=True).members
-        decided = [member for member in members if member.decree]
-        return frozenset(item.id for item in decided if item.decree.trusted or item.decree.last)
+        trusted = list_trusted(space) & list_trusted_operators(space)
+        return is_own or not replicas.isdisjoint(trusted)
 
     def find_cut_off_end(self, space: Space) -> int | None:
         """Return how many entries this device has written, if it will accept no more of them."""
@@ -203,7 +199,8 @@ class Oracle:
         acts = [id(act) for act in about if self.knows(space, act.mark)]
         trust = None
         if self.has_trust_changed:
-            trust = (self.list_trusted(space), self._count_losses(user, space))
+            losses = self._count_losses(user, space)
+            trust = (list_trusted(space), list_trusted_operators(space), losses)
         premise = None
         if parent := self.parents.get(subject):
             parent_subject = self.memories[user].tasks.get(parent, parent)

@@ -10,6 +10,7 @@ from waggle import Space
 from . import actors, faults
 from .chains import STEPS, Chain, read_chain
 from .promises import FINISHED, read_accepted, read_answer
+from .trust import list_trusted, list_trusted_operators
 from .world import World
 
 WAITS_FOR_PERSON = frozenset(
@@ -53,10 +54,13 @@ def _list_differences(world: World) -> _Differences:
     views = {}
     for name, device in world.devices.items():
         with world.use(name) as space:
-            trusted = world.oracle.list_trusted(space) | {device.replicas[-1]}
+            trusted = list_trusted(space) | {device.replicas[-1]}
             if not trusted.issuperset(device.replicas):
                 continue  # it trusts a part of its former log, as no other device does
-            premises = (frozenset(read_accepted(space).items()), trusted)
+            operators = list_trusted_operators(space).union(device.replicas)
+            premises = (frozenset(read_accepted(space).items()), trusted, operators)
+            if premises in views:
+                world.oracle.count("two devices are compared")
             tasks = space.task.list(all=True).tasks
             facts = {task.id: _read_logged_facts(space, task) for task in tasks}
             stages = {task.id: task.stage for task in tasks}
