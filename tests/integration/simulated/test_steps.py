@@ -83,6 +83,16 @@ def test_an_answer_of_a_removed_twin_can_be_approved_once_that_is_reopened(start
     assert list_values(CountingChain(world, "a").run([9])) == [2]
 
 
+def test_an_approval_undoes_a_rejection_on_a_dropped_twin(start_world):
+    world = start_world()
+    _, (dropped,) = decide_apart(world, [100], [100])
+    space = world.get_space("a")
+    space.reject(dropped.candidate, reason="wrong")
+    space.task.edit(dropped.task, state="dropped")
+    space.approve(dropped.candidate)
+    assert list_values(CountingChain(world, "a").run([1])) == [100]
+
+
 def test_a_rejection_reaches_the_steps_after_a_dropped_twin(start_world):
     world = start_world()
     kept, duplicate = decide_apart(world, [1, 1], [1, 1])

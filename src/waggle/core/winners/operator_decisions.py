@@ -71,6 +71,8 @@ def require_not_withdrawn(space: LocalSpace, candidate: str, refusal: str) -> No
     """Raise `invalid` if `candidate` is on a withdrawn twin. `refusal` says what did not happen."""
     db = space.refresh_view()
     task = find_task(db, candidates.get_task_id(db, candidate))
+    if candidate in rulings.get_rejections(db, task.id):
+        return  # an approval ends that rejection, which covers the other twins' answers too
     if task.body.step and AnswerReader(space).read_sources(task).defers_to_twins:
         raise WaggleError(
             "invalid",
