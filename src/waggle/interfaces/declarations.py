@@ -40,7 +40,7 @@ FOLDS = (
     ),
     (
         "tasks",
-        17,
+        18,
         "a0667bf8",
         "forge.task task.add task.bound task.edit task.remove",
         "core.state.tasks:TASK_FOLD",

@@ -76,7 +76,7 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Set by a kind that extends this one for text that outsiders wrote, which restricts it."""
     TEXTS: ClassVar[tuple[str, ...]] = (
         "title", "prompt", "tests", "setup", "labels", "schema", "check", "step_key", "file_id",
-        "unknown_depends",
+        "unknown_depends", "vote_on",
     )  # fmt: skip
     REFS: ClassVar[tuple[str, ...]] = ("depends", "parent")
     title: Line
@@ -145,6 +145,12 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """By how many samples an answer must be ahead, or 0. With a lead, `attempts` is a maximum."""
     schema: Text = ""
     """The JSON Schema that the conclusions of its answers must fit."""
+    wants_reasoning: bool = False
+    """Whether its agents are asked to reason before they answer. Only the answer counts."""
+    vote_on: Names = ()
+    """The fields of a record that count, in sorted order. If it is empty, all of them do."""
+    withholds_answers: bool = False
+    """Whether its prompt leaves out the answers of the tasks that it depends on."""
     check: Line | None = None
     """The command that a conclusion must pass."""
     has_check_function: bool = False

@@ -23,7 +23,7 @@ from waggle.isolation.clients.output.transcript_parser import (
     TranscriptReader,
     sanitize_line,
 )
-from waggle.isolation.clients.reply_schemas import fits_strict_mode
+from waggle.isolation.clients.strict_schemas import fits_strict_mode
 from waggle.isolation.onboarding.installer import MCP_SERVER_NAME, Preset
 from waggle.isolation.onboarding.managed_blocks import MarkedLines, TomlEntry
 

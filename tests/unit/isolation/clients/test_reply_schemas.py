@@ -5,7 +5,8 @@ import json
 import pytest
 from jsonschema import Draft202012Validator
 
-from waggle.isolation.clients.reply_schemas import fits_strict_mode, unwrap_value, wrap_schema
+from waggle.isolation.clients.reply_schemas import unwrap_value, wrap_schema
+from waggle.isolation.clients.strict_schemas import fits_strict_mode
 
 INTEGER = {"type": "integer"}
 

@@ -63,6 +63,8 @@ class EndpointReply(Struct, frozen=True, kw_only=True, tag="reply"):
     model: str | None = None
     """The model that has answered. Some servers answer to any name."""
     tokens: int | None = None
+    cost_microusd: int | None = None
+    """What the call has cost, in millionths of a dollar, if the price is known."""
     failure: EndpointFailure | None = None
 
 

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit, urlunsplit
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.isolation.clients import reply_schemas
+from waggle.isolation.clients import reply_schemas, strict_schemas
 from waggle.isolation.clients.endpoints.spec import OLLAMA, OPENAI, ModelEndpoint, is_http_url
 
 _OLLAMA_PORT = 11434
@@ -128,6 +128,6 @@ def _build_response_format(schema: str) -> dict[str, object]:
     # OpenAI takes only an object. Ollama takes a bare integer too, but that cuts a reply such as
     # "391 / 17 = 23" down to 391.
     wrapped = reply_schemas.wrap_schema(schema)
-    is_strict = reply_schemas.fits_strict_mode(wrapped)
+    is_strict = strict_schemas.fits_strict_mode(wrapped)
     described = {"name": "answer", "schema": wrapped, "strict": is_strict}
     return {"type": "json_schema", "json_schema": described}
