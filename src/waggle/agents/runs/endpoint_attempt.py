@@ -62,7 +62,7 @@ class EndpointAttempt(AttemptRunner):
             prompt=build_endpoint_prompt(self.task, briefing.prompt),
             environ=self.run_context.test_env.environ,
             now_ms=self.space.runtime.now_ms,
-            silence_s=self.options.silence_s,
+            timeout_s=self.options.silence_s,
             attachments=briefing.attachments,
             schema=self.task.body.schema,
             # Slots repeat on other devices, whose samples must not be copies of this one.

@@ -45,8 +45,8 @@ class EndpointCall(Struct, frozen=True, kw_only=True):
     environ: Mapping[str, str]
     """The user's own variables, without those that a project's settings add."""
     now_ms: Callable[[], int]
-    silence_s: float
-    """How long the server may take to respond."""
+    timeout_s: float
+    """The limit on the wall time of one request. Waiting for a turn does not count."""
     attachments: Sequence[str] = ()
     """The files with long answers that `prompt` names."""
     schema: str | None = None
@@ -78,6 +78,11 @@ async def call_endpoint(call: EndpointCall) -> EndpointReply:
             return await _ModelSession(client, server, replace(call, prompt=prompt)).ask_model()
         except _NoResponseError as error:
             return EndpointReply(failure=error.failure)
+
+
+def find_pause(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> EndpointFailure | None:
+    """Return the recent failure of `endpoint` for which other agents should be preferred."""
+    return None
 
 
 def append_to_transcript(log_path: str, reply: EndpointReply) -> bytes:
@@ -114,7 +119,7 @@ async def _create_client(server: ServerAddress, call: EndpointCall) -> httpx.Asy
         verify=await asyncio.to_thread(create_tls_context, url, call.environ, _PEER),
         proxy=find_proxy(url, call.environ, _PEER),
         trust_env=False,
-        timeout=httpx.Timeout(call.silence_s, connect=CONNECT_TIMEOUT_S),
+        timeout=httpx.Timeout(call.timeout_s, connect=CONNECT_TIMEOUT_S),
         headers=headers,
     )
 
@@ -223,7 +228,7 @@ class _ModelSession:
         if isinstance(error, httpx.TimeoutException):
             return EndpointFailure(
                 kind="silent",
-                message=f"no response from {server.label} for {self._call.silence_s:g} s",
+                message=f"no response from {server.label} for {self._call.timeout_s:g} s",
                 next_step="For a slow model, raise --silence-timeout.",
             )
         return EndpointFailure(

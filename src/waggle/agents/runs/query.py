@@ -192,7 +192,7 @@ async def _query_endpoint(
         prompt=prompt,
         environ=test_env.environ,
         now_ms=test_env.now_ms,
-        silence_s=timeout_s,
+        timeout_s=timeout_s,
         attachments=attachments,
         on_warning=lambda message: test_env.warn(f"{command.name}: {message}"),
     )

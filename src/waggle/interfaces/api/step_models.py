@@ -54,7 +54,7 @@ class ModelTurn:
             prompt=build_endpoint_prompt(self._task, prompt),
             environ=os.environ,
             now_ms=space.runtime.now_ms,
-            silence_s=silence_s or SILENCE_TIMEOUT_S,
+            timeout_s=silence_s or SILENCE_TIMEOUT_S,
             attachments=list_answer_files(space, self._task),
             schema=self._task.body.schema,
             number=self._turn.number,
