@@ -7,12 +7,14 @@ reply to only a part of the prompt. The response is untrusted.
 from __future__ import annotations
 
 import shlex
+from collections.abc import Mapping
 from typing import Any
 
 import msgspec
 from msgspec import Struct
 
 from waggle.base.utils.clock import NAME_CHARS_MAX
+from waggle.base.utils.http_times import read_retry_after_ms
 from waggle.base.utils.parsing import get_nested, prepare_type
 from waggle.core.log.format.entry import Count
 from waggle.isolation.clients.endpoints.requests import ServerAddress
@@ -241,6 +243,22 @@ def _parse_json(body: bytes) -> object:
         return msgspec.json.decode(body)
     except (msgspec.MsgspecError, UnicodeError, RecursionError):  # a proxy may send a web page
         return None
+
+
+def read_failure(
+    endpoint: ModelEndpoint,
+    server: ServerAddress,
+    status: int,
+    headers: Mapping[str, str],
+    body: bytes,
+    now_ms: int,
+) -> EndpointFailure:
+    """Return why `server` has sent no chat completion, and when it wants the next request."""
+    failure = explain_error_response(endpoint, server, status, body)
+    wait_ms = read_retry_after_ms(headers, now_ms)
+    if wait_ms is None:
+        return failure
+    return msgspec.structs.replace(failure, until_ms=now_ms + max(0, wait_ms))
 
 
 def explain_error_response(

@@ -89,6 +89,12 @@ def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAd
     return ServerAddress(base_url=url, key=key)
 
 
+def list_warnings(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> list[str]:
+    """Return what the user should know before the first request to `endpoint`."""
+    del endpoint, environ
+    return []
+
+
 def _complete_ollama_url(address: str) -> str:
     """Return the API's URL for `address`, in which Ollama lets the scheme and port be left out."""
     if address == "ollama.com":  # its own client makes this exception too

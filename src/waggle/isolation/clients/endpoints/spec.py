@@ -20,6 +20,8 @@ class EndpointProvider(Struct, frozen=True, kw_only=True):
     key_variable: str
     max_tokens_field: str
     """The field that limits a reply. Ollama ignores OpenAI's current one."""
+    reports_cost: bool = False
+    """Whether each response says what it has cost, in dollars."""
     source: str
     note: str
 
@@ -44,8 +46,16 @@ OLLAMA = EndpointProvider(
 )
 PROVIDERS = {provider.name: provider for provider in (OLLAMA, OPENAI)}
 
+PRICE_USD_MAX = 1_000_000
 _RESERVED_FIELDS = frozenset({"model", "messages", "stream", "n", "seed", "response_format"})
 """The fields of a request that `--param` cannot set, because counting depends on them."""
+
+
+class TokenPrice(Struct, frozen=True, kw_only=True):
+    """Dollars per million tokens, which is also millionths of a dollar per token."""
+
+    input: float
+    output: float
 
 
 class ModelEndpoint(Struct, frozen=True, kw_only=True):
@@ -61,6 +71,15 @@ class ModelEndpoint(Struct, frozen=True, kw_only=True):
     max_tokens: int | None = None
     fields: Mapping[str, object] = {}
     """Further fields of each request."""
+    requests_per_minute: int | None = None
+    concurrency: int | None = None
+    """How many requests may be in flight."""
+    price: TokenPrice | None = None
+
+    @property
+    def can_count_cost(self) -> bool:
+        """Whether the cost of its calls will be known in money."""
+        return self.price is not None or self.provider.reports_cost
 
 
 def _parse_number(text: str) -> float:
@@ -76,8 +95,24 @@ def _parse_count(text: str) -> int:
     return int(text)
 
 
+def _parse_limit(text: str) -> int:
+    limit = _parse_count(text)
+    if not limit:
+        raise ValueError(text)
+    return limit
+
+
+def _parse_price(text: str) -> TokenPrice:
+    input_price, output_price = map(_parse_number, text.split("/"))
+    if max(input_price, output_price) > PRICE_USD_MAX:
+        raise ValueError(text)
+    return TokenPrice(input=input_price, output=output_price)
+
+
 _NUMBER = (_parse_number, "a number that is not negative")
 _COUNT = (_parse_count, "a whole number of at most nine digits")
+_LIMIT = (_parse_limit, "a positive whole number of at most nine digits")
+_PRICE = (_parse_price, "the dollars per million input and output tokens, such as 0.25/2")
 _TEXT = (str, "text")
 OPTIONS: Mapping[str, tuple[Callable[[str], object], str]] = {
     "--base-url": _TEXT,
@@ -89,6 +124,9 @@ OPTIONS: Mapping[str, tuple[Callable[[str], object], str]] = {
     "--seed": _COUNT,
     "--reasoning-effort": _TEXT,
     "--param": _TEXT,
+    "--price": _PRICE,
+    "--requests-per-minute": _LIMIT,
+    "--concurrency": _LIMIT,
 }
 """The parser of each option's value, and what it expects."""
 
@@ -103,12 +141,15 @@ def parse_endpoint(provider: EndpointProvider, model: str, args: Sequence[str]) 
     texts: dict[str, str] = {}
     counts: dict[str, int] = {}
     fields: dict[str, object] = {}
+    price = None
     for option, text in _iter_options(args):
         value = _parse_value(option, text)
         if option == "--param":
             fields.update([_parse_field(text)])
         elif option in {"--temperature", "--top-p", "--reasoning-effort"}:
             fields[option.removeprefix("--").replace("-", "_")] = value
+        elif isinstance(value, TokenPrice):
+            price = value
         elif isinstance(value, int):
             counts[option] = value
         else:
@@ -127,6 +168,9 @@ def parse_endpoint(provider: EndpointProvider, model: str, args: Sequence[str]) 
         seed=counts.get("--seed"),
         max_tokens=counts.get("--max-tokens"),
         fields=fields,
+        requests_per_minute=counts.get("--requests-per-minute"),
+        concurrency=counts.get("--concurrency"),
+        price=price,
     )
 
 
