@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.clock import SAMPLES_MAX
-from waggle.core.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, TaskAdd, TaskTerms
+from waggle.base.utils.clock import NAME_CHARS_MAX, SAMPLES_MAX
+from waggle.base.utils.text import format_truncated_list
+from waggle.core.state.task_entries import DEPENDS_MAX, INDEPENDENT_ATTEMPTS_MAX, TaskAdd, TaskTerms
 from waggle.core.votes.answer_rule import Terms
 from waggle.core.votes.question_records import COUNTER_NAME
+from waggle.core.votes.record_fields import list_record_fields
 from waggle.core.votes.votes import ANY_DEVICE
 
 COUNTER_ELECTORATE = (f"{ANY_DEVICE}/{COUNTER_NAME}",)
+VOTED_FIELDS_MAX = DEPENDS_MAX
+"""The most names that a list in a task's entry can hold."""
+FIELDS_SHOWN_MAX = 20
 _AHEAD_RULE = re.compile(r"\s*ahead\(([0-9]{1,6})\)\s*")
 
 
@@ -24,11 +30,52 @@ def apply_terms(
     attempts: int | None = None,
     schema: str = "",
     check: str | None = None,
+    explain: bool = False,
+    vote_on: Sequence[str] = (),
 ) -> TaskAdd:
     """Return the new task `body` with these terms. Raise `usage` if they contradict each other.
 
     `schema` must come from `answer_schemas`, and `check` must be a portable command.
     """
+    if not body.wants_answer and (explain or vote_on):
+        raise _refuse("--explain and --vote-on apply to answers", "Add --answer.")
+    fields = tuple(sorted(set(vote_on)))
+    if fields:
+        _require_record_fields(fields, schema)
+    body = replace(body, wants_reasoning=explain, vote_on=fields)
+    return _apply_counting_terms(body, lead, attempts, schema, check)
+
+
+def _require_record_fields(fields: Sequence[str], schema: str) -> None:
+    """Raise `usage` unless `schema` declares `fields`. All samples would agree on a missing one."""
+    if not schema:
+        raise _refuse(
+            "--vote-on names fields of a record, but the question has no schema",
+            "Describe the record with --schema, or omit --vote-on.",
+        )
+    declared = list_record_fields(schema)
+    if not declared:
+        raise _refuse(
+            "--vote-on names fields of a record, but none was found at the schema's top level",
+            'Declare them in the schema\'s "properties", or omit --vote-on.',
+        )
+    for name in fields:
+        if name not in declared:
+            choices = format_truncated_list([*map(repr, declared)], FIELDS_SHOWN_MAX)
+            raise _refuse(
+                f"the schema has no top-level field {name!r} to vote on",
+                f"Give --vote-on once for each field that counts; it has {choices}.",
+            )
+    if len(fields) > VOTED_FIELDS_MAX or max(map(len, fields)) > NAME_CHARS_MAX:
+        raise _refuse(
+            f"--vote-on takes at most {VOTED_FIELDS_MAX} fields of {NAME_CHARS_MAX} characters",
+            "Name fewer or shorter fields, or omit --vote-on to count all of them.",
+        )
+
+
+def _apply_counting_terms(
+    body: TaskAdd, lead: int | None, attempts: int | None, schema: str, check: str | None
+) -> TaskAdd:
     if not body.wants_answer and (lead or schema or check):
         raise _refuse("--lead, --check and --schema apply to answers", "Add --answer.")
     if check is not None and not check.strip():
@@ -73,9 +120,9 @@ def replace_terms(
     body = replace(added, wants_answer=wants_answer, lead=0, electorate=list_named_voters(added))
     if wants_answer:
         body = replace(body, tests=(), results=(), work=(), closed=(), protect=())
-    return apply_terms(
-        body, lead=lead or None, attempts=attempts, schema=added.schema, check=added.check
-    )
+    else:
+        body = replace(body, wants_reasoning=False)
+    return _apply_counting_terms(body, lead or None, attempts, added.schema, added.check)
 
 
 def apply_edited_terms(added: TaskAdd, terms: TaskTerms) -> TaskAdd:

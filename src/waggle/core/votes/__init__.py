@@ -31,5 +31,6 @@ answer_rule        what an open question needs next
 answer_choice      which answer completes a task
 answer_ranking     orders the answers to a task, with the chosen one first
 choices            the winner that a race or a worker has chosen
+record_fields      the fields that a schema declares, which `--vote-on` can name
 markers            finds the part of a reply that is marked as its answer
 """
