@@ -22,6 +22,7 @@ spelling        file names on disks that ignore case or Unicode normalization
 sqlite          SQLite connections, disposable databases, inter-process locks
 streams         inspecting a pipe or a socket without reading from it
 text            sanitizing untrusted text; formatting sizes, times and ids
+text_encodings  the encodings in which editors, shells and spreadsheets save text
 user_dirs       the user's home and cache directories
 user_files      reading a file that the user provides
 waiting         waiting in an event loop, for a limited time or despite a cancellation

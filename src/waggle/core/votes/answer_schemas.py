@@ -8,6 +8,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text_encodings import decode_saved_text
 from waggle.core.votes import conclusions
 
 if TYPE_CHECKING:
@@ -18,6 +19,13 @@ SCHEMA_BYTES_MAX = 12 * 1024
 PROBLEM_CHARS_MAX = 300
 
 
+def decode_schema_file(content: bytes) -> str:
+    """Return the text of a schema file. Raise `invalid` if its encoding is not recognized."""
+    text, _ = decode_saved_text("the schema file", content, binary_hint="Save the schema as JSON.")
+    return text.removeprefix("\ufeff")
+
+
+@lru_cache(maxsize=64)
 def compact_schema(text: str) -> str:
     """Return the JSON Schema `text` as a task stores it. Raise `invalid` if it is unusable."""
     try:
@@ -87,6 +95,11 @@ def _build_validator(schema_text: str) -> Validator:
     dialect = validators.validator_for(schema, default=Draft202012Validator)
     # With an empty registry, a `$ref` in another device's task downloads nothing.
     return dialect(schema, registry=Registry())
+
+
+def read_recorded_value(conclusion: str, schema: str) -> object:
+    """Return the JSON value in the `conclusion` of a recorded sample, or raise ValueError."""
+    return read_value(conclusion, schema)
 
 
 def read_value(conclusion: str, schema: str) -> object:

@@ -8,8 +8,9 @@ from collections.abc import Collection
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text_encodings import WINDOWS_ENCODING
 from waggle.workqueue.taskfile import header
-from waggle.workqueue.taskfile.encoding import WINDOWS_ENCODING, decode_task_file
+from waggle.workqueue.taskfile.encoding import decode_task_file
 from waggle.workqueue.taskfile.formats import backlog, detect
 from waggle.workqueue.taskfile.formats.model import ParsedTaskList, build_format_error
 from waggle.workqueue.taskfile.limits import FILE_BYTES_MAX, TASKS_MAX, check_limit
