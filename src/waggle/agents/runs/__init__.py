@@ -6,6 +6,7 @@ endpoint_calls      sends the requests to such a model
 agent_run           supervises an agent's process
 run_answers         finds and publishes the answer that it gave
 run_context         the settings and resources that attempts share
+time_limits         how long an agent and its model may take
 checkpointer        takes checkpoints during a run and a final one at its end
 manual_checkpoints  the checkpoints that an agent asks for
 conversation        resumes its conversation and follows its output

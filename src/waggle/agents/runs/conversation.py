@@ -29,8 +29,6 @@ from waggle.isolation.clients.output.transcript_parser import (
 from waggle.isolation.sandbox import capped_log, process
 from waggle.isolation.worktree.run_dirs import Worktree
 
-SILENCE_TIMEOUT_S = 300.0
-"""By default, how long a client may wait for its model's first response, or keep retrying."""
 OUTPUT_POLL_S = 0.25
 """How often an agent's output is read."""
 USAGE_INTERVAL_S = 30.0

@@ -12,6 +12,7 @@ from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.instructions import build_endpoint_prompt
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.steering import RunBriefing, is_run_stopped
+from waggle.agents.runs.time_limits import choose_request_timeout_s
 from waggle.core.events import EndStatus
 from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
 from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
@@ -62,7 +63,7 @@ class EndpointAttempt(AttemptRunner):
             prompt=build_endpoint_prompt(self.task, briefing.prompt),
             environ=self.run_context.test_env.environ,
             now_ms=self.space.runtime.now_ms,
-            timeout_s=self.options.silence_s,
+            timeout_s=choose_request_timeout_s(self.options.timeout_s, self.options.silence_s),
             attachments=briefing.attachments,
             schema=self.task.body.schema,
             # Slots repeat on other devices, whose samples must not be copies of this one.

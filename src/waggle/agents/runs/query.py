@@ -116,7 +116,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     which of the client's settings do not apply, and which hosts it was denied. `attachments` are
     the files with long answers that `prompt` names, of which the agent gets copies. `find_mark`
     recognizes the marker that `prompt` asks for. `role` decides how far the project's services are
-    confined. An endpoint gets no checkout.
+    confined. An endpoint gets no checkout, and the time limit of `test_env` if that has one.
     """
     command = command_lines.resolve_agent_spec(spec)
     if command.endpoint:
@@ -192,7 +192,7 @@ async def _query_endpoint(
         prompt=prompt,
         environ=test_env.environ,
         now_ms=test_env.now_ms,
-        timeout_s=timeout_s,
+        timeout_s=test_env.request_timeout_s or timeout_s,
         attachments=attachments,
         on_warning=lambda message: test_env.warn(f"{command.name}: {message}"),
     )

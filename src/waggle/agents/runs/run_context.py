@@ -10,15 +10,13 @@ from msgspec import Struct
 from waggle.agents.command_lines import is_endpoint
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.records.runs import Run
-from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
+from waggle.agents.runs.time_limits import AGENT_TIMEOUT_S, SILENCE_TIMEOUT_S
 from waggle.core.log.format.entry import Agent
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
 
 CHAIN_BYTES_MAX = 1024 * 1024
 """By default, a candidate whose change is larger than this gets a warning flag."""
-AGENT_TIMEOUT_S = 3600.0
-"""The default time limit for an agent."""
 
 
 class RunOptions(Struct, frozen=True, kw_only=True):

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from waggle.agents.command_lines import abbreviate_home, resolve_agent_spec
 from waggle.agents.records.query_costs import AskEnd
-from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.agents.runs.endpoint_calls import EndpointCall
 from waggle.agents.runs.instructions import build_endpoint_prompt
 from waggle.agents.runs.run_answers import parse_reply
 from waggle.agents.runs.task_text import list_answer_files
+from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace

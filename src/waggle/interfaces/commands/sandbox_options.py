@@ -24,7 +24,8 @@ TimeoutOpt = Annotated[
 SilenceTimeoutOpt = Annotated[
     float,
     opt(
-        "pause a client whose model gives no response, or only errors, for this many seconds",
+        "pause a client whose model gives no response, or only errors, for this many seconds; "
+        "the default does not apply to endpoints",
         "S",
         minimum=0.001,
         maximum=SECONDS_MAX,

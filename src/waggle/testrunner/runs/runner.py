@@ -144,6 +144,8 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
     """Returns that many random bytes, for the ids and passwords of services."""
     warn: Callable[[str], None] = lambda _message: None
     """Tells the user about a problem that does not end a run."""
+    request_timeout_s: float | None = None
+    """How long an endpoint that judges or reviews here may take for one reply."""
 
     @property
     def home(self) -> str:

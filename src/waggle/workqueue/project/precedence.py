@@ -13,7 +13,7 @@ from typing import TypeVar, cast
 import msgspec
 from msgspec.structs import replace
 
-from waggle.agents.runs.run_context import AGENT_TIMEOUT_S
+from waggle.agents.runs.time_limits import AGENT_TIMEOUT_S
 from waggle.base.errors import WaggleError
 from waggle.base.shared_types import SandboxChoice
 from waggle.base.utils.parsing import prepare_type
@@ -213,6 +213,7 @@ def build_environment(
             has_forge_changes=runs_queue_branch and has_forge_tasks(space.refresh_view()),
         ),
     )
+    test_env = replace(test_env, request_timeout_s=config.agent_timeout_s)
     if not isinstance(options, WorkSettings):  # a race is for the current branch
         return test_env
     repository = checkout.repository

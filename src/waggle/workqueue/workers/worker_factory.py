@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from waggle.agents.races.run_planning import anchor_command_paths
 from waggle.agents.runs.client_sandbox import create_login_manager
 from waggle.agents.runs.run_context import RunOptions
+from waggle.agents.runs.time_limits import choose_request_timeout_s
 from waggle.base.utils.local_time import find_last_time
 from waggle.core.events import Event
 from waggle.core.log.format.entry import Agent
@@ -146,7 +147,11 @@ class WorkerFactory:
             allowed_hosts=effective_policy.network,
             services=policy.load_services(self._repository, effective_policy, target_commit),
         )
-        test_env = replace(self.test_env, sandbox=sandbox.with_policy(access))
+        test_env = replace(
+            self.test_env,
+            sandbox=sandbox.with_policy(access),
+            request_timeout_s=choose_request_timeout_s(config.agent_timeout_s, arguments.silence_s),
+        )
         require_enforceable_allow_list(test_env.sandbox)
         require_usable_services(test_env.sandbox)
         saved_settings.save_resolved_settings(self._repository, requested, config.settings)

@@ -21,6 +21,7 @@ from waggle.agents.races.race import Race
 from waggle.agents.races.sampling import Sampler
 from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
 from waggle.agents.runs.run_context import RunOptions
+from waggle.agents.runs.time_limits import choose_request_timeout_s
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
 from waggle.core.state.tasks import Task
@@ -106,7 +107,9 @@ def run_race(
     Raises `interrupted` if the race is stopped.
     """
     space = context.space
-    config, test_env = environment.config, environment.test_env
+    config = environment.config
+    request_timeout_s = choose_request_timeout_s(config.agent_timeout_s, request.silence_timeout)
+    test_env = replace(environment.test_env, request_timeout_s=request_timeout_s)
     options = RunOptions(
         directory=orchestration.get_race_dir(context.worktrees_dir, space, task),
         jobs=request.jobs or orchestration.choose_job_count(space, task, only),

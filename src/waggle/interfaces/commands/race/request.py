@@ -19,8 +19,8 @@ from waggle.agents.races.preflight import (
 )
 from waggle.agents.races.sampling import take_turns
 from waggle.agents.records.runs import list_planned_tasks, list_runs
-from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
 from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
+from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S
 from waggle.agents.settings_files import RACE_REQUEST_FILE
 from waggle.base.errors import WaggleError
 from waggle.base.git.revisions import resolve_head_commit

@@ -72,6 +72,10 @@ def _ask_reviewer(context: Context, race: Race, request: RaceRequest, spec: str)
     cost = "; this uses tokens, and --no-reviewer skips it" if is_adviser else ""
     context.emit("reviewing", f"asking {name} for a review{cost}", task.id)
     reviewer = replace(build_pair_reviewer(context, task, spec), is_adviser=is_adviser)
+    environments = reviewer.environments
+    environments.base_env = replace(
+        environments.base_env, request_timeout_s=race.test_env.request_timeout_s
+    )
     context.run_async(review_pairs(space, task, reviewer))
     outcome = rank_race(space, task, request)
     if leader := _find_ungraded_leader(space, outcome):

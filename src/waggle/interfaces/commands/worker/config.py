@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import command_lines
-from waggle.agents.runs.conversation import SILENCE_TIMEOUT_S
+from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S
 from waggle.base.errors import WaggleError
 from waggle.core.ledger.requests import load_task_offers
 from waggle.interfaces.commands.context import Context
