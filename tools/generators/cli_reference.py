@@ -22,7 +22,7 @@ _RUN_FLAGS = (
     "--timeout", "--silence-timeout", "--work", "--protect", "--results",
 )  # fmt: skip
 """The options of `race` that other commands share, and that the page describes only once."""
-_QUESTION_FLAGS = ("--answer", "--lead", "--check", "--schema")
+_QUESTION_FLAGS = ("--answer", "--lead", "--check", "--schema", "--explain", "--vote-on")
 """The same for the options that make a task a question."""
 
 _PAGE = """\

@@ -87,7 +87,10 @@ class Judges(Struct, frozen=True, kw_only=True):
         if action is QuestionAction.ASK_JUDGE and tally.owing_judges and not unheard:
             # Their request replaces that of a device which may never give the votes that it owes.
             return self.list_specs()
-        if action is QuestionAction.ASK_JUDGE or (action is QuestionAction.CHOOSE and is_wanted):
+        is_needed = action is QuestionAction.ASK_JUDGE
+        if decision.terms.margin and not (is_wanted or tally.owing_judges):
+            is_needed = False  # agents that agree must not make up the margin as their own judges
+        if is_needed or (action is QuestionAction.CHOOSE and is_wanted):
             return unheard
         return electors
 

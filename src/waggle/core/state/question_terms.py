@@ -41,12 +41,25 @@ def apply_terms(
         raise _refuse("--explain and --vote-on apply to answers", "Add --answer.")
     fields = tuple(sorted(set(vote_on)))
     if fields:
-        _require_record_fields(fields, schema)
+        require_record_fields(fields, schema)
     body = replace(body, wants_reasoning=explain, vote_on=fields)
+    if not (lead or attempts or check or body.has_check_function):
+        body = _apply_margin(body)
     return _apply_counting_terms(body, lead, attempts, schema, check)
 
 
-def _require_record_fields(fields: Sequence[str], schema: str) -> None:
+def _apply_margin(body: TaskAdd) -> TaskAdd:
+    """Return `body` with a margin in place of the rule `ahead(K)`, if it is such a question.
+
+    Unlike a lead, a margin starts no agent that the user has not asked for.
+    """
+    ahead = _AHEAD_RULE.fullmatch(body.rule or "")
+    if not (body.wants_answer and ahead and int(ahead[1])) or body.electorate:
+        return body
+    return replace(body, rule=None, margin=int(ahead[1]))
+
+
+def require_record_fields(fields: Sequence[str], schema: str) -> None:
     """Raise `usage` unless `schema` declares `fields`. All samples would agree on a missing one."""
     if not schema:
         raise _refuse(
@@ -94,7 +107,7 @@ def _apply_counting_terms(
             f"--attempts must be at most {INDEPENDENT_ATTEMPTS_MAX} without --lead or --check",
             "Ask for fewer.",
         )
-    if schema and not (body.rule or body.electorate):
+    if (schema or body.margin) and not (body.rule or body.electorate):
         body = replace(body, electorate=COUNTER_ELECTORATE)
     return replace(body, attempts=attempts or 1)
 
@@ -121,7 +134,7 @@ def replace_terms(
     if wants_answer:
         body = replace(body, tests=(), results=(), work=(), closed=(), protect=())
     else:
-        body = replace(body, wants_reasoning=False)
+        body = replace(body, wants_reasoning=False, margin=0)
     return _apply_counting_terms(body, lead or None, attempts, added.schema, added.check)
 
 
@@ -173,7 +186,7 @@ def _apply_lead(body: TaskAdd, lead: int, attempts: int | None) -> TaskAdd:
         )
     attempts = attempts or compute_default_attempts(lead)
     require_reachable_lead(lead, attempts)
-    return replace(body, lead=lead, attempts=attempts, electorate=COUNTER_ELECTORATE)
+    return replace(body, lead=lead, margin=0, attempts=attempts, electorate=COUNTER_ELECTORATE)
 
 
 def compute_default_attempts(lead: int) -> int:
@@ -203,6 +216,7 @@ def read_terms(body: TaskAdd) -> Terms:
         lead=max(body.lead, int(has_check)),
         attempts=min(body.attempts, SAMPLES_MAX),
         has_check=has_check,
+        margin=body.margin,
     )
 
 

@@ -143,6 +143,8 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """How many agents attempt it independently before one result is chosen."""
     lead: Count = 0
     """By how many samples an answer must be ahead, or 0. With a lead, `attempts` is a maximum."""
+    margin: Count = 0
+    """Without a lead, by how many samples and approvals together an answer must be ahead."""
     schema: Text = ""
     """The JSON Schema that the conclusions of its answers must fit."""
     wants_reasoning: bool = False

@@ -30,6 +30,8 @@ def get_task_rule(body: TaskAdd) -> str:
         return DEFAULT_RULE
     if lead := read_terms(body).lead:
         return format_lead_rule(lead)
+    if body.margin:
+        return f"{format_lead_rule(body.margin)} > {ANSWER_RULE}"
     if not list_named_voters(body):
         return ANSWER_RULE
     voters = {identify_voter(voter, body.electorate) for voter in body.electorate}

@@ -31,6 +31,7 @@ answer_rule        what an open question needs next
 answer_choice      which answer completes a task
 answer_ranking     orders the answers to a task, with the chosen one first
 choices            the winner that a race or a worker has chosen
+explanations       tells an explained answer from its reasoning
 record_fields      the fields that a schema declares, which `--vote-on` can name
 markers            finds the part of a reply that is marked as its answer
 """

@@ -188,6 +188,8 @@ def _add_hold(decision: AnswerDecision) -> AnswerDecision:
         return replace(decision, hold="")
     steps = []
     race = f"waggle race --resume --task {shorten_id(decision.task)}"
+    if decision.terms.margin and tally.viable:
+        steps.append("`waggle vote ANSWER --up` adds an approval")
     if proposal.action is QuestionAction.ASK_JUDGE:
         steps.append(f"`{race} --judge CMD` has a judge vote")
     elif decision.terms.lead and len(tally.authors) < SAMPLES_MAX:

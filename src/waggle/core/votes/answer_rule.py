@@ -26,6 +26,8 @@ class Terms(Struct, frozen=True, kw_only=True):
     attempts: int = 1
     """The number of samples, or with a lead the most that may be taken."""
     has_check: bool = False
+    margin: int = 0
+    """Without a lead, by how many samples and approvals together a conclusion must be ahead."""
 
 
 class QuestionAction(Enum):
@@ -67,7 +69,30 @@ def propose_next_step(
     if missing > 0 and not is_sampling_over and tally.request is None:
         reason = f"{len(tally.authors)} of {format_count(terms.attempts, 'attempt')} have answered"
         return RuleProposal(QuestionAction.SAMPLE, reason, count=missing)
-    return _propose_by_ranking(tally)
+    proposal = _propose_by_ranking(tally)
+    if terms.margin and proposal.action is QuestionAction.CHOOSE:
+        return _propose_by_margin(terms.margin, tally, proposal.conclusions)
+    return proposal
+
+
+def _propose_by_margin(margin: int, tally: Tally, eligible: Sequence[Conclusion]) -> RuleProposal:
+    """Choose the one of `eligible` that is `margin` ahead, or else ask for more votes."""
+    leader = max(eligible, key=_count_supporters)
+    # A conclusion that was voted out still competes: striking it out must not amount to a margin.
+    rivals = [item for item in tally.standing if item is not leader]
+    own = _count_supporters(leader)
+    runner_up = max(map(_count_supporters, rivals), default=0)
+    score = f"{own} to {runner_up} in answers and approvals"
+    if own - runner_up >= margin:
+        return RuleProposal(QuestionAction.CHOOSE, f"it leads {score}", (leader,))
+    reason = f"no answer that can be chosen is {margin} ahead ({score})"
+    return RuleProposal(QuestionAction.ASK_JUDGE, reason)
+
+
+def _count_supporters(conclusion: Conclusion) -> int:
+    """Return how many have given or approved `conclusion`. Nobody counts for both."""
+    authors = {answer.author for answer in conclusion.answers}
+    return conclusion.samples + len(conclusion.approvers - authors)
 
 
 def _propose_by_ranking(tally: Tally) -> RuleProposal:

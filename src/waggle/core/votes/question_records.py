@@ -137,11 +137,16 @@ class CountedChoice(Struct, frozen=True):
     reason: str
 
 
-def read_counted_choices(view: ViewSnapshot, candidates: Iterable[str]) -> dict[str, CountedChoice]:
-    """Return the first choice by a device that may decide, for each of `candidates`."""
+def read_counted_choices(
+    view: ViewSnapshot, candidates: Iterable[str], *, needs_reason: bool = False
+) -> dict[str, CountedChoice]:
+    """Return the first choice by a device that may decide, for each of `candidates`.
+
+    With `needs_reason`, leave out the choices of the ranking, which states none.
+    """
     choices: dict[str, CountedChoice] = {}
     for candidate, at, replica, reason in list_all_counted_choices(view.db, candidates):
-        if view.may_decide(replica, at):
+        if view.may_decide(replica, at) and (reason or not needs_reason):
             choices.setdefault(candidate, CountedChoice(at, reason))
     return choices
 

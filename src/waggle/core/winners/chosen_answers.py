@@ -24,6 +24,7 @@ from waggle.core.votes.answer_choice import ANSWER_FILE, AnswerDecision, AnswerE
 from waggle.core.votes.answer_tally import Tally, count_answers
 from waggle.core.votes.ballot import Ballot, BallotCandidate, read_ballot
 from waggle.core.votes.choices import read_first_choices
+from waggle.core.votes.explanations import split_explanation
 from waggle.core.winners.chosen_digests import ChosenDigests, group_by_cycle
 from waggle.core.winners.step_evidence import AnswerSources, find_sources
 from waggle.core.winners.text_versions import TextVersion
@@ -52,6 +53,14 @@ def read_answer_text(space: LocalSpace, candidate: BallotCandidate) -> str:
             "Run `waggle sync` on its author's device, and then here.",
         )
     return data.decode(errors="replace")
+
+
+def read_bare_answer(space: LocalSpace, task: Task, candidate: BallotCandidate) -> str:
+    """Do as `read_answer_text`, but leave out the reasoning if `task` has asked for it."""
+    text = read_answer_text(space, candidate)
+    if task.body.wants_reasoning:
+        _, text = split_explanation(text, candidate.conclusion)
+    return text
 
 
 class AnswerReader:
@@ -337,7 +346,10 @@ class AnswerReader:
         if not question_terms.is_counted(task.body):
             return read_first_choices(self._view, ids), {}
         # An older version records a choice without regard to the terms, so that one is ignored.
-        choices = question_records.read_counted_choices(self._view, ids)
+        # Versions up to 0.18.1 know the count but no margin, and let the ranking choose.
+        choices = question_records.read_counted_choices(
+            self._view, ids, needs_reason=bool(task.body.margin)
+        )
         times = {answer: choice.at for answer, choice in choices.items()}
         return times, {answer: choice.reason for answer, choice in choices.items()}
 

@@ -134,6 +134,8 @@ class RaceOptions(TypedDict, total=False):
     attempts: int | None
     check: str | None
     schema: str | PathLike[str] | None
+    explain: bool
+    vote_on: str | Sequence[str]
 
 class _Effects:
     def __call__(
@@ -420,6 +422,8 @@ class _Task:
         lead: int | None = ...,
         check: str | None = ...,
         schema: str | PathLike[str] | None = ...,
+        explain: bool = ...,
+        vote_on: str | Sequence[str] = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskAdded:

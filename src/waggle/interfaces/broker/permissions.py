@@ -429,10 +429,10 @@ def _refuse_restricted_task_options(context: BrokerContext, request: Any) -> Non
             "Finish your own task, and list any remaining work in your candidate's summary.",
         )
     forbidden = [
-        name
+        name.replace("_", "-")
         for name in (
             "base", "rule", "test", "setup", "work", "protect", "results", "voter", "lead", "check",
-            "schema",
+            "schema", "explain", "vote_on",
         )
         if getattr(request, name)
     ]  # fmt: skip

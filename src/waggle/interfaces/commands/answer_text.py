@@ -57,7 +57,7 @@ class AnswerShape(Model, frozen=True, kw_only=True):
     candidate: str
     """The id with which to vote on it, approve it or reject it."""
     text: str
-    """The whole text of that answer, which is untrusted."""
+    """The whole text of that answer, apart from its `reasoning`. It is untrusted."""
     state: AnswerState
     """A blind review has `hidden`, and no authors, confidence or votes."""
     authors: tuple[str, ...] = ()
@@ -71,6 +71,8 @@ class AnswerShape(Model, frozen=True, kw_only=True):
     """The other answers that reach this conclusion in different words."""
     passed_check: bool | None = None
     """Whether it passed the question's check; None if there is none, or it has not run."""
+    reasoning: str = ""
+    """With `--explain`, what its author wrote before the answer. It is untrusted."""
 
 
 class TaskAnswers(Model, frozen=True, kw_only=True):
@@ -182,6 +184,13 @@ def _format_answer(
 ) -> Iterator[str]:
     yield _format_answer_heading(answer)
     yield from format_text(answer.candidate, answer.text, lines_max, blind=not answer.authors)
+    if answer.reasoning and limits is BRIEF:
+        yield f"  `waggle show {shorten_id(answer.candidate)}` prints its reasoning"
+    elif answer.reasoning:
+        yield "  reasoning:"
+        yield from format_text(
+            answer.candidate, answer.reasoning, lines_max, blind=not answer.authors
+        )
     if answer.note:
         yield f"  ! {sanitize_line(answer.note, 1000)}"
     if answer.agreeing and limits is not BRIEF:

@@ -27,6 +27,7 @@ from waggle.core.votes.conclusions import (
     normalize_value,
     remove_decoration,
 )
+from waggle.core.votes.explanations import split_explanation
 from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.track_records import UNTRUSTED_GROUP
 from waggle.core.winners import leaderboard
@@ -56,15 +57,15 @@ def build_task_answers(
     if blind:
         if only:
             groups = [[item for item in group if item.id == only] for group in groups]
-        hidden = _build_blind_answers(space, groups, decision)
+        hidden = _build_blind_answers(space, task, groups, decision)
         return TaskAnswers(task=task.id, title=task.body.title, others=hidden)
-    answers = [_build_answer(space, group, decision, outcome, only) for group in groups[:top]]
+    answers = [_build_answer(space, task, group, decision, outcome, only) for group in groups[:top]]
     return TaskAnswers(
         task=task.id,
         title=task.body.title,
         chosen=next((answer for answer in answers if answer.state == "chosen"), None),
         others=tuple(answer for answer in answers if answer.state != "chosen"),
-        why=_explain_state(decision) or outcome.said,
+        why=_explain_state(decision) or _explain_margin(decision) or outcome.said,
         hold=decision.hold if task.state != "dropped" else "",
         conflict=decision.conflict,
         overruled=decision.overruled,
@@ -80,6 +81,17 @@ def _explain_state(decision: AnswerDecision) -> str:
         return "Its answers cannot be read until its whole prompt has arrived: run `waggle sync`"
     if decision.replacement:
         return f"This step has no answer: {decision.replacement}"
+    return ""
+
+
+def _explain_margin(decision: AnswerDecision) -> str:
+    """Return what the margin has decided, which the ranking does not know, or ""."""
+    if not decision.terms.margin:
+        return ""
+    if decision.chosen and decision.reason:
+        return f"{decision.chosen.name}'s answer was chosen: {decision.reason}"
+    if decision.hold:
+        return "No answer is chosen"
     return ""
 
 
@@ -116,7 +128,7 @@ def _group_agreeing_answers(
         if digests[answer.result] == 1:
             return answer.result
         # An author states its own digest, so an equal one does not prove an equal conclusion.
-        conclusion = extract_conclusion(answer, _read_anonymous_answer(space, answer).text)
+        conclusion = extract_conclusion(answer, read_anonymous_answer(space, answer).text)
         if task.body.schema:
             return answer.result, normalize_value(list_readings(conclusion)[0])
         return answer.result, normalize_conclusion(conclusion)
@@ -146,24 +158,33 @@ def _classify_answer(
     return "leading" if not decision.chosen and candidate is outcome.winner else "dissenting"
 
 
-def _read_anonymous_answer(space: LocalSpace, candidate: BallotCandidate) -> AnswerShape:
+def read_anonymous_answer(
+    space: LocalSpace, candidate: BallotCandidate, *, is_explained: bool = False
+) -> AnswerShape:
+    """Return the text of `candidate`, with its reasoning set apart if it `is_explained`."""
     answer = AnswerShape(candidate=candidate.id, text="", state="hidden")
     try:
         text = read_answer_text(space, candidate)
     except WaggleError as error:  # One missing file must not hide the other answers.
         return replace(answer, note=f"{error.message}. {error.next_step}")
     conclusion = "" if candidate.malformed else extract_conclusion(candidate, text)
+    if is_explained:
+        reasoning, text = split_explanation(text, candidate.conclusion)
+        answer = replace(answer, reasoning=reasoning)
     return replace(answer, text=text, conclusion=remove_decoration(conclusion))
 
 
 def _build_blind_answers(
-    space: LocalSpace, groups: Iterable[Sequence[BallotCandidate]], decision: AnswerDecision
+    space: LocalSpace,
+    task: Task,
+    groups: Iterable[Sequence[BallotCandidate]],
+    decision: AnswerDecision,
 ) -> tuple[AnswerShape, ...]:
     """Return an answer for each of `groups`. Neither its id nor the order depends on the ranks."""
     answers = []
     for group in groups:
         candidate = min(group, key=lambda item: (item.group.key == UNTRUSTED_GROUP, item.id))
-        answer = _read_anonymous_answer(space, candidate)
+        answer = read_anonymous_answer(space, candidate, is_explained=task.body.wants_reasoning)
         if candidate.is_outdated or candidate.malformed or not is_answer(candidate):
             answer = replace(answer, state=classify_exclusion(candidate, decision))
         answers.append(answer)
@@ -172,6 +193,7 @@ def _build_blind_answers(
 
 def _build_answer(
     space: LocalSpace,
+    task: Task,
     agreeing: Sequence[BallotCandidate],
     decision: AnswerDecision,
     outcome: Outcome,
@@ -180,7 +202,7 @@ def _build_answer(
     """Return the conclusion of `agreeing`, in the words of the first or else of the one `only`."""
     shown = next((item for item in agreeing if item.id == only), agreeing[0])
     state = _classify_answer(agreeing[0], decision, outcome)
-    answer = _read_anonymous_answer(space, shown)
+    answer = read_anonymous_answer(space, shown, is_explained=task.body.wants_reasoning)
     reasons = [item.rejected for item in agreeing if item.rejected]
     if reasons and state == "rejected":
         answer = replace(answer, note=f"the operator's reason: {reasons[0]}")
@@ -229,7 +251,7 @@ def _classify_score(score: int) -> Literal["for", "against", "abstains"]:
 def read_texts(space: LocalSpace, candidates: Iterable[BallotCandidate]) -> dict[str, str]:
     """Return the text of each of `candidates` that is one, by id."""
     texts = filter(is_answer, candidates)
-    return {item.id: _read_anonymous_answer(space, item).text for item in texts}
+    return {item.id: read_anonymous_answer(space, item).text for item in texts}
 
 
 def list_untrusted_devices(candidates: Iterable[BallotCandidate]) -> tuple[str, ...]:

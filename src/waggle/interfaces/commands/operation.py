@@ -92,7 +92,7 @@ class Tool(Struct, frozen=True):
     """The name of the command, which is filled in by its declaration."""
 
 
-TASK = Arg("task", "id; default the newest")
+TASK = Arg("task", "id; default newest")
 REQUIRED_TASK = Arg("task", "task id")
 SUPERSEDES = Arg("supersedes", "`seen` from task_show")
 CANDIDATE = Arg("candidate", "candidate id")

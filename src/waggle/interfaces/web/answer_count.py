@@ -15,7 +15,7 @@ from waggle.core.votes.answer_tally import Conclusion
 from waggle.core.votes.outcome import Outcome
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.interfaces.commands.answer_text import TaskAnswers
-from waggle.interfaces.commands.answers import read_texts
+from waggle.interfaces.commands.answers import read_anonymous_answer
 
 CHECK_OUTPUT_LINES_MAX = 10
 
@@ -25,6 +25,7 @@ class AgreeingAnswer(Struct, frozen=True, kw_only=True):
 
     author: str
     text: str
+    reasoning: str
 
 
 class AnswerCount(Struct, frozen=True, kw_only=True):
@@ -44,13 +45,15 @@ def read_answer_count(
     conclusions = AnswerReader(space).read_decision(task).tally.conclusions
     wanted = {other for answer in answers.ranked for other in answer.agreeing}
     others = [place.candidate for place in outcome.places if place.candidate.id in wanted]
-    texts = read_texts(space, others)
+    agreeing = {}
+    for other in others:
+        answer = read_anonymous_answer(space, other, is_explained=task.body.wants_reasoning)
+        agreeing[other.id] = AgreeingAnswer(
+            author=other.name, text=answer.text, reasoning=answer.reasoning
+        )
     return AnswerCount(
         samples={answer.id: item.samples for item in conclusions for answer in item.answers},
-        agreeing={
-            other.id: AgreeingAnswer(author=other.name, text=texts.get(other.id, ""))
-            for other in others
-        },
+        agreeing=agreeing,
         unfinished_checks=_read_unfinished_checks(space, task, conclusions),
     )
 

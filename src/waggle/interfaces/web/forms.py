@@ -44,7 +44,9 @@ FORM_COMMANDS = frozenset(
 """The commands that the web UI has forms for."""
 STOP_TRIAL_FORM = "try/stop"
 """The form that does for a running `try` what Ctrl-C does in a terminal."""
-TASK_FORM_FIELDS = ("title", "prompt", "answer", "attempts", "lead", "check", "schema")
+TASK_FORM_FIELDS = (
+    "title", "prompt", "answer", "attempts", "lead", "check", "schema", "explain", "vote_on",
+)  # fmt: skip
 """The options of `task add` that the form on the task board has."""
 RESPONSE_WAIT_S = 1.5
 HISTORY_MAX = 100
@@ -220,6 +222,8 @@ class ActionRunner:
 
 _RESERVED_FIELDS = frozenset({"key", "passphrase", "back"})
 """Form fields that are not command arguments."""
+_LIST_FIELDS = frozenset({"vote_on"})
+"""Form fields that have one value of a repeatable option on each line."""
 _CANDIDATE_PARAMETERS = ("result", "results", "candidate", "candidates")
 """The parameters that the `of` field can map to, because one form serves several commands."""
 
@@ -237,7 +241,7 @@ def explain_options(next_step: str, command: str) -> str:
     without_commands = re.sub(r"`[^`]+ [^`]+`", "", next_step)
     options = set(re.findall(r"(?<![\w-])--([a-z][\w-]*)", without_commands))
     if command == "task add":
-        options.difference_update(TASK_FORM_FIELDS)
+        options.difference_update(field.replace("_", "-") for field in TASK_FORM_FIELDS)
     if options:
         return f"{next_step} To pass an option, run `waggle {command}` in a terminal."
     return next_step
@@ -251,6 +255,8 @@ def parse_form(operation: AnyOperation, fields: Mapping[str, Sequence[str]]) -> 
         fields = _map_decision_fields(parameters, fields)
     for name, values in fields.items():
         texts = [text.replace("\r\n", "\n") for text in values if text]
+        if name in _LIST_FIELDS:
+            texts = [line.strip() for line in "\n".join(texts).split("\n") if line.strip()]
         if name in _RESERVED_FIELDS or not texts:
             continue
         if name not in parameters:

@@ -12,7 +12,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state import prompts
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates
-from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.chosen_answers import AnswerReader, read_bare_answer
 from waggle.core.winners.leaderboard import load_briefing
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.goals.questions import TaskResult
@@ -61,7 +61,7 @@ def read_results(
         if is_done and (chosen := answers.read_decision(task).chosen):
             candidate = chosen.id
             try:
-                report = read_answer_text(space, chosen)
+                report = read_bare_answer(space, task, chosen)
             except WaggleError:  # it is a file that is still on its way
                 return None
         elif is_done and not task.body.wants_answer:

@@ -114,7 +114,8 @@ def _serialize_task_content(db: sqlite3.Connection, task: Task) -> str:
     values = (fields[name].latest_head.value for name in fields if name not in {"state", "depends"})
     body = task.body
     terms = (body.wants_answer, body.attempts, body.lead, body.check, body.schema, body.step)
-    return "\n".join((*values, *map(str, terms)))
+    count_terms = (body.margin, body.wants_reasoning, body.vote_on)
+    return "\n".join((*values, *map(str, terms), *map(str, count_terms)))
 
 
 def remove_duplicate_tasks(space: LocalSpace, by: Agent) -> list[str]:

@@ -6,7 +6,7 @@ from waggle.agents.runs.prompt_parts import fence_as_data
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import truncate_text
 from waggle.core.log.space import LocalSpace
-from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.chosen_answers import AnswerReader, read_bare_answer
 from waggle.workqueue.routines import history
 from waggle.workqueue.routines.schedules import (
     Schedule,
@@ -35,7 +35,7 @@ def describe_period(space: LocalSpace, schedule: Schedule, start_ms: int) -> str
     for task in reversed(previous.tasks):
         if chosen := reader.read_decision(task).chosen:
             try:
-                answer = read_answer_text(space, chosen)
+                answer = read_bare_answer(space, task, chosen)
             except WaggleError:  # it is a file that has not arrived
                 return f"{text} Its answer is not available."
             shown = truncate_text(answer, PREVIOUS_ANSWER_CHARS_MAX)

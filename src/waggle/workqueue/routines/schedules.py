@@ -20,7 +20,7 @@ from waggle.workqueue.settings.policy import POLICY_FILE, read_schedule_tables
 from waggle.workqueue.taskfile.list_plan import ImportStep
 from waggle.workqueue.taskfile.proposal import PROPOSED_TASKS_MAX
 from waggle.workqueue.taskfile.set_import import read_set_steps
-from waggle.workqueue.taskfile.term_tags import apply_tagged_terms
+from waggle.workqueue.taskfile.term_tags import apply_tagged_terms, require_voted_fields
 
 PROBLEM_CHARS_MAX = 500
 _NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
@@ -111,6 +111,7 @@ def _read_steps(text: str) -> tuple[ImportStep, ...]:
         if item.schema:
             item.schema = compact_schema(item.schema)
         # Terms that contradict each other must show now, and not when a period is due.
+        require_voted_fields(item)
         apply_tagged_terms(TaskAdd(title=item.title, wants_answer=item.wants_answer), item)
     return tuple(steps)
 

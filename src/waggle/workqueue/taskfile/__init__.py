@@ -27,7 +27,7 @@ titles        tells an item's title from the description below it
 headings      what headings such as Done say about the items below them
 line          parses and formats the line of one task
 tag_spellings other spellings of tags, and what only looks like one
-term_tags     the tags for a question's lead, check and schema
+term_tags     the tags for a question's terms, such as its lead
 document      parses and formats the whole file
 header        the comment that identifies a file as rendered by waggle
 snapshot      stores what a rendered file showed

@@ -33,7 +33,7 @@ from waggle.workqueue.taskfile.markdown import Item, normalize_markdown
 from waggle.workqueue.taskfile.ordering import sort_topologically
 from waggle.workqueue.taskfile.snapshot import EDITABLE_FIELDS, QueueSnapshot, RenderedLine
 from waggle.workqueue.taskfile.tag_spellings import list_seq_numbers
-from waggle.workqueue.taskfile.term_tags import is_same_check
+from waggle.workqueue.taskfile.term_tags import get_fixed_terms, is_same_check
 
 _UNKNOWN_DEPENDENCY_REASON = "[depends:{}] is not a valid line in this file, or creates a cycle"
 ANY_BULLET_HINT = "a new `- ` line adds a task with or without a checkbox"
@@ -243,12 +243,14 @@ class _Comparison:
                 continue
             (row,) = same_title
             # Attributes that were lost along with the number were not removed on purpose.
+            names = ("seq", "depends", "agent", "priority", "labels", "check", "schema", "vote_on")
             restored = {
                 name: getattr(row.line, name)
-                for name in ("seq", "depends", "agent", "priority", "labels", "check", "schema")
+                for name in names
                 if not getattr(new_line.line, name) and getattr(new_line.line, name) != 0
             }
             restored["wants_answer"] = new_line.line.wants_answer or row.line.wants_answer
+            restored["wants_reasoning"] = new_line.line.wants_reasoning or row.line.wants_reasoning
             restored["lead"] = new_line.line.lead or row.line.lead
             may_have_attempts = row.line.lead or not new_line.line.agent
             if new_line.line.attempts == 1 and may_have_attempts:
@@ -334,8 +336,7 @@ class _Comparison:
 
 
 def _has_same_fixed_tags(line: QueueLine, original: QueueLine) -> bool:
-    names = ("wants_answer", "attempts", "lead", "schema")
-    is_same = all(getattr(line, name) == getattr(original, name) for name in names)
+    is_same = get_fixed_terms(line) == get_fixed_terms(original)
     return is_same and is_same_check(line.check, original.check)
 
 

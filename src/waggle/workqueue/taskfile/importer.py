@@ -48,7 +48,7 @@ from waggle.workqueue.taskfile.rows import get_task_number
 from waggle.workqueue.taskfile.snapshot import QueueSnapshot
 from waggle.workqueue.taskfile.source import Source, load_source
 from waggle.workqueue.taskfile.tag_spellings import iter_tags
-from waggle.workqueue.taskfile.term_tags import TermResolver
+from waggle.workqueue.taskfile.term_tags import TermResolver, require_voted_fields
 from waggle.workqueue.taskfile.titles import CONTINUATION_LINE
 from waggle.workqueue.taskfile.writer import LINE_ERRORS, EntryWriter, ImportOutcome
 
@@ -188,6 +188,7 @@ def _resolve_item_terms(task_list: ParsedTaskList, resolve_terms: TermResolver) 
     for item in task_list.tasks:
         try:
             item.check, item.schema = resolve_terms(item.check, item.schema)
+            require_voted_fields(item)
         except LINE_ERRORS as error:
             item.problem = item.problem or error.message
 

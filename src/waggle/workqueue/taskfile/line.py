@@ -27,8 +27,10 @@ from waggle.workqueue.taskfile.tag_spellings import (
     remove_tags,
 )
 from waggle.workqueue.taskfile.term_tags import (
+    EXPLAIN_TAG,
     TERM_NAMES,
     TERM_TAG_START,
+    describe_refused_terms,
     format_term_tag,
     split_term_tag,
 )
@@ -63,8 +65,8 @@ _MARKUP = re.compile(
 _LIVE_MARKUP = re.compile(r"<(?=[A-Za-z/!?])|!(?=\[)")
 LOOKS_DONE_REASON = "it looks done: start it with [x], or with [ ] if it is not done"
 FIXED_TAGS_REASON = (
-    "[answer], [lead:...], [check:...], [schema:...] and [attempts:...] cannot be changed on an "
-    "existing task by editing its line"
+    "[answer], [lead:...], [check:...], [schema:...], [explain], [vote-on:...] and "
+    "[attempts:...] cannot be changed on an existing task by editing its line"
 )
 TERMS_EDIT_HINT = (
     "Until it has started, a command such as `waggle task edit {task} --answer` changes it in place"
@@ -98,6 +100,9 @@ class QueueLine(Struct, frozen=True, kw_only=True):
     check: str = ""
     schema: str = ""
     """A JSON Schema, or on a new line also the path of one."""
+    wants_reasoning: bool = False
+    vote_on: tuple[str, ...] = ()
+    """The fields that count, sorted."""
     notes: tuple[str, ...] = ()
     """Read-only annotations added by waggle, such as `conflict:title`."""
 
@@ -119,7 +124,8 @@ def starts_with_attribute(text: str) -> bool:
 def starts_with_exact_attribute(text: str) -> bool:
     """Return whether `text` starts with a task attribute as waggle writes it."""
     text = _STATE_KEYWORD.sub("", text, count=1)
-    if TERM_TAG_START.match(text):  # A note can start with `[check: the logs]`.
+    # A note can start with `[check: the logs]`.
+    if TERM_TAG_START.match(text) or EXPLAIN_TAG.match(text):
         return "answer" in _split_attributes(text)[0]
     match = _ATTRIBUTE.match(text)
     return match is not None and (match[1] or match[3]).lower() in ATTRIBUTE_NAMES
@@ -181,6 +187,22 @@ def format_line(line: QueueLine) -> str:
         parts.append(f"[depends:{','.join(line.depends)}]")
     if line.agent:
         parts.append(f"[agent:{quote(line.agent, UNESCAPED_CHARS)}]")
+    parts += _format_terms(line)
+    if line.priority is not None:
+        parts.append(f"[priority:{line.priority}]")
+    parts += [f"[label:{quote(label, UNESCAPED_CHARS)}]" for label in line.labels]
+    if line.state != "open":
+        parts.append(f"[state:{line.state}]")
+    parts += [f"[test:{quote(test, UNESCAPED_CHARS + ' =')}]" for test in line.tests]
+    parts += [f"[{note}]" for note in line.notes]
+    title = _escape_title(line.title)
+    if line.wants_answer and EXPLAIN_TAG.match(title):
+        title = f"\\{title}"
+    return " ".join([*parts, title])
+
+
+def _format_terms(line: QueueLine) -> list[str]:
+    parts = []
     if line.wants_answer:
         parts.append("[answer]")
     if line.lead:
@@ -191,14 +213,10 @@ def format_line(line: QueueLine) -> str:
         parts.append(format_term_tag("check", line.check))
     if line.schema:
         parts.append(format_term_tag("schema", line.schema))
-    if line.priority is not None:
-        parts.append(f"[priority:{line.priority}]")
-    parts += [f"[label:{quote(label, UNESCAPED_CHARS)}]" for label in line.labels]
-    if line.state != "open":
-        parts.append(f"[state:{line.state}]")
-    parts += [f"[test:{quote(test, UNESCAPED_CHARS + ' =')}]" for test in line.tests]
-    parts += [f"[{note}]" for note in line.notes]
-    return " ".join([*parts, _escape_title(line.title)])
+    parts += [format_term_tag("vote-on", field) for field in line.vote_on]
+    if line.wants_reasoning:
+        parts.append("[explain]")
+    return parts
 
 
 def format_legacy_line(line: QueueLine) -> str:
@@ -236,7 +254,7 @@ def parse_line(text: str, *, is_exact: bool = False) -> QueueLine:
             f"[{start[1].lower()}:...] is not closed: balance its quotes and brackets, or write "
             "[ as %5B, ] as %5D and ' as %27"
         )
-    if unknown := attributes.keys() - ATTRIBUTE_NAMES - TERM_NAMES:
+    if unknown := attributes.keys() - ATTRIBUTE_NAMES - TERM_NAMES - {"explain"}:
         raise LineError(describe_unknown_attribute(min(unknown)))
     for match in _ATTRIBUTE.finditer(_MARKUP.sub("", text)):
         name = (match[1] or match[3]).lower()
@@ -251,6 +269,17 @@ def parse_line(text: str, *, is_exact: bool = False) -> QueueLine:
 
 def _split_attributes(text: str, *, is_exact: bool = True) -> tuple[dict[str, list[str]], str]:
     """Return the values of the attributes at the start of `text` by name, and the rest."""
+    attributes, rest = _split_common_attributes(text, is_exact=is_exact)
+    if explain := EXPLAIN_TAG.match(rest):
+        without_tag = text.removesuffix(rest) + rest[explain.end() :]
+        all_attributes, title = _split_common_attributes(without_tag, is_exact=is_exact)
+        if "answer" in all_attributes:
+            all_attributes.setdefault("explain", [])
+            return all_attributes, title
+    return attributes, rest
+
+
+def _split_common_attributes(text: str, *, is_exact: bool) -> tuple[dict[str, list[str]], str]:
     attributes: dict[str, list[str]] = {}
     while attribute := _split_attribute(text, is_exact=is_exact):
         name, value, text = attribute
@@ -278,7 +307,7 @@ def _split_attribute(text: str, *, is_exact: bool) -> tuple[str, str, str] | Non
 def _build_line(
     attributes: dict[str, list[str]], title: str, checkbox_state: State | None
 ) -> QueueLine:
-    for name in ("seq", "agent", "priority", "state", "attempts", *sorted(TERM_NAMES)):
+    for name in ("seq", "agent", "priority", "state", "attempts", "check", "lead", "schema"):
         if len(attributes.get(name, ())) > 1:
             raise LineError(f"[{name}:...] appears twice")
     seq = attributes.get("seq", [""])[0].removeprefix("#")
@@ -292,10 +321,7 @@ def _build_line(
     }
     if "depends" in attributes and not depends:
         raise LineError("[depends:...] is empty")
-    if any(attributes.get("answer", ())):
-        raise LineError("[answer] takes no value")
-    if "answer" in attributes and "test" in attributes:
-        raise LineError("[test:...] applies to changes, but [answer] asks for text; remove one")
+    _require_valid_question_tags(attributes)
     lead, attempts = _parse_lead_and_attempts(attributes)
     if attempts > 1 and not lead and any(attributes.get("agent", ())):  # a lead can sample one
         raise LineError(
@@ -307,6 +333,8 @@ def _build_line(
         lead=lead,
         check=attributes.get("check", [""])[0],
         schema=attributes.get("schema", [""])[0],
+        wants_reasoning="explain" in attributes,
+        vote_on=tuple(sorted(set(attributes.get("vote-on", ())))),
         seq=seq,
         title=title,
         depends=tuple(sorted(depends)),
@@ -316,6 +344,17 @@ def _build_line(
         state=cast("State", state),
         tests=tuple(attributes.get("test", ())),
     )
+
+
+def _require_valid_question_tags(attributes: dict[str, list[str]]) -> None:
+    if any(attributes.get("answer", ())):
+        raise LineError("[answer] takes no value")
+    if attributes.get("explain"):
+        raise LineError(f"[explain] takes no value; {AS_TITLE_HINT}")
+    if "vote-on" in attributes and "schema" not in attributes:
+        raise LineError("[vote-on:...] names a field of a record, so it needs [schema:...]")
+    if "answer" in attributes and "test" in attributes:
+        raise LineError("[test:...] applies to changes, but [answer] asks for text; remove one")
 
 
 def _split_numbers(text: str) -> list[str]:
@@ -335,7 +374,7 @@ def _parse_lead_and_attempts(attributes: dict[str, list[str]]) -> tuple[int, int
     from waggle.core.state.question_terms import apply_terms  # slow to load
 
     for name in sorted(TERM_NAMES):
-        if name in attributes and not attributes[name][0].strip():
+        if not all(value.strip() for value in attributes.get(name, ())):
             raise LineError(f"[{name}:...] is empty")
     try:
         body = apply_terms(
@@ -346,15 +385,8 @@ def _parse_lead_and_attempts(attributes: dict[str, list[str]]) -> tuple[int, int
             check=attributes["check"][0] if "check" in attributes else None,
         )
     except WaggleError as error:
-        problem = error.message.removesuffix("; nothing was done")
-        remedy = error.next_step[:1].lower() + error.next_step[1:].removesuffix(".")
-        raise LineError(_replace_options_with_tags(f"{problem}; {remedy}")) from error
+        raise LineError(describe_refused_terms(error)) from error
     return body.lead, body.attempts
-
-
-def _replace_options_with_tags(text: str) -> str:
-    text = text.replace("--answer", "[answer]")
-    return re.sub(r"--([a-z]+)(?: (\d+))?", lambda match: f"[{match[1]}:{match[2] or '...'}]", text)
 
 
 def _parse_count(attributes: dict[str, list[str]], name: str, maximum: int) -> int | None:

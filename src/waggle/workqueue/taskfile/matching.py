@@ -15,7 +15,7 @@ from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.workqueue.taskfile.formats.model import ParsedTaskList, SourceTask
 from waggle.workqueue.taskfile.history import ImportedTask
 from waggle.workqueue.taskfile.line import extract_title_words
-from waggle.workqueue.taskfile.term_tags import is_same_check
+from waggle.workqueue.taskfile.term_tags import get_fixed_terms, is_same_check
 from waggle.workqueue.taskfile.writer import NOTES_SEPARATOR
 
 REWORDED_PERCENT_MIN = 30
@@ -82,12 +82,9 @@ def has_tag_in_title(record: ImportedTask) -> bool:
 def has_same_fixed_tags(item: SourceTask, record: ImportedTask) -> bool:
     """Return whether `item` asks for the same kind of result as its task, on the same terms."""
     body = record.task.body
-    tagged = (item.wants_answer, item.attempts, item.lead, item.schema)
+    tagged = get_fixed_terms(item)
     # A line need not follow an edit of its task's terms.
-    stored = [
-        (version.wants_answer, version.attempts, version.lead, version.schema)
-        for version in (body, record.added_body or body)
-    ]
+    stored = [get_fixed_terms(version) for version in (body, record.added_body or body)]
     return tagged in stored and is_same_check(item.check, body.check or "")
 
 

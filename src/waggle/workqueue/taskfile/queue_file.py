@@ -240,6 +240,8 @@ def _reconstruct_snapshot(
                 lead=row.line.lead,
                 check=(row.line.check and task.body.check) or "",
                 schema=row.line.schema,
+                wants_reasoning=row.line.wants_reasoning,
+                vote_on=row.line.vote_on,
             )
         seen = {**row.seen, "title": (entry_id,)}  # The task may have a newer title.
         rows[line.seq] = structs.replace(row, line=rendered_line, seen=seen)

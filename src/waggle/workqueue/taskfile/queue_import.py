@@ -40,6 +40,7 @@ from waggle.workqueue.taskfile.term_tags import (
     TermResolver,
     apply_tagged_terms,
     describe_misplaced_term,
+    require_voted_fields,
 )
 from waggle.workqueue.taskfile.writer import (
     BATCH_SIZE,
@@ -65,6 +66,7 @@ def resolve_new_terms(changes: QueueEdits, resolve_terms: TermResolver) -> Queue
         with catch_line_errors(refused, new_line.number, new_line.source_text):
             check, schema = resolve_terms(new_line.line.check, new_line.line.schema)
             line = structs.replace(new_line.line, check=check, schema=schema)
+            require_voted_fields(line)
             adds.append(structs.replace(new_line, line=line))
     return structs.replace(changes, adds=tuple(adds), refused=tuple(refused))
 

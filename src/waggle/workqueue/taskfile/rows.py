@@ -168,7 +168,11 @@ def _build_row(
 def _add_terms(row: RenderedLine, task: Task, *, shows_check: bool) -> RenderedLine:
     """Return the row of a question with its terms, within the limits that a line has."""
     body = task.body
-    line = structs.replace(row.line, schema=body.schema.strip())
+    line = structs.replace(
+        row.line, schema=body.schema.strip(), wants_reasoning=body.wants_reasoning
+    )
+    if line.schema:
+        line = structs.replace(line, vote_on=tuple(filter(str.strip, body.vote_on)))
     check = (body.check or "").strip()
     if body.lead or check:
         attempts = min(max(body.attempts, 1), SAMPLES_MAX)

@@ -4,24 +4,33 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from operator import attrgetter
 from typing import Final, Protocol
 from urllib.parse import quote, unquote
 
+from waggle.base.errors import UsageError, WaggleError
 from waggle.core.state.task_entries import TaskAdd
 
-TERM_NAMES: Final = frozenset({"lead", "check", "schema"})
+TERM_NAMES: Final = frozenset({"lead", "check", "schema", "vote-on"})
+EXPLAIN_TAG = re.compile(r"\[\s*explain\s*\](?!\()\s*", re.IGNORECASE)
+"""A tag only beside `[answer]`. On other lines it is a label in the title, like `[WIP]`."""
 HIDDEN_CHECK = "..."
 """Replaces another device's check, which a copy of its line would make this device's own."""
 HIDDEN_CHECK_REASON = (
     f"[check:{HIDDEN_CHECK}] stands for another device's command; write out the command to run"
 )
-TERM_TAG_START = re.compile(r"\[\s*(lead|check|schema)\s*:(?!//)", re.IGNORECASE)
+TERM_TAG_START = re.compile(r"\[\s*(lead|check|schema|vote-on)\s*:(?!//)", re.IGNORECASE)
 _BRACKET_OR_QUOTED = re.compile(r"""'[^']*'|"(?:\\.|[^"\\])*+"|\\.|[\[\]]""")
 """Shell commands and JSON agree that a quoted or escaped bracket is ordinary text."""
 _NEEDS_ENCODING = re.compile(r"[`<]|!\[|\]\(|\[seq:|  ")
 """What Markdown viewers, formatters or the reader of a whole file would interpret or change."""
+_OPTION = re.compile(r"--([a-z][a-z-]*)(?: (\d+))?")
 _CD_PREFIX = re.compile(r"cd (?:'[^']*'|[^\s'])+ && ")
 
+get_fixed_terms = attrgetter(
+    "wants_answer", "attempts", "lead", "schema", "wants_reasoning", "vote_on"
+)
+"""Returns the terms of a line, an item or a task that must stay equal. See also `is_same_check`."""
 TermResolver = Callable[[str, str], tuple[str, str]]
 """Returns a line's check and schema as a task stores them. Raises the errors of one line."""
 
@@ -37,6 +46,10 @@ class TaggedTerms(Protocol):
     def check(self) -> str: ...
     @property
     def schema(self) -> str: ...
+    @property
+    def wants_reasoning(self) -> bool: ...
+    @property
+    def vote_on(self) -> tuple[str, ...]: ...
 
 
 def split_term_tag(text: str) -> tuple[str, str, str] | None:
@@ -65,7 +78,7 @@ def format_term_tag(name: str, value: str) -> str:
 
 def apply_tagged_terms(body: TaskAdd, terms: TaggedTerms) -> TaskAdd:
     """Return the new task `body` with `terms`, whose check and schema have been resolved."""
-    if not (terms.lead or terms.schema or terms.attempts > 1):
+    if not (terms.lead or terms.schema or terms.wants_reasoning or terms.attempts > 1):
         return body
     from waggle.core.state.question_terms import apply_terms  # slow to load
 
@@ -75,7 +88,29 @@ def apply_tagged_terms(body: TaskAdd, terms: TaggedTerms) -> TaskAdd:
         attempts=terms.attempts,
         schema=terms.schema,
         check=terms.check or None,
+        explain=terms.wants_reasoning,
+        vote_on=terms.vote_on,
     )
+
+
+def require_voted_fields(terms: TaggedTerms) -> None:
+    """Raise `invalid` unless the resolved schema of `terms` has the fields that they vote on."""
+    if not terms.vote_on:
+        return
+    from waggle.core.state.question_terms import require_record_fields  # slow to load
+
+    try:
+        require_record_fields(terms.vote_on, terms.schema)
+    except UsageError as error:
+        raise WaggleError("invalid", describe_refused_terms(error), "Correct the line.") from error
+
+
+def describe_refused_terms(error: WaggleError) -> str:
+    """Return `error`, which names options, as the problem of a line with tags."""
+    problem = error.message.removesuffix("; nothing was done")
+    remedy = error.next_step[:1].lower() + error.next_step[1:].removesuffix(".")
+    text = f"{problem}; {remedy}".replace("--answer", "[answer]")
+    return _OPTION.sub(lambda match: f"[{match[1]}:{match[2] or '...'}]", text)
 
 
 def is_same_check(tagged: str, stored: str) -> bool:
@@ -92,10 +127,12 @@ def _strip_cd(command: str) -> str:
 
 def describe_misplaced_term(number: int, title: str) -> str:
     """Return a note if the title of the question on line `number` has a term, or else ""."""
-    match = TERM_TAG_START.search(title)
-    if match is None:
+    if match := TERM_TAG_START.search(title):
+        tag = f"[{match[1].lower()}:...]"
+    elif EXPLAIN_TAG.search(title):
+        tag = "[explain]"
+    else:
         return ""
     return (
-        f"line {number}: [{match[1].lower()}:...] is part of the title and has no effect; "
-        "tags come before the title"
+        f"line {number}: {tag} is part of the title and has no effect; tags come before the title"
     )

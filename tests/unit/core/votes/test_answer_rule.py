@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from waggle.base.errors import WaggleError
-from waggle.core.state.question_terms import apply_terms
+from waggle.core.state.question_terms import apply_terms, replace_terms
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.votes.answer_rule import Terms, propose_next_step
 from waggle.core.votes.answer_tally import count_answers
@@ -171,7 +171,9 @@ def test_an_authors_approval_answers_no_objection():
         (None, {"lead": 5}, (5, 35)),
         (None, {"lead": 20}, (20, 100)),
         (None, {"check": "true"}, (1, 4)),
-        ("ahead(3)", {}, (3, 15)),
+        ("ahead(3)", {}, (0, 1)),
+        ("ahead(3)", {"attempts": 5}, (3, 5)),
+        ("ahead(3)", {"check": "true"}, (3, 15)),
         ("ahead(3)", {"attempts": 2}, (0, 2)),
     ],
 )
@@ -193,3 +195,51 @@ def test_terms_have_these_defaults(rule, terms, expected):
 def test_contradictory_terms_are_refused(fields, terms, problem):
     with pytest.raises(WaggleError, match=problem):
         apply_terms(TaskAdd(**{"title": "Which?", "wants_answer": True, **fields}), **terms)
+
+
+@pytest.mark.parametrize(
+    ("samples", "evidence", "expected"),
+    [
+        ("aa", {}, "a"),
+        ("ab", {}, None),
+        ("ab", judge(a0=100, b1=0), None),
+        ("aab", judge(a0=100, b2=0), "a"),
+        ("aab", judge(a0=0, b2=100), None),
+        ("aa", judge(a0=50) | {"announced": ["here/other-judge"]}, None),
+        ("ab", {"votes": [("here/pat", "b1", 100), ("here/sam", "b1", 100)]}, "b"),
+        ("aab", {"votes": [("here/model1", "a0", 100)]}, None),
+        ("aabb", {"votes": [("here/pat", "a0", 100), ("here/pat", "a1", 100)]}, None),
+    ],
+)
+def test_a_margin_counts_each_author_and_approver_once(samples, evidence, expected):
+    proposal = propose(samples, margin=2, **evidence)
+    assert proposal == (("choose", expected) if expected else ("ask a judge", 0))
+
+
+@given(
+    st.text("abc", min_size=1, max_size=6),
+    st.lists(st.tuples(st.integers(0, 5), st.sampled_from([0, 50, 100])), max_size=6),
+    st.integers(1, 3),
+)
+def test_a_margin_never_samples_and_chooses_only_what_is_ahead(samples, ballots, margin):
+    support = {letter: samples.count(letter) for letter in "abc"}
+    votes = []
+    for voter, (position, score) in enumerate(ballots):
+        index = position % len(samples)
+        votes.append((f"here/voter{voter}", f"{samples[index]}{index}", score))
+        support[samples[index]] += score == 100
+    action, chosen = propose(samples, margin=margin, votes=votes)
+    assert action != "sample"
+    if action == "choose":
+        assert support.pop(chosen) - max(support.values()) >= margin
+
+
+def test_an_edit_keeps_the_meaning_that_ahead_was_stored_with():
+    def edit(body, lead, attempts):
+        edited = replace_terms(body, wants_answer=True, lead=lead, attempts=attempts)
+        return edited.lead, edited.attempts, edited.margin
+
+    stored = TaskAdd(title="Which?", wants_answer=True, rule="ahead(2)")
+    assert edit(stored, 0, None) == (2, 8, 0)
+    assert edit(apply_terms(stored), 0, 3) == (0, 3, 2)
+    assert edit(apply_terms(stored), 2, None) == (2, 8, 0)

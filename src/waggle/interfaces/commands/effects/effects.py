@@ -275,7 +275,7 @@ def _format_request(result: EffectRequested) -> Iterator[str]:
     show=_format_request,
     writes=True,
     tool=Tool(
-        "Request an action that needs secrets, like a deployment. The operator "
+        "Request an action needing secrets, like deploying. The operator "
         "approves; it runs once per `key`.",
         arguments=(
             Arg("effect", "its configured name"),

@@ -146,8 +146,8 @@ def _format_heartbeat(result: HeartbeatRecorded) -> Iterator[str]:
     show=_format_heartbeat,
     writes=True,
     tool=Tool(
-        "Send a heartbeat with your status.",
-        arguments=(Arg("note", "what you are doing"), Arg("doing", "task id")),
+        "Send a heartbeat.",
+        arguments=(Arg("note", "your status"), Arg("doing", "task id")),
     ),
     in_race="freely",
 )

@@ -35,6 +35,7 @@ from waggle.core.state.question_terms import require_reachable_lead
 from waggle.core.state.task_lists import is_forge_task
 from waggle.core.state.tasks import Task, TaskAdd, list_tasks_by_id, read_allowed_and_denied_globs
 from waggle.core.state.voters import get_task_rule
+from waggle.core.votes.answer_ranking import format_lead_rule
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import arg, opt
@@ -138,6 +139,8 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     ] = None
     check: terms.CheckOpt = None
     schema: terms.SchemaOpt = None
+    explain: terms.ExplainOpt = False
+    vote_on: terms.VoteOnOpt = ()
 
 
 _IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
@@ -186,6 +189,8 @@ def create_race(context: Context, request: RaceRequest) -> Task:
         attempts=request.attempts or terms.Attempts.UNSPECIFIED,
         check=request.check,
         schema=request.schema,
+        explain=request.explain,
+        vote_on=request.vote_on,
     )
     body = add.build_task_body(context, task_request)
     _require_lead_for_attempts(body, request)
@@ -261,7 +266,7 @@ def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceReque
             "Omit --answer, or ask a new question with `waggle race --answer PROMPT`. Until the "
             f"task has started, `waggle task edit {shorten_id(task.id)} --answer` makes it one.",
         )
-    terms.require_same_terms(context, task, request.lead, request.check, request.schema)
+    terms.require_same_terms(context, task, request)
     _require_lead_for_attempts(task.body, request)
     merged_body = _merge_task_options(context, task, request)
     if merged_body.base is None and merged_body.wants_answer:
@@ -304,6 +309,8 @@ def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> T
     values = {name: getattr(requested, name) for name in _IMMUTABLE_FIELDS}
     if body.base and not request.base:
         values["base"] = body.base
+    if body.margin and request.rule == format_lead_rule(body.margin):
+        values["rule"] = None  # it repeats the option that gave the task its margin
     for name, value in values.items():
         current = getattr(body, name) or (get_task_rule(body) if name == "rule" else None)
         if value and current and value != current:

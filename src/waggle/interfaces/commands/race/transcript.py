@@ -135,7 +135,7 @@ def format_run_stats(result: Transcript) -> Iterator[str]:
     reads=True,
     progress_style="text",
     tool=Tool(
-        "Show what a task's agent said and did last.",
+        "Show an agent's latest activity.",
         arguments=(Arg("task", "task id", required=True), Arg("agent", "if it has several")),
         hidden=("log",),
     ),

@@ -110,7 +110,7 @@ def build_ranking_model(
     reads=True,
     tool=Tool(
         "Show the winner, why, and who disagreed.",
-        arguments=(TASK, Arg("rule", "try another rule"), Arg("top", "only the top N")),
+        arguments=(TASK, Arg("rule", "try another rule"), Arg("top", "how many")),
     ),
     in_race="results",
 )

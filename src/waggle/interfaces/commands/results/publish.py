@@ -42,7 +42,7 @@ OwnTaskArg = Annotated[
     str | None,
     arg("[TASK]", "the task id (default: WAGGLE_TASK, the task you claimed, or the newest)"),
 ]
-OWN_TASK = Arg("task", "id; default the one you claimed")
+OWN_TASK = Arg("task", "id; default your claimed one")
 
 
 def _resolve_current_task(context: Context, prefix: str | None) -> Task:
@@ -95,7 +95,7 @@ def _format_published(result: Published) -> Iterator[str]:
             OWN_TASK,
             Arg("commit", "instead of the working tree"),
             Arg("text", "instead of code"),
-            Arg("confidence", "0 to 100"),
+            Arg("confidence", "percent"),
             Arg("summary", "one line"),
         ),
     ),

@@ -52,12 +52,12 @@ def _format_vote(result: Voted) -> Iterator[str]:
     show=_format_vote,
     writes=True,
     tool=Tool(
-        "Vote on a candidate. Only your last vote counts, and never on your own.",
+        "Vote on another's candidate. Your last vote counts.",
         arguments=(
             CANDIDATE,
             Arg("score", "0 reject to 100 approve", required=True),
             Arg("reason", "why"),
-            Arg("blind", "you have not seen author, model or votes"),
+            Arg("blind", "author, model and votes unseen"),
         ),
     ),
     in_race="results",
@@ -84,7 +84,7 @@ def vote(
         candidate_id = context.resolve_candidate(candidate, newest=True)
         db = context.space.refresh_view()
         task = get_task_id(db, candidate_id)
-        is_question = any(item.body.wants_answer for item in list_tasks_by_id(db, [task]))
+        questions = [item for item in list_tasks_by_id(db, [task]) if item.body.wants_answer]
     body = Vote(
         score=resolved_score,
         candidate=candidate_id,
@@ -93,8 +93,8 @@ def vote(
         raced=context.is_authenticated,
     )
     written, body = context.append(body)
-    if is_question:
-        from waggle.core.winners.answer_states import record_state_after_evidence  # slow to import
+    if questions:
+        from waggle.interfaces.commands.tasks.places import decide_after_vote  # slow to import
 
-        record_state_after_evidence(context.space, task)
+        decide_after_vote(context, questions[0])
     return Voted(vote=written.id, candidate=body.candidate, score=body.score)

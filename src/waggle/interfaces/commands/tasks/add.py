@@ -95,6 +95,8 @@ class TaskAddRequest(Struct, frozen=True, kw_only=True):
     lead: terms.LeadOpt = None
     check: terms.CheckOpt = None
     schema: terms.SchemaOpt = None
+    explain: terms.ExplainOpt = False
+    vote_on: terms.VoteOnOpt = ()
 
 
 class TaskAdded(Model, frozen=True, kw_only=True):
@@ -205,9 +207,7 @@ def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
         assignee=validate_agent_name(request.assignee),
         wants_answer=request.answer,
     )
-    body = terms.add_terms(
-        context, body, request.lead, request.attempts, request.check, request.schema
-    )
+    body = terms.add_terms(context, body, request, request.attempts)
     _refuse_single_agent_for_attempts(body)
     return body
 
@@ -231,9 +231,9 @@ def _format_added_task(result: TaskAdded) -> Iterator[str]:
         "Add a task; reports similar ones.",
         arguments=(
             Arg("title", "one line"),
-            Arg("prompt", "full instructions"),
+            Arg("prompt", "instructions"),
             Arg("test", "commands", name="tests"),
-            Arg("depends", "task ids to finish first"),
+            Arg("depends", "prerequisite ids"),
             Arg("priority", "0 most urgent"),
             Arg("label", "one word each", name="labels"),
             Arg("assignee", "an agent"),
@@ -242,6 +242,8 @@ def _format_added_task(result: TaskAdded) -> Iterator[str]:
             Arg("lead", "margin to win"),
             Arg("check", "command given the answer"),
             Arg("schema", "JSON Schema"),
+            Arg("explain", "reason first"),
+            Arg("vote_on", "fields that count"),
         ),
     ),
     in_race="freely",

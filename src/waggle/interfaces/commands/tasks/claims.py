@@ -103,9 +103,9 @@ def _format_claim(result: Taken) -> Iterator[str]:
     tool=Tool(
         "Claim a task, or renew. Continue only if `claimed`.",
         arguments=(
-            Arg("task", "id; default the first ready"),
+            Arg("task", "id; default first ready"),
             Arg("lease", "seconds"),
-            Arg("anyway", "even if it is another's"),
+            Arg("anyway", "even another's"),
             Arg("exclusive", "exclude other devices; needs a ledger"),
         ),
     ),
@@ -317,6 +317,24 @@ def _build_own_claim_result(
     return _build_claim_result(context, own_claim.task, own_claim, reservation)
 
 
+def _describe_answer_form(question: Task) -> Iterator[str]:
+    """Yield the sentences that tell an agent how to write an answer that can be counted."""
+    body = question.body
+    if body.schema:
+        subject = "Its conclusion" if body.wants_reasoning else "That"
+        yield f"{subject} must be JSON that fits {sanitize_line(body.schema, len(body.schema))}"
+    if body.vote_on:
+        fields = ", ".join(map(sanitize_line, body.vote_on))
+        yield f"Give the whole record, although only these fields are counted: {fields}"
+    if body.wants_reasoning:
+        yield "Give your reasoning first, and end with the line `ANSWER: CONCLUSION`"
+    elif body.lead or body.margin or body.schema:
+        yield (
+            "Give only your bare conclusion, or start with `ANSWER: CONCLUSION` and give "
+            "your evidence after a blank line"
+        )
+
+
 def _build_claim_result(
     context: Context, task: str, own_claim: Claim | None, reservation: Lease | None = None
 ) -> Taken:
@@ -336,13 +354,7 @@ def _build_claim_result(
         if current.body.wants_answer:
             publish = context.format_follow_up_command(f"publish {shorten_id(task)} --text TEXT")
             note += f". It asks for an answer: `{publish}`"
-        if schema := current.body.schema:
-            note += f". That must be JSON that fits {sanitize_line(schema, len(schema))}"
-        if current.body.lead or schema:
-            note += (
-                ". Give only your bare conclusion, or start with `ANSWER: CONCLUSION` and give "
-                "your evidence after a blank line"
-            )
+            note = ". ".join([note, *_describe_answer_form(current)])
     else:
         note = _explain_failed_claim(context, winner, own_claim)
     return Taken(
@@ -398,7 +410,7 @@ def _format_released(result: Released) -> Iterator[str]:
     example="waggle task release 3fa2b1c0",
     show=_format_released,
     writes=True,
-    tool=Tool("Release your claim on a task.", arguments=(REQUIRED_TASK,)),
+    tool=Tool("Release your claim.", arguments=(REQUIRED_TASK,)),
     in_race="own tasks",
 )
 def task_release(context: Context, task: RequiredTaskArg) -> Released:

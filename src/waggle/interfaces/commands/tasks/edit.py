@@ -235,7 +235,7 @@ def _format_written_task(result: TaskWritten) -> Iterator[str]:
         arguments=(
             REQUIRED_TASK,
             Arg("title", "one line"),
-            Arg("prompt", "full instructions"),
+            Arg("prompt", "instructions"),
             Arg("note", "for others"),
             Arg("priority", "0 most urgent"),
             Arg("label", "all its labels", name="labels"),

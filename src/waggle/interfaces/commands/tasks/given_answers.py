@@ -25,12 +25,12 @@ def list_dependency_answers(context: Context, task: Task) -> tuple[DependencyAns
     """Return the answers that `task` builds on. An agent in a race has them in its prompt."""
     if context.in_race or not task.body.depends:
         return ()
-    from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text  # slow to load
+    from waggle.core.winners.chosen_answers import AnswerReader, read_bare_answer  # slow to load
 
     answers = []
     for dependency, answer in AnswerReader(context.space).list_given_answers(task):
         try:
-            text = read_answer_text(context.space, answer)
+            text = read_bare_answer(context.space, dependency, answer)
         except NotFoundError:  # the output says that it is missing
             text = None
         answers.append(

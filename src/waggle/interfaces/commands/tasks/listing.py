@@ -253,9 +253,12 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
         ("note", result.note),
         ("check", result.task.check),
         ("schema", result.task.schema),
+        ("vote on", ", ".join(result.task.vote_on)),
     ):
         if text and text != result.task.title:
             yield from (f"{name}: {sanitize_line(line)}" for line in text.splitlines())
+    if result.task.explain:
+        yield "explain: agents reason first, and only their answers count"
     is_shown_below = result.answers or (result.verdict and result.result == result.best_candidate)
     if result.result and not is_shown_below:
         yield f"completed by candidate {shorten_id(result.result)}"

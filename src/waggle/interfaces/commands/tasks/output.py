@@ -78,6 +78,12 @@ class TaskShape(Model, frozen=True, kw_only=True):
     """The JSON Schema that it must fit."""
     stage: TaskStage | None = None
     """The state that every view shows for the task."""
+    explain: bool = False
+    """Whether its agents are asked to reason before they answer."""
+    vote_on: tuple[str, ...] = ()
+    """The fields of the schema's record that count. If it is empty, all of them do."""
+    margin: int = 0
+    """The K of `--rule 'ahead(K)'` if equal answers and approvals count for it, or 0."""
 
 
 def build_task_model(task: Task, candidate_count: int, stage: TaskStage | None = None) -> TaskShape:
@@ -94,6 +100,9 @@ def build_task_model(task: Task, candidate_count: int, stage: TaskStage | None =
         lead=task.body.lead,
         check=task.body.check,
         schema=task.body.schema,
+        explain=task.body.wants_reasoning,
+        vote_on=task.body.vote_on,
+        margin=task.body.margin,
         stage=stage,
     )
 
@@ -414,6 +423,8 @@ def _list_terms(task: TaskRow) -> list[str]:
         terms.append(f"(lead {task.lead} in at most {task.attempts})")
     elif task.attempts > 1:
         terms.append(f"({task.attempts} attempts)")
+    if task.margin:
+        terms.append(f"(must be {task.margin} ahead)")
     return terms
 
 

@@ -78,6 +78,18 @@ def check_and_decide(context: Context, task: Task) -> None:
     let_rule_decide(context, task.id)
 
 
+def decide_after_vote(context: Context, task: Task) -> None:
+    """Record what a new vote means for the question `task`. It can complete a margin."""
+    space = context.space
+    if task.body.margin and task.state == "open" and not (context.in_race or space.is_enrolled):
+        # Whoever is working on it may add answers, and decides afterwards.
+        claim = claims.find_working_claim(space.refresh_view(), task.id, context.runtime.now_ms())
+        if claim is None:
+            let_rule_decide(context, task.id)
+            return
+    record_state_after_evidence(space, task.id)
+
+
 def let_rule_decide(context: Context, task_id: str) -> RuleProposal | None:
     """Record the choice for a question if one is due. Otherwise return what it needs next."""
     space = context.space

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Annotated
+from typing import Annotated, Protocol
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
@@ -17,7 +17,10 @@ SCHEMA_FILE_BYTES_MAX = 1024 * 1024
 LeadOpt = Annotated[
     int | None,
     opt(
-        "sample until one answer is K ahead; 2 is a good start", "K", minimum=1, maximum=SAMPLES_MAX
+        "sample until one answer is K ahead; weaker models and longer chains need a larger K",
+        "K",
+        minimum=1,
+        maximum=SAMPLES_MAX,
     ),
 ]
 CheckOpt = Annotated[
@@ -26,6 +29,26 @@ CheckOpt = Annotated[
 SchemaOpt = Annotated[
     str | None, opt("a JSON Schema, or its file, that an answer's conclusion must fit", "FILE")
 ]
+ExplainOpt = Annotated[bool, opt("ask for reasoning before the answer, and count only the answer")]
+VoteOnOpt = Annotated[
+    tuple[str, ...],
+    opt("count only this field of the schema's record (repeatable)", "FIELD"),
+]
+
+
+class QuestionOptions(Protocol):
+    """The options of a request that a question keeps."""
+
+    @property
+    def lead(self) -> int | None: ...
+    @property
+    def check(self) -> str | None: ...
+    @property
+    def schema(self) -> str | None: ...
+    @property
+    def explain(self) -> bool: ...
+    @property
+    def vote_on(self) -> tuple[str, ...]: ...
 
 
 class Attempts(IntEnum):
@@ -36,27 +59,30 @@ class Attempts(IntEnum):
     __repr__ = int.__repr__
 
 
-def add_terms(
-    context: Context,
-    body: TaskAdd,
-    lead: int | None,
-    attempts: int,
-    check: str | None,
-    schema: str | None,
-) -> TaskAdd:
+def add_terms(context: Context, body: TaskAdd, options: QuestionOptions, attempts: int) -> TaskAdd:
     """Return the new task `body` with these options. Raise `usage`, `invalid` or `not_found`."""
-    is_plain = lead is None and check is None and schema is None and not body.rule
+    has_value = any(value is not None for value in (options.lead, options.check, options.schema))
+    is_plain = not (has_value or options.explain or options.vote_on or body.rule)
     if is_plain and attempts == 1:
         return body
     from waggle.core.state.question_terms import apply_terms  # slow to load
 
-    return apply_terms(
+    body = apply_terms(
         body,
-        lead=lead,
+        lead=options.lead,
         attempts=None if attempts is Attempts.UNSPECIFIED else attempts,
-        schema=read_schema(context, schema),
-        check=check and context.make_cwd_command_portable(check),
+        schema=read_schema(context, options.schema),
+        check=options.check and context.make_cwd_command_portable(options.check),
+        explain=options.explain,
+        vote_on=options.vote_on,
     )
+    if body.margin:
+        context.emit(
+            "notice",
+            f"ahead({body.margin}) counts equal answers and approvals, and takes no extra samples; "
+            f"to sample until one answer leads, use --lead {body.margin} instead",
+        )
+    return body
 
 
 def is_inline_schema(option: str) -> bool:
@@ -68,7 +94,7 @@ def read_schema(context: Context, option: str | None) -> str:
     """Return the schema that `option` holds or names, as a task stores it."""
     if option is None:
         return ""
-    from waggle.core.votes.answer_schemas import compact_schema  # slow to load
+    from waggle.core.votes.answer_schemas import compact_schema, decode_schema_file  # slow to load
 
     if is_inline_schema(option):
         return compact_schema(option)
@@ -79,26 +105,27 @@ def read_schema(context: Context, option: str | None) -> str:
             'Pass the schema itself as a string, such as {"type": "integer"}.',
         )
     content = context.read_file(option, SCHEMA_FILE_BYTES_MAX)
-    return compact_schema(content.decode("utf-8-sig", errors="replace"))
+    return compact_schema(decode_schema_file(content))
 
 
-def require_same_terms(
-    context: Context, task: Task, lead: int | None, check: str | None, schema: str | None
-) -> None:
+def require_same_terms(context: Context, task: Task, options: QuestionOptions) -> None:
     """Raise `usage` if one of these options is given and differs from what `task` has."""
-    requested = {
-        "lead": lead,
-        "check": check and context.make_cwd_command_portable(check),
-        "schema": read_schema(context, schema),
-    }
-    for name, value in requested.items():
-        if value and value != getattr(task.body, name):
+    body = task.body
+    comparisons = (
+        ("lead", options.lead, body.lead),
+        ("check", options.check and context.make_cwd_command_portable(options.check), body.check),
+        ("schema", read_schema(context, options.schema), body.schema),
+        ("explain", options.explain, body.wants_reasoning),
+        ("vote-on", set(options.vote_on), set(body.vote_on)),
+    )
+    for name, requested, stored in comparisons:
+        if requested and requested != stored:
             task_id = shorten_id(task.id)
             next_step = (
                 f"Omit --{name}, or ask again with `waggle race --answer PROMPT --{name} ...`."
             )
             if name == "lead":
-                command = f"waggle task edit {task_id} --answer --lead {lead}"
+                command = f"waggle task edit {task_id} --answer --lead {options.lead}"
                 next_step += f" Until the task has started, `{command}` sets its lead."
             raise WaggleError(
                 "usage",

@@ -195,5 +195,7 @@ def _read_entry(document: ParsedDocument, entry: TaskEntry) -> SourceTask:
         lead=line.lead,
         check=line.check,
         schema=line.schema,
+        wants_reasoning=line.wants_reasoning,
+        vote_on=line.vote_on,
         problem=LOOKS_DONE_REASON if state == "open" and looks_done(line, entry.item.text) else "",
     )

@@ -54,6 +54,8 @@ class SourceTask(Struct, kw_only=True):
     lead: int = 0
     check: str = ""
     schema: str = ""
+    wants_reasoning: bool = False
+    vote_on: tuple[str, ...] = ()
     problem: str = ""
     """Why it cannot be imported, if it cannot."""
     is_unparsed: bool = False
