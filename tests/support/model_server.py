@@ -9,6 +9,8 @@ does not stream, and it counts a word as a token. Its sources are:
   tests/e2e/models/test_real_ollama.py compares it. `cuts_to_half` follows llm/llama_server.go and
   Ollama's issue 17427, and was not run.
 - llama-server: the responses of llama.cpp's build 9222.
+
+model_vendors.py has further providers.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any
+from typing import Any, Protocol
 
 from tests.support.forge.scripted import Reply
 
@@ -111,6 +113,15 @@ def insufficient_quota(code: str = "insufficient_quota") -> Reply:
     return _make_error(429, message, "insufficient_quota", code)
 
 
+def request_too_large(status: int = 429) -> Reply:
+    """Return the response in TheR1D/shell_gpt's issue 653. Groq sends its like as a 413."""
+    message = (
+        "Request too large for gpt-4o in organization org-1 on tokens per min (TPM): Limit 30000, "
+        "Requested 31538. The input or output tokens must be reduced in order to run successfully."
+    )
+    return _make_error(status, message, "tokens", "rate_limit_exceeded")
+
+
 def server_error(status: int = 500) -> Reply:
     message = "The server had an error while processing your request."
     return _make_error(status, message, "server_error")
@@ -137,7 +148,7 @@ def _make_error(
     return Reply({"error": error}, status)
 
 
-def _count_tokens(messages: Sequence[dict[str, str]]) -> int:
+def count_tokens(messages: Sequence[dict[str, str]]) -> int:
     words = sum(len(message["content"].split()) for message in messages)
     return words + TEMPLATE_TOKENS_PER_MESSAGE * len(messages)
 
@@ -184,7 +195,7 @@ class OpenAI:
         error = self._check_key(request) or self._check_body(body)
         if error:
             return error
-        prompt_tokens = _count_tokens(body["messages"])
+        prompt_tokens = count_tokens(body["messages"])
         if prompt_tokens > self.context_length:
             return context_length_exceeded()
         completion = ask_model()
@@ -256,14 +267,14 @@ def _check_response_format(body: dict[str, Any]) -> Reply | None:
             f"got 'type: \"{schema.get('type')}\"'."
         )
     elif declaration.get("strict"):
-        problem = next(_find_strict_problems(schema), None)
+        problem = next(find_strict_problems(schema), None)
     if problem is None:
         return None
     message = f"Invalid schema for response_format '{name}': {problem}"
     return _make_error(400, message, param="response_format")
 
 
-def _find_strict_problems(schema: dict[str, Any]) -> Iterator[str]:
+def find_strict_problems(schema: dict[str, Any]) -> Iterator[str]:
     """Yield what strict mode refuses in the objects of `schema`, at any depth."""
     properties = schema.get("properties", {})
     if "object" in schema.get("type", ()):  # the type is a name or a list of names
@@ -274,7 +285,7 @@ def _find_strict_problems(schema: dict[str, Any]) -> Iterator[str]:
     children = [*properties.values(), *schema.get("$defs", {}).values(), *schema.get("anyOf", ())]
     for child in (*children, schema.get("items")):
         if isinstance(child, dict):
-            yield from _find_strict_problems(child)
+            yield from find_strict_problems(child)
 
 
 @dataclass
@@ -331,9 +342,9 @@ class Ollama:
         # Ollama first drops whole messages, oldest first, except system messages and the last.
         kept = list(messages)
         for message in messages[:-1]:
-            if message["role"] != "system" and _count_tokens(kept) > self.context_length:
+            if message["role"] != "system" and count_tokens(kept) > self.context_length:
                 kept.remove(message)
-        tokens = _count_tokens(kept)
+        tokens = count_tokens(kept)
         if tokens < self.context_length:
             return tokens
         if self.cuts_to_half:
@@ -361,7 +372,7 @@ class LlamaServer:
         body = request.body
         if "messages" not in body:
             return _make_llama_error(400, "'messages' is required", "invalid_request_error")
-        prompt_tokens = _count_tokens(body["messages"])
+        prompt_tokens = count_tokens(body["messages"])
         if prompt_tokens >= self.context_length:
             return self._refuse_long_prompt(prompt_tokens)
         completion = ask_model()
@@ -388,7 +399,8 @@ def _make_llama_error(status: int, message: str, kind: str, **fields: int) -> Re
     return Reply({"error": {"code": status, "message": message, "type": kind, **fields}}, status)
 
 
-Provider = OpenAI | Ollama | LlamaServer
+class Provider(Protocol):
+    def serve(self, request: Request, ask_model: Callable[[], Completion | Reply]) -> Reply: ...
 
 
 class ModelServer(ThreadingHTTPServer):

@@ -6,7 +6,7 @@ files and run the commands of `clients.allowed_commands`, and keeps all its othe
 The prompt goes to standard input, which has no length limit, does not appear in the process list
 and is never parsed by a shell. It is passed in an argument only where ``{prompt}`` appears.
 Anything that is not a client's name is a command line and runs as given. With the prefix ``acp:``
-it is an agent that uses the Agent Client Protocol (acp.py). `openai:MODEL` and `ollama:MODEL` start
+it is an agent that uses the Agent Client Protocol (acp.py). An endpoint like `openai:MODEL` starts
 no process (runs/endpoint_calls.py). The options were tested with the real clients; see
 bench/clients/README.md.
 """

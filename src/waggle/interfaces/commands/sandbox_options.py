@@ -8,8 +8,8 @@ from waggle.base.shared_types import SECONDS_MAX, SandboxChoice
 from waggle.interfaces.commands.operation import opt
 
 AGENT_HELP = (
-    "a client, [NAME=]CLIENT:MODEL [OPTIONS], openai:MODEL, ollama:MODEL, a command line or "
-    "acp:COMMAND"
+    "a client, [NAME=]CLIENT:MODEL [OPTIONS], anthropic:MODEL, google:MODEL, ollama:MODEL, "
+    "openai:MODEL, openrouter:MODEL, a command line or acp:COMMAND"
 )
 TimeoutOpt = Annotated[
     float | None,

@@ -6,6 +6,7 @@ providers         the hosts and API keys of the model providers, which clients s
 allowed_commands  the commands that a client may run without a sandbox
 reply_schemas     a question's schema, as clients and model APIs take it
 strict_schemas    which of those a server can enforce
+closed_schemas    rewrites one so that a server can enforce it
 openclaw          an assistant that `waggle init` connects, but that waggle does not start
 endpoints/        models that are called directly, without a client
 output/           parsing and rendering what clients print

@@ -22,12 +22,27 @@ ALIBABA_HOSTS = (
     "chat.qwen.ai", "portal.qwen.ai", "dashscope.aliyuncs.com", "dashscope-intl.aliyuncs.com",
     "coding.dashscope.aliyuncs.com", "coding-intl.dashscope.aliyuncs.com",
 )  # fmt: skip
-ALL_HOSTS = (
-    *ANTHROPIC_HOSTS, *OPENAI_HOSTS, *GOOGLE_HOSTS, *ALIBABA_HOSTS,
-    "openrouter.ai", "api.mistral.ai", "api.groq.com",
-    "api.x.ai", "api.deepseek.com", "api.cerebras.ai", "api.together.xyz", "api.together.ai",
-    "api.fireworks.ai", "api.moonshot.ai", "api.z.ai", "api.cohere.com", "router.huggingface.co",
-)  # fmt: skip
+HOSTS_BY_KEY_PREFIX = {
+    "ANTHROPIC": ANTHROPIC_HOSTS,
+    "OPENAI": OPENAI_HOSTS,
+    "GEMINI": GOOGLE_HOSTS,
+    "GOOGLE": GOOGLE_HOSTS,
+    "DASHSCOPE": ALIBABA_HOSTS,
+    "OPENROUTER": ("openrouter.ai",),
+    "MISTRAL": ("api.mistral.ai",),
+    "GROQ": ("api.groq.com",),
+    "XAI": ("api.x.ai",),
+    "DEEPSEEK": ("api.deepseek.com",),
+    "CEREBRAS": ("api.cerebras.ai",),
+    "TOGETHER": ("api.together.xyz", "api.together.ai"),
+    "FIREWORKS": ("api.fireworks.ai",),
+    "MOONSHOT": ("api.moonshot.ai",),
+    "ZAI": ("api.z.ai",),
+    "COHERE": ("api.cohere.com",),
+    "HF": ("router.huggingface.co",),
+}
+"""Each vendor's hosts, by the first word of the variables that hold its keys."""
+ALL_HOSTS = tuple(dict.fromkeys(host for hosts in HOSTS_BY_KEY_PREFIX.values() for host in hosts))
 """For clients that work with many providers, and for plain command lines."""
 CLOUD_HOSTS: Mapping[CloudName, tuple[str, ...]] = {
     "aws": (

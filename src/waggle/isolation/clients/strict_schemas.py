@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from msgspec import Struct
+
 STRICT_DEPTH_MAX = 10
 STRICT_ENUM_VALUES_MAX = 1000
 """OpenAI's other limits are beyond a schema that fits into a task."""
@@ -15,23 +17,46 @@ _STRICT_KEYWORDS_BY_TYPE = {
     "object": frozenset({"properties", "required", "additionalProperties"}),
     "array": frozenset({"items", "minItems", "maxItems"}),
     # `pattern` is left out, because only some regular expressions are accepted.
-    "string": frozenset({"enum"}),
+    "string": frozenset({"enum", "format"}),
     "integer": _BOUNDS | {"enum"},
     "number": _BOUNDS | {"enum"},
     "boolean": frozenset[str](),
     "null": frozenset[str](),
 }
 """See "Supported schemas" at https://developers.openai.com/api/docs/guides/structured-outputs."""
+_FORMATS = frozenset(
+    {"date-time", "time", "date", "duration", "email", "hostname", "ipv4", "ipv6", "uuid"}
+)
 
 
-def fits_strict_mode(wrapped: dict[str, Any]) -> bool:
-    """Return whether OpenAI's strict mode is known to accept `wrapped`, a result of `wrap_schema`.
+class StrictMode(Struct, frozen=True, kw_only=True):
+    """What one vendor's strict mode accepts."""
+
+    formats: frozenset[str] = frozenset()
+    refused_keywords: frozenset[str] = frozenset()
+    is_required: bool = False
+    """Whether the server refuses a schema outside of strict mode."""
+
+
+CLIENT_STRICT_MODE = StrictMode()
+"""A client's run is not repeated without a schema that was refused, so this one is cautious."""
+OPENAI_STRICT_MODE = StrictMode(formats=_FORMATS)
+ANTHROPIC_STRICT_MODE = StrictMode(
+    formats=_FORMATS | {"uri"},
+    refused_keywords=_BOUNDS | {"minItems", "maxItems"},
+    is_required=True,
+)
+"""See `transform_schema` in Anthropic's Python SDK."""
+
+
+def fits_strict_mode(wrapped: dict[str, Any], mode: StrictMode = CLIENT_STRICT_MODE) -> bool:
+    """Return whether the strict `mode` is known to accept `wrapped`, a result of `wrap_schema`.
 
     It refuses the whole request otherwise, so any keyword that it does not document is a misfit.
     """
     root = dict(wrapped)
     definitions = root.pop("$defs", {})
-    checker = _StrictChecker({f"#/$defs/{name}" for name in definitions})
+    checker = _StrictChecker({f"#/$defs/{name}" for name in definitions}, mode)
     fits = all(checker.fits(node, 1) for node in (root, *definitions.values()))
     return fits and checker.enum_values <= STRICT_ENUM_VALUES_MAX
 
@@ -39,7 +64,8 @@ def fits_strict_mode(wrapped: dict[str, Any]) -> bool:
 class _StrictChecker:
     """Walks the parts of one schema, and counts their enum values."""
 
-    def __init__(self, references: set[str]) -> None:
+    def __init__(self, references: set[str], mode: StrictMode) -> None:
+        self._mode = mode
         self._references = references
         self.enum_values = 0
 
@@ -49,6 +75,9 @@ class _StrictChecker:
         if "$ref" in node:
             return len(node) == 1 and node["$ref"] in self._references
         keywords = node.keys() - _ANNOTATIONS
+        has_unknown_format = "format" in node and node["format"] not in self._mode.formats
+        if has_unknown_format or keywords & self._mode.refused_keywords:
+            return False
         if keywords == {"anyOf"}:
             return self._fits_choices(node["anyOf"], depth)
         return self._fits_type(node, keywords, depth)

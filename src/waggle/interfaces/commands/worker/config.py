@@ -187,7 +187,7 @@ def _is_installed(context: Context, agent: str) -> bool:
     command = command_lines.resolve_agent_spec(agent)
     if command.endpoint:
         provider = command.endpoint.provider
-        if context.environ.get(provider.url_variable) or context.environ.get(provider.key_variable):
+        if any(context.environ.get(variable) for variable in provider.variables):
             return True
         if provider != OLLAMA:  # only its server runs on this machine by default
             return False

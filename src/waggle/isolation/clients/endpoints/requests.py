@@ -12,10 +12,14 @@ from urllib.parse import urlsplit, urlunsplit
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.isolation.clients import reply_schemas, strict_schemas
-from waggle.isolation.clients.endpoints.spec import OLLAMA, OPENAI, ModelEndpoint, is_http_url
+from waggle.base.utils.parsing import get_nested
+from waggle.isolation.clients import closed_schemas, reply_schemas
+from waggle.isolation.clients.endpoints.spec import OLLAMA, ModelEndpoint, is_http_url
+from waggle.isolation.clients.providers import ALL_HOSTS, HOSTS_BY_KEY_PREFIX
+from waggle.isolation.clients.strict_schemas import StrictMode
 
 _OLLAMA_PORT = 11434
+_COMPRESSION_PLUGIN = "context-compression"
 _SEEDS = 2**31
 _SECRET_CHARS_MIN = 8
 """A shorter key is a placeholder such as "x", and hiding it would garble a message."""
@@ -26,10 +30,16 @@ class ServerAddress(Struct, frozen=True, kw_only=True):
 
     base_url: str
     key: str
+    key_variable: str = ""
+    """Where the key is from."""
 
     def __repr__(self) -> str:
         """Leave out the key."""
         return f"ServerAddress({self.label})"
+
+    @property
+    def host(self) -> str:
+        return (urlsplit(self.base_url).hostname or "").rstrip(".")
 
     @property
     def label(self) -> str:
@@ -71,9 +81,11 @@ def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAd
             f"{provider.url_variable} is not the address of a server, so nothing was sent",
             f"Set it to a URL such as {provider.default_url}, or unset it.",
         )
-    variable = endpoint.key_variable
+    url = _append_api_path(url, endpoint)
+    variable = _select_key_variable(endpoint, environ)
     key = environ.get(variable, "").strip() if variable else ""
-    is_key_needed = url == OPENAI.default_url or variable not in {"", provider.key_variable}
+    is_hosted = provider != OLLAMA and url == provider.default_url
+    is_key_needed = is_hosted or variable not in {"", provider.key_variable}
     if is_key_needed and not key:
         raise WaggleError(
             "environment",
@@ -86,13 +98,53 @@ def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAd
             f"the key in {variable} has a character that no key can have, so nothing was sent",
             "Copy the key again.",
         )
-    return ServerAddress(base_url=url, key=key)
+    return ServerAddress(base_url=url, key=key, key_variable=variable)
+
+
+def _append_api_path(url: str, endpoint: ModelEndpoint) -> str:
+    """Return the API's address, if `url` names only the server, as the vendor's tools expect."""
+    api_path = endpoint.provider.api_path
+    parts = urlsplit(url)
+    path = parts.path.rstrip("/")
+    if not api_path or (endpoint.base_url and path):
+        return url
+    if not path.endswith((api_path, "/v1")):
+        path += api_path
+    return urlunsplit(parts._replace(path=path))
+
+
+def _select_key_variable(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> str:
+    for variable in (endpoint.key_variable, *endpoint.fallback_key_variables):
+        if environ.get(variable, "").strip():
+            return variable
+    return endpoint.key_variable
 
 
 def list_warnings(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> list[str]:
     """Return what the user should know before the first request to `endpoint`."""
-    del endpoint, environ
-    return []
+    try:
+        server = find_server(endpoint, environ)
+    except WaggleError:  # nothing will be sent, and the call reports why
+        return []
+    agent = f"{endpoint.provider.name}:{endpoint.model}"
+    warnings = []
+    if _is_key_of_another_vendor(server):
+        warnings.append(
+            f"{agent} sends the key in {server.key_variable} to {server.host}, which is another "
+            "vendor's server. Name the variable with that vendor's key in --api-key-env, or "
+            "correct the address."
+        )
+    if endpoint.seed is not None and not endpoint.provider.takes_seed:
+        warnings.append(f"{agent} takes no seed, so its --seed has no effect.")
+    return warnings
+
+
+def _is_key_of_another_vendor(server: ServerAddress) -> bool:
+    own_hosts = HOSTS_BY_KEY_PREFIX.get(server.key_variable.partition("_")[0])
+    if not (server.key and own_hosts):
+        return False
+    # An unknown host may be the user's own gateway to the key's vendor.
+    return server.host in ALL_HOSTS and server.host not in own_hosts
 
 
 def _complete_ollama_url(address: str) -> str:
@@ -123,17 +175,33 @@ def build_request_body(
     body: dict[str, object] = {"model": endpoint.model, "messages": messages}
     if endpoint.max_tokens is not None:
         body[endpoint.provider.max_tokens_field] = endpoint.max_tokens
-    if endpoint.seed is not None:  # with one seed, all samples would be the same and would agree
+    if endpoint.seed is not None and endpoint.provider.takes_seed:
+        # With one seed, all samples would be the same and would agree.
         body["seed"] = (endpoint.seed + number) % _SEEDS
-    if schema:
-        body["response_format"] = _build_response_format(schema)
-    return {**body, **endpoint.fields}
+    response_format = schema and _build_response_format(schema, endpoint.provider.strict_mode)
+    if response_format:
+        body["response_format"] = response_format
+    body.update(endpoint.fields)
+    if endpoint.provider.compresses_prompts:
+        body["plugins"] = _disable_compression(body.get("plugins", []))
+    return body
 
 
-def _build_response_format(schema: str) -> dict[str, object]:
+def _disable_compression(plugins: object) -> object:
+    """Return the user's `plugins` for OpenRouter, with compression off unless they configure it."""
+    if not isinstance(plugins, list):  # the server will say what is wrong with it
+        return plugins
+    if any(get_nested(plugin, "id") == _COMPRESSION_PLUGIN for plugin in plugins):
+        return plugins
+    return [*plugins, {"id": _COMPRESSION_PLUGIN, "enabled": False}]
+
+
+def _build_response_format(schema: str, mode: StrictMode) -> dict[str, object] | None:
     # OpenAI takes only an object. Ollama takes a bare integer too, but that cuts a reply such as
     # "391 / 17 = 23" down to 391.
     wrapped = reply_schemas.wrap_schema(schema)
-    is_strict = strict_schemas.fits_strict_mode(wrapped)
-    described = {"name": "answer", "schema": wrapped, "strict": is_strict}
+    closed = closed_schemas.close_schema(wrapped, mode)
+    if closed is None and mode.is_required:
+        return None  # the prompt has the schema too, and every answer is validated
+    described = {"name": "answer", "schema": closed or wrapped, "strict": closed is not None}
     return {"type": "json_schema", "json_schema": described}

@@ -10,6 +10,12 @@ from urllib.parse import urlsplit
 
 from msgspec import Struct
 
+from waggle.isolation.clients.strict_schemas import (
+    ANTHROPIC_STRICT_MODE,
+    OPENAI_STRICT_MODE,
+    StrictMode,
+)
+
 
 class EndpointProvider(Struct, frozen=True, kw_only=True):
     """A kind of server, and how its own tools find it."""
@@ -17,13 +23,25 @@ class EndpointProvider(Struct, frozen=True, kw_only=True):
     name: str
     default_url: str
     url_variable: str
+    api_path: str = ""
+    """The part of the API's address that the vendor's tools leave out of `url_variable`."""
     key_variable: str
+    fallback_key_variables: tuple[str, ...] = ()
     max_tokens_field: str
     """The field that limits a reply. Ollama ignores OpenAI's current one."""
+    strict_mode: StrictMode = OPENAI_STRICT_MODE
+    takes_seed: bool = True
+    compresses_prompts: bool = False
+    """Whether it drops the middle of a long prompt unless the request forbids that."""
     reports_cost: bool = False
     """Whether each response says what it has cost, in dollars."""
     source: str
     note: str
+
+    @property
+    def variables(self) -> tuple[str, ...]:
+        """The variables with which a user sets it up."""
+        return self.url_variable, self.key_variable, *self.fallback_key_variables
 
 
 OPENAI = EndpointProvider(
@@ -44,9 +62,48 @@ OLLAMA = EndpointProvider(
     source="https://docs.ollama.com/api/openai-compatibility",
     note="One call to a model that Ollama serves. It answers, judges and reviews.",
 )
-PROVIDERS = {provider.name: provider for provider in (OLLAMA, OPENAI)}
+ANTHROPIC = EndpointProvider(
+    name="anthropic",
+    default_url="https://api.anthropic.com/v1",
+    url_variable="ANTHROPIC_BASE_URL",
+    api_path="/v1",
+    key_variable="ANTHROPIC_API_KEY",
+    fallback_key_variables=("ANTHROPIC_AUTH_TOKEN",),
+    max_tokens_field="max_tokens",
+    strict_mode=ANTHROPIC_STRICT_MODE,
+    takes_seed=False,
+    source="https://platform.claude.com/docs/en/api/openai-sdk",
+    note="One call to a Claude model. It answers, judges and reviews.",
+)
+GOOGLE = EndpointProvider(
+    name="google",
+    default_url="https://generativelanguage.googleapis.com/v1beta/openai",
+    url_variable="GOOGLE_GEMINI_BASE_URL",
+    api_path="/v1beta/openai",
+    key_variable="GEMINI_API_KEY",
+    fallback_key_variables=("GOOGLE_API_KEY",),
+    max_tokens_field="max_tokens",
+    takes_seed=False,
+    source="https://ai.google.dev/gemini-api/docs/openai",
+    note="One call to a Gemini model. It answers, judges and reviews.",
+)
+OPENROUTER = EndpointProvider(
+    name="openrouter",
+    default_url="https://openrouter.ai/api/v1",
+    url_variable="OPENROUTER_BASE_URL",
+    key_variable="OPENROUTER_API_KEY",
+    max_tokens_field="max_completion_tokens",
+    compresses_prompts=True,
+    reports_cost=True,
+    source="https://openrouter.ai/docs",
+    note="One call to a model through OpenRouter. It answers, judges and reviews.",
+)
+PROVIDERS = {
+    provider.name: provider for provider in (ANTHROPIC, GOOGLE, OLLAMA, OPENAI, OPENROUTER)
+}
 
 PRICE_USD_MAX = 1_000_000
+"""More than a million tokens, or one call, can cost."""
 _RESERVED_FIELDS = frozenset({"model", "messages", "stream", "n", "seed", "response_format"})
 """The fields of a request that `--param` cannot set, because counting depends on them."""
 
@@ -66,6 +123,8 @@ class ModelEndpoint(Struct, frozen=True, kw_only=True):
     base_url: str | None = None
     key_variable: str
     """The variable that holds the key, or "" to send none."""
+    fallback_key_variables: tuple[str, ...] = ()
+    """The variables to try if that one is empty."""
     system: str | None = None
     seed: int | None = None
     max_tokens: int | None = None
@@ -164,6 +223,7 @@ def parse_endpoint(provider: EndpointProvider, model: str, args: Sequence[str]) 
         model=model,
         base_url=texts.get("--base-url"),
         key_variable=key_variable,
+        fallback_key_variables=() if "--api-key-env" in texts else provider.fallback_key_variables,
         system=texts.get("--system"),
         seed=counts.get("--seed"),
         max_tokens=counts.get("--max-tokens"),

@@ -28,7 +28,7 @@ def ask(provider, spec, script=ANSWER, *, prompt="Which?", key=KEY):
     completion = replies.parse_completion(encode(response.body))
     if completion is None:
         content = encode(response.body)
-        failure = replies.explain_error_response(endpoint, server, response.status, content)
+        failure = replies.read_failure(endpoint, server, response.status, {}, content, 0)
         return replies.EndpointReply(failure=failure)
     loaded = provider.serve(Request("GET", "/api/ps", headers, {}), lambda: script)
     context_size = replies.find_context_size(encode(loaded.body), endpoint.model)
