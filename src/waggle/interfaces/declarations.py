@@ -67,7 +67,7 @@ FOLDS = (
         "agents.records.query_costs:QUERY_COST_FOLD",
     ),
     ("remarks", 1, "d308316c", "remark.make", "agents.records.remarks:REMARK_FOLD"),
-    ("runs", 8, "d876e9d7", "run.end run.phase run.plan run.usage", "agents.records.runs:RUN_FOLD"),
+    ("runs", 9, "ceed56db", "run.end run.phase run.plan run.usage", "agents.records.runs:RUN_FOLD"),
     ("checkpoints", 1, "6c7b038b", "checkpoint.save", "agents.records.runs:CHECKPOINT_FOLD"),
     (
         "steering",

@@ -7,7 +7,7 @@ undecided          the races and questions that wait for a person
 running            the agents that are running now, in races and queues
 run_planning       plans the runs of a race
 sampling           plans further runs until an answer leads
-preflight          checks the agents' programs, and finds changes that they will not see
+preflight          checks that the agents can start, and finds changes that they will not see
 leader_review      has an agent grade the leading candidate
 stop_requests      holds a race's lock, and serves requests to stop it or one of its runs
 recipients         the agents that a message or a stop is meant for

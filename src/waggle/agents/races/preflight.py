@@ -1,4 +1,4 @@
-"""What is checked before agents start: that their programs exist, and what they will not see."""
+"""What is checked before agents start: that they can start, and what they will not see."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository, find_repository
 from waggle.core.state.tasks import Task
 from waggle.isolation.clients import CLIENTS
+from waggle.isolation.clients.endpoints import requests
 from waggle.isolation.sandbox.symlinks import is_package_environment
 from waggle.isolation.worktree import commits
 
@@ -73,6 +74,38 @@ def check_agent_programs(specs: Sequence[str], search: ProgramSearch) -> list[st
         f"{suggestion}Install it, or give its full path. `waggle race --list-agents` lists the "
         "known clients. Nothing was started.",
     )
+
+
+def require_usable_endpoint(specs: Sequence[str], environ: Mapping[str, str]) -> None:
+    """Raise `environment` if all of `specs` are endpoints that lack a key or an address."""
+    commands = [command_lines.resolve_agent_spec(spec) for spec in specs]
+    errors = [error for command in commands if (error := _find_endpoint_error(command, environ))]
+    if errors and len(errors) == len(commands):
+        reasons = "; ".join(dict.fromkeys(error.message for error in errors))
+        next_steps = " ".join(dict.fromkeys(error.next_step for error in errors))
+        raise WaggleError("environment", f"no agent can start: {reasons}", next_steps)
+
+
+def list_endpoint_warnings(specs: Iterable[str], environ: Mapping[str, str]) -> list[str]:
+    """Return which endpoints among `specs` cannot start, and what is doubtful about the others."""
+    warnings = []
+    for command in map(command_lines.resolve_logged_spec, specs):
+        if error := _find_endpoint_error(command, environ):
+            warnings.append(f"cannot start {command.name}: {error.message}. {error.next_step}")
+        elif command.endpoint:
+            warnings += requests.list_warnings(command.endpoint, environ)
+    return list(dict.fromkeys(warnings))
+
+
+def _find_endpoint_error(
+    command: command_lines.AgentCommand, environ: Mapping[str, str]
+) -> WaggleError | None:
+    if command.endpoint:
+        try:
+            requests.find_server(command.endpoint, environ)
+        except WaggleError as error:
+            return error
+    return None
 
 
 def starts_programs(task: Task, specs: Iterable[str]) -> bool:

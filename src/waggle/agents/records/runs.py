@@ -82,6 +82,10 @@ class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     finished: FinishedWork | None = None
     prompt_too_long: bool = False
     """Whether it failed because of the task's size, which says nothing about its agent."""
+    error_kind: Annotated[str, Meta(max_length=64)] = ""
+    """The kind of error, such as `limit`, with which an endpoint's request failed."""
+    task_at_fault: bool = False
+    """Whether that error has come again for this task, although the endpoint serves others."""
 
 
 class RunUsage(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -155,7 +159,7 @@ class RunFold:
     """The fold of runs: the first plan and the latest end and usage of each run."""
 
     name = "runs"
-    version = 8
+    version = 9
     kinds: tuple[type[Body], ...] = (RunPlan, RunEnd, RunPhase, RunUsage)
     schema = """
 CREATE TABLE run_plan(task TEXT, replica TEXT, slot INTEGER, name TEXT NOT NULL,
@@ -165,8 +169,8 @@ CREATE INDEX run_plan_race ON run_plan(task) WHERE based_on IS NULL;
 CREATE TABLE run_end(task TEXT, replica TEXT, slot INTEGER, status TEXT NOT NULL, exit INTEGER,
   duration_ms INTEGER NOT NULL, candidate TEXT, note TEXT NOT NULL, until INTEGER, tokens INTEGER,
   cost_microusd INTEGER, model TEXT, session TEXT, finished TEXT,
-  prompt_too_long INTEGER NOT NULL, at INTEGER NOT NULL,
-  PRIMARY KEY(task, replica, slot)) WITHOUT ROWID;
+  prompt_too_long INTEGER NOT NULL, error_kind TEXT NOT NULL, task_at_fault INTEGER NOT NULL,
+  at INTEGER NOT NULL, PRIMARY KEY(task, replica, slot)) WITHOUT ROWID;
 CREATE INDEX run_end_paused ON run_end(status) WHERE status = 'paused';
 CREATE TABLE run_phase(task TEXT, replica TEXT, slot INTEGER, phase TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(task, replica, slot, phase)) WITHOUT ROWID;
@@ -200,7 +204,7 @@ CREATE TABLE run_usage(task TEXT, replica TEXT, slot INTEGER, tokens INTEGER,
                      body.duration_ms, body.candidate, body.note, body.until, body.tokens,
                      body.cost_microusd, body.model, body.session,
                      body.finished and msgspec.json.encode(body.finished).decode(),
-                     body.prompt_too_long, entry.at),
+                     body.prompt_too_long, body.error_kind, body.task_at_fault, entry.at),
                 )  # fmt: skip
             elif isinstance(body, RunPhase):
                 phase = "waiting" if body.waits else body.phase
@@ -222,7 +226,7 @@ _UPSERT_END = build_upsert_sql(
     "run_end",
     "task, replica, slot",
     "status, exit, duration_ms, candidate, note, until, tokens, cost_microusd, model, session, "
-    "finished, prompt_too_long, at",
+    "finished, prompt_too_long, error_kind, task_at_fault, at",
 )
 _UPSERT_USAGE = build_upsert_sql(
     "run_usage", "task, replica, slot", "tokens, cost_microusd, unpriced_tokens, at"
@@ -329,6 +333,8 @@ class PlannedRun(Struct, frozen=True):
     prompt_too_long: int = 0
     phase: str | None = None
     """Its latest phase apart from setup, which a resumed run repeats. None once it has ended."""
+    error_kind: str = ""
+    task_at_fault: int = 0
 
 
 def list_finished_work(db: sqlite3.Connection, task: str) -> list[tuple[str, str, FinishedWork]]:
@@ -370,7 +376,7 @@ def _select_planned_runs(
           coalesce(e.duration_ms, 0), e.candidate, coalesce(e.note, ''), e.until, e.cost_microusd,
           coalesce(e.prompt_too_long, 0), (SELECT phase FROM run_phase WHERE e.status IS NULL AND
             (task, replica, slot) = (p.task, p.replica, p.slot) AND phase <> 'setup'
-            ORDER BY at DESC LIMIT 1)
+            ORDER BY at DESC LIMIT 1), coalesce(e.error_kind, ''), coalesce(e.task_at_fault, 0)
         FROM run_plan p LEFT JOIN run_end e USING (task, replica, slot) {clauses}""",
         values,
     )
@@ -391,6 +397,11 @@ def list_trusted_worker_runs(
 ) -> list[PlannedRun]:
     """Return those of `list_worker_runs` that count for the queue."""
     return [run for run in list_worker_runs(view.db, tasks) if view.trusts(run.replica)]
+
+
+def list_agent_runs(db: sqlite3.Connection, replica: str, command: str) -> list[PlannedRun]:
+    """Return the runs of the agent `command` on the device `replica`, in races and workers."""
+    return _select_planned_runs(db, "WHERE p.replica = ? AND p.command = ?", replica, command)
 
 
 def list_rebase_runs(view: ViewSnapshot, task: str) -> list[PlannedRun]:

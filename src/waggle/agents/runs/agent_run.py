@@ -383,6 +383,9 @@ class AgentRun:
         process_end: ProcessEnd | None,
         note: str,
         candidate: str | None = None,
+        *,
+        request_error: str = "",
+        task_at_fault: bool = False,
     ) -> None:
         summary = self.conversation.reader.summary
         error_kind = summary.error.kind if summary.error else None
@@ -411,6 +414,8 @@ class AgentRun:
             session=summary.session,
             text_hash=self.steering.text_hash,
             prompt_too_long=exceeds_context or self._exceeds_argument_limit,
+            error_kind=request_error,
+            task_at_fault=task_at_fault,
         )
         self.space.append(Draft(body=body), self.by)
         self._emit(

@@ -6,16 +6,16 @@ import asyncio
 import os
 
 from waggle.agents import command_lines
-from waggle.agents.records.runs import Run
+from waggle.agents.records.runs import Run, list_agent_runs
 from waggle.agents.runs import run_answers
 from waggle.agents.runs.attempt import AttemptRunner
+from waggle.agents.runs.endpoint_faults import EndpointHistory, Fault, read_outcome
 from waggle.agents.runs.instructions import build_endpoint_prompt
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.steering import RunBriefing, is_run_stopped
 from waggle.agents.runs.time_limits import choose_request_timeout_s
 from waggle.core.events import EndStatus
 from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
-from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.isolation.sandbox.process import ProcessEnd
 
 _DEVICE_DIGITS = 7
@@ -31,16 +31,18 @@ class EndpointAttempt(AttemptRunner):
         self.conversation.reader = self.conversation.build_reader_from_log()
         self.is_stopped |= is_run_stopped(self.space, self.run)
         clock = asyncio.get_running_loop().time
-        started_s, failure, timed_out = clock(), None, False
+        started_s = clock()
+        failure = None
         # A kill may have come between the answer and the end of the run.
         if not run_answers.find_published_answer(self):
             try:
                 async with asyncio.timeout(self.options.timeout_s):
                     failure = await self._ask_until_current()
             except TimeoutError:  # the run's end says so
-                timed_out = True
+                failure = self._explain_timeout()
+                self._record_reply(EndpointReply(failure=failure))
         duration_ms = round((clock() - started_s) * 1000)
-        self._end_run(failure, ProcessEnd(exit=0, timed_out=timed_out, duration_ms=duration_ms))
+        self._end_run(failure, ProcessEnd(exit=0, timed_out=False, duration_ms=duration_ms))
 
     async def _ask_until_current(self) -> EndpointFailure | None:
         """Ask again whenever the task is edited or gets a message; return the last failure."""
@@ -82,23 +84,51 @@ class EndpointAttempt(AttemptRunner):
         if request.cancelled():
             return None
         reply = request.result()
+        self._record_reply(reply)
+        return reply
+
+    def _record_reply(self, reply: EndpointReply) -> None:
+        from waggle.agents.runs import endpoint_calls  # httpx is slow to load
+
         reader = self.conversation.reader
         reader.reply.forget()  # an earlier reply was to an earlier text
         reader.feed(endpoint_calls.append_to_transcript(self.log_path, reply))
-        return reply
+
+    def _explain_timeout(self) -> EndpointFailure:
+        return EndpointFailure(
+            kind="silent",
+            message=f"no reply within the time limit of {self.options.timeout_s:g} s",
+            next_step="For a slow model, raise --timeout.",
+        )
 
     def _end_run(self, failure: EndpointFailure | None, end: ProcessEnd) -> None:
         if self.is_stopped:
             self._record_run_end("stopped", end, "stopped by the user")
         elif failure is None:
             said = self.conversation.reader.read_reply()
-            self._end_with_answer(AgentReport(), said, "timeout" if end.timed_out else "done", end)
-        elif failure.kind in PAUSING_ERROR_KINDS:
-            self._record_run_end("paused", end, failure.text)
+            self._end_with_answer(AgentReport(), said, "done", end)
         else:
-            run_answers.record_failed_sample(self, failure.text)
-            status: EndStatus = "empty" if failure.is_bad_sample else "crashed"
-            self._record_run_end(status, end, failure.text)
+            self._end_with_failure(failure, end)
+
+    def _end_with_failure(self, failure: EndpointFailure, end: ProcessEnd) -> None:
+        fault = self._attribute_failure(failure)
+        if fault is Fault.ENDPOINT:
+            self._record_run_end("paused", end, failure.text, request_error=failure.kind)
+            return
+        note = failure.text
+        if fault is Fault.TASK:
+            note = f"this task failed again, although the model has answered another: {note}"
+        run_answers.record_failed_sample(self, note)
+        status: EndStatus = "empty" if failure.is_bad_sample else "crashed"
+        self._record_run_end(
+            status, end, note, request_error=failure.kind, task_at_fault=fault is Fault.TASK
+        )
+
+    def _attribute_failure(self, failure: EndpointFailure) -> Fault:
+        runs = list_agent_runs(self.space.refresh_view(), self.space.replica, self.run.command)
+        history = EndpointHistory(filter(None, map(read_outcome, runs)))
+        wait_ms = max(0, (failure.until_ms or 0) - self.space.runtime.now_ms())
+        return history.attribute_failure(self.task.id, failure.kind, wait_ms)
 
 
 def get_attempt_class(run: Run) -> type[AttemptRunner]:

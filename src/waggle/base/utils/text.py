@@ -254,6 +254,14 @@ def format_size(size: int) -> str:
     return f"{size} bytes"
 
 
+def format_dollars(microusd: int) -> str:
+    """Format millionths of a dollar to the cent, or exactly if they are less than one."""
+    dollars = microusd / 1_000_000
+    if 0 < dollars < 0.01:
+        return f"${dollars:.6f}".rstrip("0")
+    return f"${dollars:,.2f}"
+
+
 def format_duration(seconds: float) -> str:
     """Format a duration, such as `40 s`, `1:30 min` or `2:05 h`."""
     rounded = round(seconds)

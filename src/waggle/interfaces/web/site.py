@@ -17,6 +17,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.text import (
     escape_invisible,
     format_count,
+    format_dollars,
     format_test_name,
     shorten_id,
     truncate_at_word,
@@ -115,6 +116,7 @@ class Site:
         )
         self._templates.filters.update(
             short=shorten_id,
+            dollars=format_dollars,
             device=format_device,
             with_device_name=label_agent,
             with_device_names=label_sentence,

@@ -14,6 +14,7 @@ from waggle.agents.records import query_costs, runs, steering
 from waggle.agents.records.agent_questions import list_questions
 from waggle.agents.records.file_drafts import has_edited_shared_files, map_latest_edit_commits
 from waggle.agents.records.runs import PlannedRun
+from waggle.agents.runs.endpoint_faults import read_outcome
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_replica
@@ -434,6 +435,7 @@ def _load_attempts(
     }
     edit_commits = map_latest_edit_commits(view.db, {run.task for run in planned})
     vendors = {command: get_vendor(command) for command in {run.command for run in planned}}
+    endpoints = set(filter(command_lines.is_endpoint, vendors))
     questions = {(item.task, item.replica, item.slot): item for item in list_questions(view)}
     attempts = []
     for run in planned:
@@ -464,6 +466,7 @@ def _load_attempts(
                 ended_ms=run.ended_at >> 16,
                 ended_early=_ended_early_without_change(view.db, run) and question is None,
                 prompt_too_long=bool(run.prompt_too_long),
+                request=read_outcome(run) if run.command in endpoints else None,
                 note=_describe_rejection(rejected) if rejected else note,
                 question=question,
                 is_unfinished=run.status in {"crashed", "timeout"} and question is None,

@@ -16,6 +16,7 @@ from waggle.base.utils.inert_markdown import format_code_span, quote_as_text, re
 from waggle.base.utils.markdown import escape_markdown
 from waggle.base.utils.text import (
     format_count,
+    format_dollars,
     format_test_names,
     shorten_id,
     shorten_test_name,
@@ -336,7 +337,7 @@ def describe_task_cost(space: LocalSpace, task: str) -> str:
     costs = [usage.cost_microusd for usage in usages if usage.cost_microusd is not None]
     if not costs:
         return "cost: not reported"
-    cost = f"cost: ${sum(costs) / 1_000_000:,.2f} for {format_count(len(costs), 'run')}"
+    cost = f"cost: {format_dollars(sum(costs))} for {format_count(len(costs), 'run')}"
     unpriced = len(usages) - len(costs)
     return f"{cost}, and {unpriced} more without a reported cost" if unpriced else cost
 

@@ -12,6 +12,7 @@ rivals             holds a task's candidates until they are compared and their d
 representatives    which candidate represents a task, as far as the log shows
 rounds             counts the independent attempts at a task
 usage_limits       which agents are at a usage limit
+endpoint_turns     when an endpoint returns to a task on which it has failed
 review_turns       which agent is asked next for a review, and when
 task_states        marks tasks as done or reopens them
 task_outcomes      whether a task is done, has stopped for good, or is unfinished

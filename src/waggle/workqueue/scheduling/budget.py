@@ -54,19 +54,23 @@ def estimate_microusd(unpriced: Sequence[Usage], history: Iterable[Usage]) -> in
 def describe_unlimited_agents(agents: Iterable[str]) -> str | None:
     """Return a warning that names the `agents` that never report a cost, if there are any."""
     commands = map(command_lines.resolve_agent_spec, agents)
-    names = dict.fromkeys(
-        command.name
-        for command in commands
-        if command.endpoint
-        or command.output_format is None
-        or not get_client(command.client).reports_cost
-    )
-    if not names:
+    uncounted = [command for command in commands if not _can_count_cost(command)]
+    if not uncounted:
         return None
-    return (
-        f"the budget cannot count agents that report no cost: {', '.join(names)}; "
-        "limit them with --until or with their provider's spending limit"
-    )
+    names = ", ".join(dict.fromkeys(command.name for command in uncounted))
+    advice = "limit them with --until or with their provider's spending limit"
+    if any(command.endpoint for command in uncounted):
+        advice = (
+            "add `--price INPUT/OUTPUT`, in dollars per million tokens, to an endpoint's own "
+            f"options, or {advice}"
+        )
+    return f"the budget cannot count agents that report no cost: {names}; {advice}"
+
+
+def _can_count_cost(command: command_lines.AgentCommand) -> bool:
+    if command.endpoint:
+        return command.endpoint.can_count_cost
+    return command.output_format is not None and get_client(command.client).reports_cost
 
 
 def _count_unpriced_tokens(usage: Usage) -> int:

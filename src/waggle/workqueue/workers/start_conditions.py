@@ -16,6 +16,7 @@ from waggle.core.state.assignees import find_start_obstacle
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.model import QueuedTask, QueueState
 from waggle.workqueue.scheduling.budget import compute_budget_use
+from waggle.workqueue.scheduling.endpoint_turns import EndpointTurns
 from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.usage_limits import AgentBackoff, get_agent_backoffs
@@ -150,15 +151,18 @@ class StartConditions(Struct, frozen=True):
     def explain_delays(self, snapshot: Snapshot) -> dict[str, str]:
         """Return why each ready task that this worker may take cannot start until later."""
         delays = {}
+        turns = self.build_endpoint_turns(snapshot.queue)
         for item in snapshot.tasks.values():
             task = snapshot.queue.tasks[item.task]
             if item.state != "ready" or not self.may_take_task(task):
                 continue
             agents = self.list_allowed_agents(task, item.round)
+            turn_ms = min((turns.get_due_ms(task.id, agent) for agent in agents), default=0)
+            due_ms = max(item.ready_ms, turn_ms)
             if limit := self.explain_usage_limit(snapshot.queue, agents):
                 delays[task.id] = limit
-            elif item.ready_ms > self.now_ms() and not item.candidate_to_rebase:
-                delays[task.id] = f"the next attempt is due at {format_local_time(item.ready_ms)}"
+            elif due_ms > self.now_ms() and not item.candidate_to_rebase:
+                delays[task.id] = f"the next attempt is due at {format_local_time(due_ms)}"
         return delays
 
     def explain_refused_work(self, snapshot: Snapshot) -> str | None:
@@ -183,6 +187,10 @@ class StartConditions(Struct, frozen=True):
         """Return the agents that are not at a usage limit on this device."""
         backoffs = self._find_backoffs(queue_state)
         return [agent for agent in self.options.agents if agent not in backoffs]
+
+    def build_endpoint_turns(self, queue_state: QueueState) -> EndpointTurns:
+        """Return when this worker's endpoints return to the tasks on which they have failed."""
+        return EndpointTurns(queue_state, self.space.replica, self.started_ms)
 
     def list_allowed_agents(self, task: QueuedTask, current: AttemptRound | None) -> list[str]:
         """Return the agents that may attempt `task` in its `current` round, ignoring limits."""

@@ -308,16 +308,20 @@ class TaskStarter:
 
     def _find_next_task(self, snapshot: Snapshot, tried: set[str]) -> ScheduledTask | None:
         """Return one of the first tasks in written order that has a commit to start from."""
-        ready = list_startable_tasks(
-            snapshot.queue, self.list_eligible_tasks(snapshot), self._now_ms()
+        turns = self._worker.conditions.build_endpoint_turns(snapshot.queue)
+        ready = turns.iter_startable_tasks(
+            self.list_eligible_tasks(snapshot),
+            partial(self._list_agents_for, snapshot),
+            self._now_ms(),
         )
         fresh = (
             task for task in ready if task.task not in tried and self._can_start(snapshot, task)
         )
         first = list(islice(filter(partial(find_start_point, snapshot), fresh), self._spread))
         priorities = [snapshot.queue.tasks[task.task].priority for task in first]
-        choices = first[: priorities.count(min(priorities, default=0))]
-        return self._planner.choose_random_element(choices) if choices else None
+        if not first:
+            return None
+        return self._planner.choose_random_element(first[: priorities.count(priorities[0])])
 
     def _can_start(self, snapshot: Snapshot, scheduled: ScheduledTask) -> bool:
         if scheduled.round is None:
@@ -338,7 +342,11 @@ class TaskStarter:
         allowed = conditions.list_allowed_agents(
             snapshot.queue.tasks[scheduled.task], scheduled.round
         )
-        return [agent for agent in allowed if agent in usable]
+        agents = [agent for agent in allowed if agent in usable]
+        plans = (attempt.plan for attempt in self._running.list_working())
+        busy_elsewhere = {plan.agent for plan in plans if plan.task != scheduled.task}
+        turns = conditions.build_endpoint_turns(snapshot.queue)
+        return turns.select_agents(scheduled.task, agents, busy_elsewhere, self._now_ms())
 
     async def _claim_place_and_start(self, task: QueuedTask) -> tuple[Snapshot, bool]:
         """Start one attempt of a round. Return a later snapshot, and whether it got a place."""

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from waggle.agents.races import orchestration, race_status, run_planning, stop_requests
 from waggle.agents.races.event_log import wrap_with_event_log
-from waggle.agents.races.preflight import starts_programs
+from waggle.agents.races.preflight import list_endpoint_warnings, starts_programs
 from waggle.agents.races.race import Race
 from waggle.agents.races.sampling import Sampler
 from waggle.agents.reviews.hidden_tests import HiddenTests, resolve_hidden_tests_dir
@@ -126,7 +126,10 @@ def run_race(
         report_globs=task.body.results,
     )
     planned = [run.command for run in race_status.select_runs(space, task, ())]
-    has_programs = starts_programs(task, filter(None, (*planned, *request.agent, request.judge)))
+    participants = list(filter(None, (*planned, *request.agent, request.judge)))
+    for warning in list_endpoint_warnings(participants, test_env.environ):
+        context.emit("warning", warning, task.id)
+    has_programs = starts_programs(task, participants)
     announce_runs(context, task, test_env, has_programs=has_programs)
     with (
         contextlib.closing(BrokerLauncher(context, task.id)) as broker,

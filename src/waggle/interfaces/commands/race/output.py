@@ -14,6 +14,7 @@ import msgspec
 from waggle.agents.races.race import Failure
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
+    format_dollars,
     format_test_names,
     format_truncated_list,
     sanitize_line,
@@ -228,7 +229,7 @@ def _format_duration_and_cost(run: RunShape | None) -> Iterator[str]:
         return
     yield f"{run.duration_ms / 1000:.0f} s"
     if run.cost_microusd:
-        yield f"${run.cost_microusd / 1_000_000:.2f}"
+        yield format_dollars(run.cost_microusd)
 
 
 def _format_incomplete_runs(result: RaceResult) -> Iterator[str]:
@@ -249,7 +250,8 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
     """Yield the next commands, with ids in case another race starts in the meantime."""
     task = shorten_id(result.task)
     paused = [run.agent for run in result.runs if run.status == "paused"]
-    if paused:
+    is_decided = result.answers is not None and result.answers.chosen is not None
+    if paused and not is_decided:
         paused_names = ", ".join(paused)
         yield f"{paused_names} can be resumed with `waggle race --resume --task {task}`"
     if result.winner is None and not result.rivals:

@@ -13,6 +13,7 @@ from msgspec import Struct
 from waggle.agents import acp, command_lines
 from waggle.agents.races.leader_review import describe_open_choice
 from waggle.agents.races.orchestration import get_race_dir
+from waggle.agents.races.preflight import require_usable_endpoint
 from waggle.agents.races.race import Race
 from waggle.agents.races.race_status import lock_race
 from waggle.agents.records.runs import Run, list_runs
@@ -213,16 +214,11 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     """
     if request.list_agents:
         return _list_clients()
-    if request.judge and request.no_reviewer:
-        raise WaggleError(
-            "usage",
-            "--judge and --no-reviewer cannot be used together; nothing was started",
-            "Pass only one of them.",
-        )
-    if request.judge:
-        require_runnable_agent(context, [request.judge])
+    _require_usable_judge(context, request)
     ensure_store(context)
     is_new = not (request.resume or request.task or context.earlier_write_with_same_key)
+    if is_new and request.answer:  # an existing question may be decided by the samples that it has
+        require_usable_endpoint(request.agent, context.environ)
     resumed_task = find_race_to_resume_and_add_agents(context, request) if request.resume else None
     if resumed_task is not None:
         request = merge_saved_request(context, resumed_task, request)
@@ -254,6 +250,17 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     if not request.land or has_nothing_to_land:
         return result
     return _land_winner(context, running_race, result, config.options)
+
+
+def _require_usable_judge(context: Context, request: RaceRequest) -> None:
+    if request.judge and request.no_reviewer:
+        raise WaggleError(
+            "usage",
+            "--judge and --no-reviewer cannot be used together; nothing was started",
+            "Pass only one of them.",
+        )
+    if request.judge:
+        require_runnable_agent(context, [request.judge])
 
 
 def _prepare_next_race(context: Context, task: str, request: RaceRequest) -> RaceRequest:

@@ -11,6 +11,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import command_lines
+from waggle.agents.races.preflight import list_endpoint_warnings
 from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S
 from waggle.base.errors import WaggleError
 from waggle.core.ledger.requests import load_task_offers
@@ -177,9 +178,15 @@ def resolve_policy(
             require_on_path(command.argv[0], context.environ)
     has_budget = effective_policy.budget != policy.Budget()
     paid_agents = (*available, *filter(None, [request.reviewer]))
-    if has_budget and (unlimited := budget.describe_unlimited_agents(paid_agents)):
-        context.emit("warning", unlimited)
+    _warn_about_agents(context, paid_agents, has_budget=has_budget)
     return msgspec.structs.replace(effective_policy, agents=available)
+
+
+def _warn_about_agents(context: Context, agents: tuple[str, ...], *, has_budget: bool) -> None:
+    for warning in list_endpoint_warnings(agents, context.environ):
+        context.emit("warning", warning)
+    if has_budget and (unlimited := budget.describe_unlimited_agents(agents)):
+        context.emit("warning", unlimited)
 
 
 def _is_installed(context: Context, agent: str) -> bool:

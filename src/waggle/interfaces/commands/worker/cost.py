@@ -15,7 +15,7 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.local_time import find_last_time, list_instants
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.base.utils.text import format_dollars, format_truncated_list, sanitize_line, shorten_id
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
@@ -91,9 +91,7 @@ def _format_cells(cost: Cost) -> dict[str, str]:
 def _format_price(cost: Cost) -> str:
     if cost.cost_microusd is None:
         return _UNKNOWN
-    price = f"${cost.cost_microusd / 1_000_000:,.2f}"
-    if cost.cost_microusd and price == "$0.00":
-        price = f"${cost.cost_microusd / 1_000_000:.6f}".rstrip("0")
+    price = format_dollars(cost.cost_microusd)
     return f"{price}+" if cost.unpriced else price
 
 

@@ -22,7 +22,7 @@ from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.base.utils.text import format_count, format_dollars, sanitize_line, shorten_id
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.interfaces.commands import sandbox_options
@@ -116,7 +116,7 @@ def _format_planned(result: Planned) -> Iterator[str]:
     if result.denied_hosts:
         yield describe_denied_hosts(result.denied_hosts)
     if result.cost_microusd:
-        yield f"planning with {result.agent} cost ${result.cost_microusd / 1_000_000:.2f}"
+        yield f"planning with {result.agent} cost {format_dollars(result.cost_microusd)}"
     if result.next:
         yield f"nothing was added; edit {result.file} if needed, then add its tasks with:"
         yield f"  {result.next}"

@@ -16,6 +16,7 @@ from waggle.agents.records import runs
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
+    format_dollars,
     format_local_time,
     format_test_names,
     format_truncated_list,
@@ -382,7 +383,7 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
         f"{count} {stage}" for stage, count in summary.stages.items() if stage not in _NOT_COUNTED
     ]
     price = (
-        f", ${summary.cost_microusd / 1_000_000:,.2f} in the last 24 hours"
+        f", {format_dollars(summary.cost_microusd)} in the last 24 hours"
         if summary.cost_microusd
         else ""
     )
