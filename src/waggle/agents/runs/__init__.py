@@ -4,6 +4,10 @@ attempt             runs one agent, and records the outcome
 endpoint_attempt    the same for a model that is called directly
 endpoint_calls      sends the requests to such a model
 endpoint_faults     tells an outage of its server from a fault of one task
+endpoint_queue      the calls that wait for it, and its outages
+endpoint_pace       when it gets its next request
+endpoint_connections  the connections that are kept to its server
+endpoint_thread     the thread in which a process shares those
 agent_run           supervises an agent's process
 run_answers         finds and publishes the answer that it gave
 run_context         the settings and resources that attempts share

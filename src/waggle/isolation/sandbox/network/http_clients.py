@@ -9,13 +9,16 @@ import httpx
 
 from waggle.base.errors import WaggleError
 from waggle.isolation.sandbox.network.hosts import Destination, is_loopback_host
-from waggle.isolation.sandbox.network.upstream import read_upstream_routes
+from waggle.isolation.sandbox.network.upstream import UpstreamProxy, read_upstream_routes
 
 CA_VARIABLES = ("GIT_SSL_CAINFO", "SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
+_CA_DIRECTORY_VARIABLES = ("GIT_SSL_CAPATH", "SSL_CERT_DIR")
+TLS_VARIABLES = (*CA_VARIABLES, *_CA_DIRECTORY_VARIABLES)
+"""All variables on which `create_tls_context` depends."""
 CLIENT_HEADERS = {"User-Agent": "waggle", "Accept-Encoding": "gzip"}
 
 
-def find_proxy(url: httpx.URL, environ: Mapping[str, str], peer: str) -> httpx.Proxy | None:
+def select_proxy(url: httpx.URL, environ: Mapping[str, str], peer: str) -> UpstreamProxy | None:
     """Return the proxy for `url` according to the variables that curl and git read.
 
     `peer` is what an error calls the server.
@@ -33,7 +36,12 @@ def find_proxy(url: httpx.URL, environ: Mapping[str, str], peer: str) -> httpx.P
         ) from None
     is_tunnel = url.scheme == "https"
     destination = Destination(url.raw_host.decode(), url.port or (443 if is_tunnel else 80))
-    proxy = routes.select_proxy(destination, is_tunnel=is_tunnel)
+    return routes.select_proxy(destination, is_tunnel=is_tunnel)
+
+
+def find_proxy(url: httpx.URL, environ: Mapping[str, str], peer: str) -> httpx.Proxy | None:
+    """Return the result of `select_proxy` in the form that httpx takes."""
+    proxy = select_proxy(url, environ, peer)
     if proxy is None:
         return None
     address = httpx.URL(
@@ -62,6 +70,8 @@ def create_tls_context(url: httpx.URL, environ: Mapping[str, str], peer: str) ->
                     f"{error.strerror}",
                     f"Set {name} to a file of certificates in PEM format, or unset it.",
                 ) from error
-    if directory := environ.get("GIT_SSL_CAPATH") or environ.get("SSL_CERT_DIR"):
-        context.load_verify_locations(capath=directory)
+    for name in _CA_DIRECTORY_VARIABLES:
+        if directory := environ.get(name):
+            context.load_verify_locations(capath=directory)
+            break
     return context
