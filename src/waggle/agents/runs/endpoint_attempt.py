@@ -9,7 +9,7 @@ from waggle.agents import command_lines
 from waggle.agents.records.runs import Run, list_agent_runs
 from waggle.agents.runs import run_answers
 from waggle.agents.runs.attempt import AttemptRunner
-from waggle.agents.runs.endpoint_faults import EndpointHistory, Fault, read_outcome
+from waggle.agents.runs.endpoint_faults import EndpointHistory, FailureCause, read_outcome
 from waggle.agents.runs.instructions import build_endpoint_prompt
 from waggle.agents.runs.reports import AgentReport
 from waggle.agents.runs.steering import RunBriefing, is_run_stopped
@@ -112,19 +112,19 @@ class EndpointAttempt(AttemptRunner):
 
     def _end_with_failure(self, failure: EndpointFailure, end: ProcessEnd) -> None:
         fault = self._attribute_failure(failure)
-        if fault is Fault.ENDPOINT:
+        if fault is FailureCause.ENDPOINT:
             self._record_run_end("paused", end, failure.text, request_error=failure.kind)
             return
         note = failure.text
-        if fault is Fault.TASK:
+        if fault is FailureCause.TASK:
             note = f"this task failed again, although the model has answered another: {note}"
         run_answers.record_failed_sample(self, note)
         status: EndStatus = "empty" if failure.is_bad_sample else "crashed"
         self._record_run_end(
-            status, end, note, request_error=failure.kind, task_at_fault=fault is Fault.TASK
+            status, end, note, request_error=failure.kind, task_at_fault=fault is FailureCause.TASK
         )
 
-    def _attribute_failure(self, failure: EndpointFailure) -> Fault:
+    def _attribute_failure(self, failure: EndpointFailure) -> FailureCause:
         runs = list_agent_runs(self.space.refresh_view(), self.space.replica, self.run.command)
         history = EndpointHistory(filter(None, map(read_outcome, runs)))
         wait_ms = max(0, (failure.until_ms or 0) - self.space.runtime.now_ms())

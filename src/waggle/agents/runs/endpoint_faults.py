@@ -24,7 +24,7 @@ _ACCOUNT_KINDS = frozenset({"credit", "login", "no_model"})
 """These seldom depend on the task, so each attempt that they use needs evidence of its own."""
 
 
-class Fault(Enum):
+class FailureCause(Enum):
     """What a failure is attributed to."""
 
     REQUEST = auto()
@@ -80,18 +80,18 @@ class EndpointHistory:
         """Return whether the model has replied to a request that was sent after `failure`."""
         return self._served_ms >= failure.ended_ms
 
-    def attribute_failure(self, task: str, error_kind: str, wait_ms: int = 0) -> Fault:
+    def attribute_failure(self, task: str, error_kind: str, wait_ms: int = 0) -> FailureCause:
         """Return the cause of a new error on `task`, after which the server wants `wait_ms`."""
         if error_kind not in _AMBIGUOUS_KINDS:
-            return Fault.REQUEST
+            return FailureCause.REQUEST
         if wait_ms > SHORT_WAIT_MS_MAX:
-            return Fault.ENDPOINT
+            return FailureCause.ENDPOINT
         if self._is_task_at_fault(task, error_kind):
-            return Fault.TASK
+            return FailureCause.TASK
         is_repeated = bool(self._outcomes) and self._outcomes[-1].error_kind == error_kind
         if error_kind == _UNKNOWN_REFUSAL and not is_repeated:
-            return Fault.REQUEST
-        return Fault.ENDPOINT
+            return FailureCause.REQUEST
+        return FailureCause.ENDPOINT
 
     def _is_task_at_fault(self, task: str, error_kind: str) -> bool:
         earlier = self.find_failure(task)

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from waggle.agents.runs.endpoint_faults import EndpointHistory, Fault, RequestOutcome
+from waggle.agents.runs.endpoint_faults import EndpointHistory, FailureCause, RequestOutcome
 from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S, choose_request_timeout_s
 from waggle.workqueue.scheduling.endpoint_turns import TASK_FAULT_DELAY_MS, EndpointTurns
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
@@ -45,8 +45,8 @@ def simulate(respond):
         ).task
         kind = respond(task, len(asked))
         fault = EndpointHistory(outcomes).attribute_failure(task, kind) if kind else None
-        outcomes.append(make_outcome(task, now_ms, kind, task_at_fault=fault is Fault.TASK))
-        asked += task.upper() if fault in {Fault.TASK, Fault.REQUEST} else task
+        outcomes.append(make_outcome(task, now_ms, kind, task_at_fault=fault is FailureCause.TASK))
+        asked += task.upper() if fault in {FailureCause.TASK, FailureCause.REQUEST} else task
         if not kind or asked.count(task.upper()) == 3:
             remaining.remove(task)
     return asked
@@ -78,11 +78,14 @@ def test_outage_that_returns_after_one_reply_costs_one_attempt(kind):
 def test_another_error_a_long_wait_and_an_earlier_request_prove_nothing():
     failure = make_outcome("a", 10, "limit")
     history = EndpointHistory([failure, make_outcome("b", 20)])
-    assert history.attribute_failure("a", "limit") is Fault.TASK
-    assert history.attribute_failure("a", "credit") is Fault.ENDPOINT
-    assert history.attribute_failure("a", "limit", wait_ms=3_600_000) is Fault.ENDPOINT
+    assert history.attribute_failure("a", "limit") is FailureCause.TASK
+    assert history.attribute_failure("a", "credit") is FailureCause.ENDPOINT
+    assert history.attribute_failure("a", "limit", wait_ms=3_600_000) is FailureCause.ENDPOINT
     overlapping = RequestOutcome(task="b", started_ms=5, ended_ms=20)
-    assert EndpointHistory([failure, overlapping]).attribute_failure("a", "limit") is Fault.ENDPOINT
+    assert (
+        EndpointHistory([failure, overlapping]).attribute_failure("a", "limit")
+        is FailureCause.ENDPOINT
+    )
 
 
 def test_agent_leaves_a_failed_task_to_others_and_waits_for_its_other_task():
