@@ -7,7 +7,9 @@ from enum import Enum
 from msgspec import Struct
 
 SYSTEM = "Reply with the number only."
+EXPLAINING_SYSTEM = "Reason briefly, and then give the number."
 REPLY_TOKENS_MAX = 16
+EXPLAINED_TOKENS_MAX = 96
 TEMPERATURE = 0.7
 ATTEMPTS = 8
 """What `decide` allows for a lead of 2, and what the check gets too."""
@@ -35,6 +37,10 @@ class PromptForm(Enum):
     """Also the earlier answer that `after=` adds."""
     BARE = "bare"
     """Nothing: a function sends only the question, and asks for no schema."""
+    EXPLAINED = "explained"
+    """The schema, and the request for reasoning that `explain=True` adds."""
+    UNQUOTED = "unquoted"
+    """Only the schema, although the step depends on the one before."""
 
 
 class Sampler(Struct, frozen=True):
@@ -66,6 +72,8 @@ ARMS = {
     "mix": Arm("360M and 1.7B, lead 2", (SAMPLED, Sampler(LARGE, TEMPERATURE)), lead=2),
     "after": Arm("Greedy with `after=`", (GREEDY,), form=PromptForm.LINKED),
     "bare": Arm("Greedy, bare question", (GREEDY,), form=PromptForm.BARE),
+    "unquoted": Arm("Greedy with `quote_after=False`", (GREEDY,), form=PromptForm.UNQUOTED),
+    "explain": Arm("Greedy with `--explain`", (GREEDY,), form=PromptForm.EXPLAINED),
 }
 
 

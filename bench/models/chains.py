@@ -12,6 +12,7 @@ import httpx
 from tests.support import model_server
 
 from bench.models.arms import (
+    EXPLAINED_TOKENS_MAX,
     GREEDY,
     MODELS,
     REPLY_TOKENS_MAX,
@@ -25,7 +26,7 @@ from bench.models.workload import EXAMPLES, STEPS, Step, build_chain
 from waggle.interfaces.api.space import Space
 from waggle.interfaces.api.step_agents import StepAgent
 from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
-from waggle.isolation.clients.reply_schemas import VALUE_KEY
+from waggle.isolation.clients.reply_schemas import REASONING_KEY, VALUE_KEY
 
 SEEDS_PER_STEP = 100
 SILENCE_S_MAX = 600
@@ -35,7 +36,8 @@ async def build_examples(space: Space, form: PromptForm) -> list[tuple[str, str]
     """Return the prompt and the reply of each example, worded as those of an endpoint are."""
     if form is PromptForm.BARE:
         return [(step.question, str(step.total)) for step in EXAMPLES]
-    replies = [json.dumps({VALUE_KEY: step.total}) for step in EXAMPLES]
+    explain = form is PromptForm.EXPLAINED
+    replies = [_format_example(step, explain=explain) for step in EXAMPLES]
     remaining = iter(replies)
     provider = model_server.Ollama(["example"])
     with model_server.run_model_server(
@@ -44,11 +46,19 @@ async def build_examples(space: Space, form: PromptForm) -> list[tuple[str, str]
         agent = f"ollama:example --base-url {server.base_url}"
         after = None
         for step in EXAMPLES:
-            decided = await space.decide(step.question, agents=agent, lead=1, type=int, after=after)
+            decided = await space.decide(
+                step.question, agents=agent, lead=1, type=int, after=after, explain=explain
+            )
             if form is PromptForm.LINKED:
                 after = decided
     prompts = [request.prompt for request in server.chat_requests]
     return list(zip(prompts, replies, strict=True))
+
+
+def _format_example(step: Step, *, explain: bool) -> str:
+    if explain:
+        return json.dumps({REASONING_KEY: step.working, VALUE_KEY: step.total})
+    return json.dumps({VALUE_KEY: step.total})
 
 
 class ChainRunner:
@@ -77,12 +87,14 @@ class ChainRunner:
                 check=partial(self._check_backward, index) if arm.has_check else None,
                 type=int,
                 key=f"step-{index}",
+                explain=arm.form is PromptForm.EXPLAINED,
+                quote_after=arm.form is not PromptForm.UNQUOTED,
                 after=self._after,
             )
             self._outcomes.append((decided.task, decided.value))
         except OpenQuestionError as error:
             self._outcomes.append((error.task, None))
-        if arm.form is not PromptForm.LINKED:
+        if arm.form not in {PromptForm.LINKED, PromptForm.UNQUOTED}:
             return
         if decided is None or decided.value != step.total:
             # The next prompt must show what it would show after a right answer.
@@ -116,10 +128,11 @@ class ChainRunner:
         return [self._format_agent(sampler, index) for sampler in self._arm.samplers]
 
     def _format_agent(self, sampler: Sampler, index: int) -> str:
+        explains = self._arm.form is PromptForm.EXPLAINED
         options = {
             "--base-url": self._base_url,
             "--temperature": sampler.temperature,
-            "--max-tokens": REPLY_TOKENS_MAX,
+            "--max-tokens": EXPLAINED_TOKENS_MAX if explains else REPLY_TOKENS_MAX,
             "--seed": get_step_seed(self._seed, index),
         }
         words = [f"ollama:{get_served_name(sampler.model, self._arm.form)}"]
@@ -172,5 +185,6 @@ def _read_replies(space: Space) -> dict[str, list[str | None]]:
         if entry.kind == "candidate.publish":
             fields = json.loads(entry.line)
             number = int(fields["by"]["name"].rpartition("#")[2])
-            numbered[fields["task"]][number] = fields.get("text") or None
+            text = None if fields.get("malformed") else fields.get("text")
+            numbered[fields["task"]][number] = text
     return {task: [texts[key] for key in sorted(texts)] for task, texts in numbered.items()}

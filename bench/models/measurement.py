@@ -11,7 +11,7 @@ from tests.support.ollama import OllamaServer, run_ollama
 from tools.download_model import download_model
 
 import waggle
-from bench.models.arms import ARMS, SYSTEM, Model, PromptForm, get_served_name
+from bench.models.arms import ARMS, EXPLAINING_SYSTEM, SYSTEM, Model, PromptForm, get_served_name
 from bench.models.chains import ChainRunner, build_examples
 from bench.models.records import ChainRecord, append_records, read_records
 from bench.models.workload import STEPS
@@ -60,8 +60,9 @@ async def _prepare_model(ollama: OllamaServer, model: Model, form: PromptForm) -
     with open_empty_space() as space:
         examples = await build_examples(space, form)
     name = get_served_name(model, form)
+    system = EXPLAINING_SYSTEM if form is PromptForm.EXPLAINED else SYSTEM
     # Ollama would put the text of `--system` after the examples.
-    ollama.derive_model(name, model.name, SYSTEM, examples, **MODEL_PARAMETERS)
+    ollama.derive_model(name, model.name, system, examples, **MODEL_PARAMETERS)
 
 
 async def _run_chain(base_url: str, names: Sequence[str], seed: int) -> list[ChainRecord]:

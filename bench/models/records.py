@@ -17,7 +17,7 @@ class StepRecord(Struct, frozen=True, array_like=True):
     chosen: int | None
     """None if the step stayed open."""
     replies: list[str | None]
-    """In the order of their sample numbers. None is a reply that was cut off."""
+    """In the order of their sample numbers. None is a reply that did not count."""
 
 
 class ChainRecord(Struct, frozen=True):

@@ -28,6 +28,16 @@ class Step(Struct, frozen=True):
         sign = "+" if self.change > 0 else "-"
         return f"{self.before} {sign} {abs(self.change)} ="
 
+    @property
+    def working(self) -> str:
+        """The reasoning of a solved example, which first changes the units."""
+        units = Step(self.before % 10, self.change)
+        if units.total < 0:  # borrow a ten
+            units = Step(units.before + 10, self.change)
+        tens = self.before - units.before
+        parts = f"We have {self.before} = {tens} + {units.before}"
+        return f"{parts}, {units.question} {units.total}, {tens} + {units.total} = {self.total}"
+
 
 EXAMPLES = (Step(52, -7), Step(45, 8), Step(53, 9), Step(62, -4), Step(58, -6))
 """A solved chain with which every chat starts."""

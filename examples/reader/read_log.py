@@ -405,6 +405,37 @@ def collect_evidence(
     return candidates, chosen_at
 
 
+def read_wording(answer: Entry) -> str:
+    """Return the conclusion of `answer` without its decoration, or its id if it is in a file."""
+    if answer.get("files", []):
+        return answer.id
+    start, end = answer.fields["conclusion"]
+    conclusion: str = answer.get("text", "")[start:end]
+    text = remove_decoration(conclusion) or conclusion
+    if not text.startswith(("{", "[")):
+        return text
+    try:
+        return json.dumps(json.loads(text, parse_float=read_number), sort_keys=True)
+    except ValueError:
+        return text
+
+
+def read_number(text: str) -> float:
+    number = float(text)
+    return int(number) if number.is_integer() and abs(number) < 2**53 else number
+
+
+def remove_decoration(text: str) -> str:
+    if "\n" in text:
+        return text
+    for _ in range(2):
+        text = re.sub(r"(?<=[^.\s])\.$", "", text.strip())
+        if code := re.fullmatch(r"(`{1,3})([^*`]+)\1", text):
+            return code[2].strip()
+        text = re.sub(r"^(\*{1,3})([^*`]+)\1$|^([^*]*[^*/\s])\*\*$", r"\2\3", text)
+    return text.strip()
+
+
 def report_winner(entries: list[Entry], question: Entry, trusted: set[str]) -> None:
     """Print the count for `question`, and the answer that is chosen or else leads."""
     candidates, chosen_at = collect_evidence(entries, question, trusted)
@@ -414,8 +445,9 @@ def report_winner(entries: list[Entry], question: Entry, trusted: set[str]) -> N
     ]
     groups: dict[str, list[Entry]] = {}
     samples = {}
+    results_by_wording: dict[str, str] = {}
     for answer in eligible:
-        result = answer.get("result", "")
+        result = results_by_wording.setdefault(read_wording(answer), answer.get("result", ""))
         groups.setdefault(result, []).append(answer)
         samples[answer.replica, answer.name] = result  # An author's newest answer remains.
     counts = Counter(samples.values())
@@ -426,10 +458,13 @@ def report_winner(entries: list[Entry], question: Entry, trusted: set[str]) -> N
     choices = [answer for answer in eligible if answer.id in chosen_at]
     if choices:
         earliest = min(choices, key=lambda answer: (chosen_at[answer.id], answer.id))
-        agreeing = groups[earliest.get("result", "")]
-        print("chosen:", next(answer.id for answer in agreeing if answer.id in chosen_at))
+        agreeing = [item for item in choices if item.fields["result"] == earliest.fields["result"]]
+        print("chosen:", agreeing[0].id)
     elif ranked:
-        print("leading, but not chosen:", groups[ranked[0]][0].id)
+        leading = groups[ranked[0]]
+        wordings = Counter(map(read_wording, leading))
+        commonest = max(leading, key=lambda answer: wordings[read_wording(answer)])
+        print("leading, but not chosen:", commonest.id)
     else:
         print("no answer is eligible")
 

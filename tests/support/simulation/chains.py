@@ -16,6 +16,8 @@ from .world import World
 
 STEPS = 3
 CONCURRENT_CALLS = 3
+EXPLAINED_STEP = 1
+TAKEN_BACK = -1
 
 
 class NotDecidedError(Exception):
@@ -70,6 +72,7 @@ class Chain:
         subject = build_subject(index, value)
         self._calls = 0
         self._warnings.clear()
+        explain = index == EXPLAINED_STEP
 
         async def agent(prompt):
             self._oracle.check_prompt(prompt)
@@ -80,11 +83,14 @@ class Chain:
                 self._oracle.check_sample(self._user, self._space, subject, was_warned=was_warned)
             self._calls += 1
             await asyncio.sleep(0.01)
-            return value * 10 + self._model(index)
+            total = value * 10 + self._model(index)
+            if explain:  # every device reasons differently, and takes the same answer back
+                return f"ANSWER: {TAKEN_BACK}\n\nNo, says {self._user}.\n\nANSWER: {total}"
+            return total
 
         prompt = build_prompt(self._world, subject)
         jobs = [
-            self._space.decide(prompt, agents=[agent], type=int, after=previous)
+            self._space.decide(prompt, agents=[agent], type=int, after=previous, explain=explain)
             for _ in range(calls)
         ]
         step, *_ = await asyncio.gather(*jobs)
@@ -95,6 +101,7 @@ class Chain:
         oracle, user, space = self._oracle, self._user, self._space
         text = f"{self._calls} calls for {step.samples} samples of {subject}"
         oracle.require("paid-once-call", self._calls <= step.samples, text)
+        oracle.require("last-word", step.value != TAKEN_BACK, f"{subject} has a withdrawn answer")
         oracle.observe(user, space, subject, str(step.value), step.conflict)
         oracle.check_chosen_answer(user, space, step.task)
         if self._calls:

@@ -28,7 +28,8 @@ NESTED = "```\nRun this:\n```\nmake\n```\nThanks\n```"
         (f"ANSWER:\n~~~\n{LETTER} ~~~", f"~~~\n{LETTER} ~~~"),
         (f"ANSWER:\n````\n{NESTED}\n````\n\nEvidence.", NESTED),
         ('ANSWER: {"to": "Ann"}\n\nShe asked.', '{"to": "Ann"}'),
-        ("ANSWER: A riddle.\n\nANSWER: a bee", "A riddle.\n\nANSWER: a bee"),
+        ("ANSWER: a wasp\n\nNo.\n\nANSWER: a bee", "a bee"),
+        ("ANSWER: ```\nA riddle.\n\nANSWER: a bee\n```", "A riddle.\n\nANSWER: a bee"),
         ("Well.\n**ANSWER: At seven.**\n\nBob", "At seven.\n\nBob"),
     ],
 )
@@ -44,6 +45,11 @@ def test_markers_are_removed_and_prose_is_never_cut(reply, expected, is_publishe
 
 def test_an_answer_without_a_recorded_conclusion_is_kept_whole():
     assert extract_effect_text("A riddle.\nANSWER: a bee", None) == "A riddle.\nANSWER: a bee"
+
+
+def test_a_recorded_conclusion_stands_although_a_marker_follows():
+    stored = "Hm.\nANSWER: A riddle.\n\nANSWER: a bee"
+    assert extract_effect_text(stored, (12, 21)) == "A riddle.\n\nANSWER: a bee"
 
 
 def test_a_request_is_tied_to_the_text_and_not_only_to_its_id():

@@ -14,6 +14,7 @@ recipients         the agents that a message or a stop is meant for
 disk_usage         the disk space that races use
 event_log          stores a race's events with timestamps
 timeline           builds a per-agent timeline from stored events
+step_transcripts   the prompts and replies of a step
 transcripts        finds, reads and follows an agent's output
 feedback           sends a candidate back to its agent with review comments
 revision_requests  checks those comments, and finds that agent

@@ -14,7 +14,9 @@ from waggle.core.log.format.entry import Body, Count, Entry, Id, Millis, Name, O
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_filter_sql
 
-AgentSpec = Annotated[str, Meta(min_length=1, max_length=4096)]
+SPEC_CHARS_MAX = 4096
+SAMPLE_QUERY = "sample"
+AgentSpec = Annotated[str, Meta(min_length=1, max_length=SPEC_CHARS_MAX)]
 
 
 class AskEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -79,13 +81,14 @@ class QueryCostFold:
     """The fold of queries. See view/folds.py for the contract of a fold."""
 
     name = "asks"
-    version = 2
+    version = 3
     kinds: tuple[type[Body], ...] = (AskEnd, ReviewFailure)
     schema = """
 CREATE TABLE ask_end(id TEXT PRIMARY KEY, task TEXT NOT NULL, replica TEXT NOT NULL,
   name TEXT NOT NULL, command TEXT NOT NULL, at INTEGER NOT NULL, tokens INTEGER,
   cost_microusd INTEGER, outage TEXT NOT NULL, until INTEGER NOT NULL) WITHOUT ROWID;
 CREATE INDEX ask_at ON ask_end(at);
+CREATE INDEX ask_task ON ask_end(task);
 CREATE INDEX ask_outage ON ask_end(at) WHERE outage <> '';
 CREATE TABLE review_failure(task TEXT, id TEXT, commit_id TEXT NOT NULL, replica TEXT NOT NULL,
   command TEXT NOT NULL, reason TEXT NOT NULL, at INTEGER NOT NULL, until INTEGER NOT NULL,
@@ -128,6 +131,12 @@ def list_query_usage(
         (make_timestamp(since_ms), task),
     )
     return [Usage(*row) for row in rows]
+
+
+def list_sampled_endpoints(db: sqlite3.Connection, task: str) -> list[str]:
+    """Return the endpoints that have replied to the step `task`, as they were specified."""
+    query = "SELECT DISTINCT command FROM ask_end WHERE task = ? AND name = ? ORDER BY 1"
+    return [command for (command,) in db.execute(query, (task, SAMPLE_QUERY))]
 
 
 def list_outages(db: sqlite3.Connection, since_ms: int) -> list[AgentOutage]:

@@ -17,6 +17,7 @@ from waggle.agents.runs.conversation import Conversation
 from waggle.agents.runs.denied_hosts import DeniedHosts
 from waggle.agents.runs.edit_offers import FileEdits
 from waggle.agents.runs.inherited_edits import ContinuedWork, read_inherited_edits
+from waggle.agents.runs.instructions import get_reply_schema
 from waggle.agents.runs.launcher import build_program_start_and_stdin, build_run_env_vars
 from waggle.agents.runs.memory_note import SharedMemory, find_shared_memory
 from waggle.agents.runs.run_context import RunContext, RunOptions, build_agent_identity
@@ -115,8 +116,8 @@ class AgentRun:
         self.command = command_lines.resolve_logged_spec(run.command)
         self.stdout_path = _choose_stdout_path(self.command, log_dir, run)
         """Where a command line's standard output is kept apart from its standard error, or ""."""
-        self.schema = schema_options.select_schema(self.command, task.body.schema)
-        """The question's schema, as long as the client gets it in an option."""
+        self.schema = schema_options.select_schema(self.command, get_reply_schema(task))
+        """The schema of its reply, as long as the client gets it in an option."""
         self.conversation = Conversation(space, run, self.by, self.command, self.log_path, earlier)
         sandbox = run_context.test_env.sandbox
         self.checkpointer = Checkpointer(

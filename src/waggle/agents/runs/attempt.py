@@ -40,7 +40,7 @@ from waggle.core.events import EndStatus
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
 from waggle.core.winners.publishing import AuthorKind, Claims, hash_task_prompt
-from waggle.isolation.clients.output import answer_text, final_message
+from waggle.isolation.clients.output import answer_reader, answer_text, final_message
 from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.isolation.clients.output.reply import ModelReply
 from waggle.isolation.clients.output.transcript_parser import MESSAGE_CHARS_MAX, sanitize_line
@@ -201,7 +201,7 @@ class AttemptRunner(AgentRun):
         candidate = None
         if self.run.base is not None:  # in a race, a candidate would compete with the changes
             try:
-                reply = run_answers.Reply(text)
+                reply = answer_reader.Reply(text)
                 candidate = run_answers.publish_reply(self, reply, report, self._classify_origin())
                 self._offer_shared_edits(candidate)
             except WaggleError as error:

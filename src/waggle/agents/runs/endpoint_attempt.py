@@ -67,7 +67,7 @@ class EndpointAttempt(AttemptRunner):
             now_ms=self.space.runtime.now_ms,
             timeout_s=choose_request_timeout_s(self.options.timeout_s, self.options.silence_s),
             attachments=briefing.attachments,
-            schema=self.task.body.schema,
+            schema=self.schema,
             # Slots repeat on other devices, whose samples must not be copies of this one.
             number=int(self.space.replica[:_DEVICE_DIGITS], 16) + self.run.slot,
             on_warning=lambda message: self._emit("warning", message=message),

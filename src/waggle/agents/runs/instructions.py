@@ -6,16 +6,17 @@ import re
 from collections.abc import Sequence
 
 from waggle.agents import command_lines
-from waggle.agents.runs.task_text import find_text_before_answers
+from waggle.agents.runs.task_text import describe_answer_terms, find_text_before_answers
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
-from waggle.isolation.clients.output.answer_text import ANSWER_MARKER
+from waggle.core.votes.markers import ANSWER_MARKER
 from waggle.isolation.clients.output.final_message import (
     CHANGES_MARKER,
     COMMIT_MARKER,
     FOLLOW_UP_MARKER,
     QUESTION_MARKER,
 )
+from waggle.isolation.clients.reply_schemas import REASONING_KEY, VALUE_KEY, build_reply_schema
 from waggle.isolation.sandbox.service_spec import Services
 from waggle.testrunner.changes.commit_files import CommitFiles
 
@@ -50,6 +51,10 @@ _BARE_FORMAT = "\n\nReply with only the answer, in as few words as the question 
 _MARKED_FORMAT = (
     f"\n\nStart your reply with `{ANSWER_MARKER}` and your bare conclusion, in as few words as the "
     "question allows. Give any evidence after a blank line."
+)
+_JSON_FORMAT = "\n\nReply with only JSON that fits this schema:\n\n{}"
+_JSON_REASONING = (
+    f'\n\nFirst reason step by step in "{REASONING_KEY}". Then give your answer in "{VALUE_KEY}".'
 )
 
 
@@ -95,17 +100,21 @@ def _format_rules(rules: Sequence[str]) -> str:
     return "\n\n---\n\n" + "\n".join(f"- {rule}" for rule in rules if rule)
 
 
-def describe_answer_format(command: command_lines.AgentCommand) -> str:
+def describe_answer_format(command: command_lines.AgentCommand, task: Task) -> str:
     """Return the text that tells a client how to give an answer; "" for a plain command line."""
     if command.output_format is None:
         return ""
+    order = (
+        f"Start it with `{ANSWER_MARKER}` and your bare conclusion, in as few words as the "
+        "question allows. Give your evidence after a blank line."
+    )
+    if task.body.wants_reasoning:
+        order = f"Give your reasoning and evidence before `{ANSWER_MARKER}`."
     return f"""
 
 ---
 
-- Your final message is the result, so it must be complete by itself. Start it with \
-`{ANSWER_MARKER}` and your bare conclusion, in as few words as the question allows. Give your \
-evidence after a blank line.
+- Your final message is the result, so it must be complete by itself. {order}
 - If you are asked for a text, such as a message, that text is your conclusion. Put all of it, and \
 nothing else, in one code block that starts on the line after `{ANSWER_MARKER}`.
 - You may change files to try things, but those changes are discarded.
@@ -114,10 +123,21 @@ nothing else, in one code block that starts on the line after `{ANSWER_MARKER}`.
 message with `{QUESTION_MARKER}` instead. You will be resumed with the reply."""
 
 
+def get_reply_schema(task: Task) -> str:
+    """Return the schema that a client or a server gets for a whole reply to `task`, or ""."""
+    return build_reply_schema(task.body.schema, wants_reasoning=task.body.wants_reasoning)
+
+
 def build_endpoint_prompt(task: Task, prompt: str) -> str:
     """Return `prompt` with the text that tells a plain model how to answer `task`."""
     question = find_text_before_answers(prompt)
-    if not task.body.schema:  # otherwise it asks for JSON, and the server may allow nothing else
+    if task.body.schema:
+        # The server may allow nothing but that JSON, so the prompt must ask for no other form.
+        prompt = prompt.replace(describe_answer_terms(task), "")
+        if task.body.wants_reasoning:
+            prompt += _JSON_REASONING
+        prompt += _JSON_FORMAT.format(get_reply_schema(task))
+    elif not task.body.wants_reasoning:
         prompt += _BARE_FORMAT if task.body.lead else _MARKED_FORMAT
     # A small model answers the last question that it reads, which would be a dependency's.
     if 0 < len(question) <= REPEATED_QUESTION_CHARS_MAX:

@@ -64,7 +64,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
         whole_prompt = answer_copies.refer_to_copies(variables["WAGGLE_PROMPT"], copies)
         variables = {**variables, "WAGGLE_PROMPT": whole_prompt}
     if task.body.wants_answer:
-        prompt += describe_answer_format(command)
+        prompt += describe_answer_format(command, task)
         variables = {**variables, "WAGGLE_ANSWER": "1"}
     context = describe_services(command, test_env.sandbox.policy.services)
     command = replace(command, argv=relativize_argv(command.argv, tree.tree, directory))

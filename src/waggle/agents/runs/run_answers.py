@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import json
 import os
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.runs import reports
@@ -15,27 +13,16 @@ from waggle.agents.runs.streams import read_stream
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import OUTPUT_BYTES_MAX
 from waggle.core.state.tasks import find_task
-from waggle.core.votes import candidates, conclusions
+from waggle.core.votes import candidates
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate, read_ballot
+from waggle.core.votes.markers import ANSWER_MARKER
 from waggle.core.winners import samples
 from waggle.core.winners.chosen_answers import find_outdated_candidates, read_answer_text
 from waggle.core.winners.publishing import AuthorKind, publish_answer, require_answer_size
 from waggle.isolation.clients.output import answer_text, final_message
-from waggle.isolation.clients.output.reply import ModelReply, ReplyMessage
-from waggle.isolation.clients.reply_schemas import unwrap_value
-
-
-class Reply(Struct, frozen=True):
-    """An agent's answer, or else its question. Both are empty if it said nothing."""
-
-    text: str = ""
-    confidence: int | None = None
-    question: str = ""
-    candidate: str = ""
-    """The candidate as which it is published already, or ""."""
-    is_marked: bool = False
-    """Whether `text` followed `ANSWER:`."""
+from waggle.isolation.clients.output.answer_reader import Reply, parse_reply, parse_stated_answer
+from waggle.isolation.clients.output.reply import ModelReply, ReplyMessage, clean_reply
 
 
 def load_model_reply(run: AgentRun) -> ModelReply:
@@ -60,57 +47,16 @@ def read_reply(run: AgentRun, report: AgentReport, said: ModelReply) -> Reply:
     if published := find_published_answer(run):
         return Reply(read_answer_text(run.space, published), candidate=published.id)
     if report.answer is not None:
-        return _parse_answer(report.answer)
+        return parse_stated_answer(clean_reply(report.answer) or "")
     message = said.select(answer_text.find_answer_mark)
     if said.is_plain and not run.command.preset and os.path.exists(run.stdout_path):
         require_answer_size(os.path.getsize(run.stdout_path), _get_answer_bytes_max(run))
     elif run.conversation.reader.has_events:
         require_answer_size(message.chars, final_message.WHOLE_MESSAGE_CHARS_MAX)
     else:
-        message = ReplyMessage(whole=_skip_notices(message.text, run.log_path))
-    return parse_reply(message, run.schema, report.question or "")
-
-
-def parse_reply(message: ReplyMessage, schema: str | None = None, question: str = "") -> Reply:
-    """Return the answer in `message`, or else `question` or the one that it asks.
-
-    `schema` is the question's, if the model was given it in the form of `wrap_schema`.
-    """
-    if message.value:
-        return _add_evidence(_unwrap_json(message.value, schema), message.whole)
-    question = question or final_message.find_marked_question(message.whole)
-    if question and not answer_text.find_marked_answer(message.whole):
-        return Reply(question=final_message.strip_terminal_controls(question))
-    return _parse_answer(_unwrap_json(message.whole, schema))
-
-
-def _parse_answer(text: str) -> Reply:
-    answer = answer_text.parse_answer(text)
-    return Reply(answer.text, answer.confidence, is_marked=answer.is_marked)
-
-
-def _unwrap_json(text: str, schema: str | None) -> str:
-    """Return the value in `text` if that is JSON for the wrapped `schema`, and otherwise `text`."""
-    if not schema:
-        return text
-    try:
-        value = conclusions.decode_json(text)
-    except ValueError:  # the model has followed its prompt instead
-        return text
-    return json.dumps(unwrap_value(schema, value), ensure_ascii=False)
-
-
-def _add_evidence(value: str, prose: str) -> Reply:
-    """Return the JSON `value` as an answer, with the evidence and the confidence in `prose`."""
-    marked = answer_text.find_marked_answer(prose)  # other words may be about something else
-    answer = answer_text.parse_answer(marked)
-    # The value takes the place of the conclusion in the prose.
-    _, end = conclusions.locate_conclusion(answer.text, (0, len(answer.text)), is_marked=True)
-    evidence = answer.text[end:].removeprefix("\n```")
-    text = f"{value}\n\n{evidence.strip()}".rstrip()
-    if conclusions.locate_conclusion(text, (0, len(text)), is_marked=True) != (0, len(value)):
-        text = value  # a string that opens a code block would take in the evidence
-    return Reply(text, answer.confidence, is_marked=True)
+        message = ReplyMessage(whole=_skip_notices(run, message.text))
+    wrapped = run.task.body if run.schema else None
+    return parse_reply(message, wrapped, report.question or "")
 
 
 def publish_reply(run: AgentRun, reply: Reply, report: AgentReport, origin: AuthorKind) -> str:
@@ -166,14 +112,16 @@ def _get_answer_bytes_max(run: AgentRun) -> int:
     return min(run.space.config.content_bytes_max, OUTPUT_BYTES_MAX)
 
 
-def _skip_notices(output: str, log_path: str) -> str:
+def _skip_notices(run: AgentRun, output: str) -> str:
     """Return the reply in the `output` of a client without events, which only a marker shows."""
     if marked := answer_text.find_marked_answer(output):
-        return f"{answer_text.ANSWER_MARKER} {marked}"
+        if run.task.body.wants_reasoning:  # nothing tells that from the client's notices
+            return output
+        return f"{ANSWER_MARKER} {marked}"
     if final_message.find_marked_question(output):
         return output
     raise WaggleError(
         "invalid",
-        f"gave no answer: no line at the end of its output starts with {answer_text.ANSWER_MARKER}",
-        f"Its full output is in {log_path}.",
+        f"gave no answer: no line at the end of its output starts with {ANSWER_MARKER}",
+        f"Its full output is in {run.log_path}.",
     )

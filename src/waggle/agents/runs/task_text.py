@@ -13,6 +13,7 @@ from waggle.agents.runs import answer_budget
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX, ShownAnswer
 from waggle.agents.runs.prompt_parts import fence_as_data, load_prompt_with_note
 from waggle.core.state.prompts import require_whole_prompt
+from waggle.core.votes.markers import ANSWER_MARKER, find_marker_end
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 
 if TYPE_CHECKING:
@@ -37,6 +38,11 @@ Your conclusion must be JSON that fits this schema:
 
 {}"""
 
+_REASONING_REQUEST = f"""
+
+First reason step by step. Then end with a line that starts with `{ANSWER_MARKER}` and has your \
+bare conclusion, in as few words as the question allows."""
+
 
 def load_prompt_with_answers(
     space: LocalSpace,
@@ -53,15 +59,30 @@ def load_prompt_with_answers(
     """
     require_whole_prompt(space, task)
     text = load_prompt_with_note(space, task)
-    if given is None:
+    if given is None or task.body.withholds_answers:
         given = _read_given_answers(space, task)
     shown = _fit_given_answers(space, task, given, chars_max)
     for (title, _), answer in zip(given, shown, strict=True):
         exchange = f"{title}\n\n{answer.text}"
         text += _GIVEN_ANSWER.format(fence_as_data(exchange)) + answer.notice
+    return text + describe_answer_terms(task)
+
+
+def describe_answer_terms(task: Task) -> str:
+    """Return the end of the prompt of `task`, which says what form its answer must have."""
+    text = ""
+    if task.body.wants_reasoning:
+        text += _REASONING_REQUEST
     if task.body.schema:
         text += _SCHEMA_REQUEST.format(task.body.schema)
     return text
+
+
+def quote_answer(question: Task, text: str) -> GivenAnswer:
+    """Return the answer `text` to `question` as the prompts of its dependents show it."""
+    if question.body.wants_reasoning:  # that is for people and judges, and nobody has voted on it
+        text = text[find_marker_end(text) or 0 :].strip()
+    return question.body.title, text
 
 
 def find_text_before_answers(prompt: str) -> str:
@@ -92,8 +113,10 @@ def fit_own_answers(space: LocalSpace, task: Task, texts: Sequence[str]) -> list
 
 
 def _read_given_answers(space: LocalSpace, task: Task) -> list[GivenAnswer]:
+    if task.body.withholds_answers:
+        return []
     given = AnswerReader(space).list_given_answers(task)
-    return [(question.body.title, read_answer_text(space, answer)) for question, answer in given]
+    return [quote_answer(question, read_answer_text(space, answer)) for question, answer in given]
 
 
 def _fit_given_answers(

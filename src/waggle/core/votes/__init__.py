@@ -24,6 +24,7 @@ briefing_text      their order and wording in all interfaces
 outcome            composes the rules and explains the ranking
 review_order       which two candidates the reviewer compares next
 conclusions        the part of an answer that is counted, and when two are equal
+wordings           the exact texts among answers that count together
 answer_schemas     the JSON Schemas that conclusions must fit
 question_records   requested ballots, and the choices of the count
 answer_tally       counts the answers to a question by conclusion

@@ -17,8 +17,9 @@ from msgspec.structs import replace
 from waggle.base.utils.clock import SAMPLES_MAX, timestamp_to_millis
 from waggle.base.utils.text import shorten_id
 from waggle.core.votes.answer_rule import QuestionAction, RuleProposal, Terms, propose_next_step
-from waggle.core.votes.answer_tally import Tally, adopt_conclusions
+from waggle.core.votes.answer_tally import Tally
 from waggle.core.votes.ballot import Ballot, BallotCandidate
+from waggle.core.votes.wordings import adopt_conclusions
 
 ANSWER_FILE = "waggle-answer.md"
 """The only file of a candidate whose answer is too long for its entry."""
@@ -111,15 +112,19 @@ def drop_rejected_answers(
     """Return `answers` without those that the operator has rejected, or that agree with one."""
     if not ballot.rulings and all(answer.rejected is None for answer in answers):
         return list(answers)
-    digests = {answer.id: answer.result for answer in adopt_conclusions(answers)}
-    rejected = {digests[answer.id] for answer in answers if answer.rejected is not None}
+    digests = {answer.id: {answer.result} for answer in answers}
+    for adopted in adopt_conclusions(answers):
+        digests[adopted.id].add(adopted.result)
+    rejected = {
+        digest for item in answers if item.rejected is not None for digest in digests[item.id]
+    }
     blanket_rulings = [ruling for ruling in ballot.rulings if ruling.candidate is None]
     blanket_ms = max((ruling.made for ruling in blanket_rulings), default=0)
     approved = {ruling.candidate for ruling in ballot.rulings[:1]}
     kept = []
     for answer in answers:
         is_covered = timestamp_to_millis(answer.at) <= blanket_ms
-        is_ruled_out = digests[answer.id] in rejected or is_covered
+        is_ruled_out = is_covered or not rejected.isdisjoint(digests[answer.id])
         if answer.rejected is None and (answer.id in approved or not is_ruled_out):
             kept.append(answer)
     return kept

@@ -12,11 +12,12 @@ from waggle.base.utils.text import format_count
 from waggle.core.votes import outcome
 from waggle.core.votes.answer_choice import AnswerDecision, is_answer
 from waggle.core.votes.answer_rule import QuestionAction
-from waggle.core.votes.answer_tally import Tally, adopt_conclusions
+from waggle.core.votes.answer_tally import Tally
 from waggle.core.votes.ballot import Ballot, BallotCandidate
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.outcome import RULED_OUT, Outcome, Place, Stage, Status
 from waggle.core.votes.track_records import UNTRUSTED_GROUP
+from waggle.core.votes.wordings import adopt_conclusions
 
 Exclusion = Literal["not an answer", "out of date", "untrusted", "rejected", "malformed"]
 _LEAD_REASONS = {
@@ -43,7 +44,10 @@ def rank_answers(
     conclusions = tally.viable or tally.conclusions
     viable = {answer.id for conclusion in conclusions for answer in conclusion.answers}
     if chosen := decision.chosen:
-        viable |= {answer.id for answer in decision.answers if answer.result == chosen.result}
+        for conclusion in tally.conclusions:
+            agreeing = {answer.id for answer in conclusion.answers}
+            if chosen.id in agreeing:
+                viable |= agreeing
     # The decision has already said which superseded answers still stand.
     contenders = [replace(item, supersedes=None) for item in ballot.candidates if item.id in viable]
     ranked = outcome.rank_candidates(

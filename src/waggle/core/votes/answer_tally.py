@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -13,6 +13,7 @@ from waggle.base.utils.ids import get_writer_name
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.question_records import RequestedBallot
 from waggle.core.votes.votes import NEUTRAL_SCORE, Opinion
+from waggle.core.votes.wordings import adopt_conclusions, identify_wording
 
 JUDGE_SUFFIX = "-judge"
 """A vote under an author's name would not count for that author's answer, and favor the others."""
@@ -23,11 +24,11 @@ class Conclusion(Struct, frozen=True, kw_only=True):
     """The answers that agree, and the evidence about them."""
 
     answers: tuple[BallotCandidate, ...]
-    """The first represents them: it is the one that was checked, or judged, or else the oldest."""
+    """The first represents them: it has the wording that was judged, or else the commonest."""
     samples: int
     """How many authors have reached it."""
     has_passed: bool | None = None
-    """The outcome of the question's check, or None if that has not run on it."""
+    """The outcome of the question's check, or None if that has not run on that wording."""
     voters: frozenset[str] = frozenset()
     """Everyone who has voted on it or abstained, as `replica/name`."""
     approvers: frozenset[str] = frozenset()
@@ -135,19 +136,17 @@ def count_answers(
     counted = {answer.author: answer for answer in oldest_first}
     conclusions = []
     for agreeing in group_by(oldest_first, lambda answer: answer.result).values():
-        # An author states its own digest, so only an answer that was examined may represent it.
-        agreeing.sort(key=lambda answer: (answer.id not in outcomes, answer.id not in requested))
-        checked = [outcomes[answer.id] for answer in agreeing if answer.id in outcomes]
-        conclusion = Conclusion(
-            answers=tuple(agreeing),
-            samples=sum(counted[answer.author] is answer for answer in agreeing),
-        )
-        if checked:
-            conclusion = replace(conclusion, has_passed=all(checked))
         cast = [vote for answer in agreeing for vote in votes_by_answer.get(answer.id, ())]
-        if cast:
-            conclusion = _add_votes(conclusion, cast)
-        conclusions.append(conclusion)
+        approved = [vote.candidate for vote in cast if vote.score > NEUTRAL_SCORE]
+        for group, has_passed in _divide_by_check(agreeing, outcomes, {*requested, *approved}):
+            conclusion = Conclusion(
+                answers=tuple(group),
+                samples=sum(counted[answer.author] is answer for answer in group),
+                has_passed=has_passed,
+            )
+            if cast:
+                conclusion = _add_votes(conclusion, cast)
+            conclusions.append(conclusion)
     conclusions.sort(key=lambda conclusion: -conclusion.samples)
     judges = frozenset(judge for item in requests for judge in item.judges)
     return Tally(
@@ -160,25 +159,32 @@ def count_answers(
     )
 
 
-def adopt_conclusions(answers: Sequence[BallotCandidate]) -> list[BallotCandidate]:
-    """Return `answers` so that those of older versions agree with newer ones of the same text.
+def _divide_by_check(
+    agreeing: Sequence[BallotCandidate], outcomes: Mapping[str, bool], judged: Collection[str]
+) -> Iterator[tuple[list[BallotCandidate], bool | None]]:
+    """Yield the `agreeing` answers that can be delivered, and apart from them those that failed.
 
-    Versions up to 0.7.1 hash the whole text, which differs from the hash of a conclusion.
+    Each list starts with its representative, and comes with the outcome of the check on that.
+    A check says nothing about another wording: `makefile` can fail where `Makefile` passes.
     """
-    newest_first = sorted(answers, key=lambda answer: (answer.at, answer.id), reverse=True)
-    newer = {
-        answer.content: answer
-        for answer in newest_first
-        if answer.conclusion and answer.content.startswith('"')
-    }
-    adopted = []
-    for answer in answers:
-        twin = newer.get(answer.content)
-        if answer.conclusion is None and twin:
-            adopted.append(replace(answer, result=twin.result, conclusion=twin.conclusion))
+
+    def rank_wording(answers: Sequence[BallotCandidate]) -> tuple[bool, int, bool]:
+        ids = {answer.id for answer in answers}
+        return ids.isdisjoint(judged), -len(ids), ids.isdisjoint(outcomes)
+
+    standing: list[BallotCandidate] = []
+    failed: list[BallotCandidate] = []
+    for answers in sorted(group_by(agreeing, identify_wording).values(), key=rank_wording):
+        # Their evidence differs, so an answer that was examined represents the others.
+        answers.sort(key=lambda answer: (answer.id not in outcomes, answer.id not in judged))
+        if any(outcomes.get(answer.id) is False for answer in answers):
+            failed += answers
         else:
-            adopted.append(answer)
-    return adopted
+            standing += answers
+    if standing:
+        yield standing, outcomes.get(standing[0].id)
+    if failed:
+        yield failed, False
 
 
 def _add_votes(conclusion: Conclusion, votes: Sequence[Opinion]) -> Conclusion:

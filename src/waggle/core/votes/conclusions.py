@@ -8,14 +8,17 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Collection
 
-from waggle.core.votes.markers import MARKER_LINE
+from waggle.core.votes.markers import MARKER_LINE, locate_answer
 
 Span = tuple[int, int]
 """The offsets of the first character of a part of a text, and of the one after its last."""
 
 _EXACT_FLOAT_MAX = 2**53
-_CODE_BLOCK = re.compile(r"(`{3,}|~{3,})[^\n`]*\n(.*?)\n[ \t]*\1[ \t]*$", re.DOTALL | re.MULTILINE)
+_CODE_BLOCK = re.compile(
+    r"(`{3,}+|~{3,}+)[^\n`]*+\n(.*?)\n[ \t]*+\1[ \t]*+$", re.DOTALL | re.MULTILINE
+)
 _PARAGRAPH_END = re.compile(r"\n[ \t\r]*\n|\n" + MARKER_LINE % "FOLLOW-UP")
 """Answers that agree must count together, whatever work they suggest."""
 _END_OF_LINE = re.compile(r"\.?[ \t\r]*(\n|\Z)")
@@ -25,6 +28,18 @@ _UNOPENED_EMPHASIS = re.compile(r"([^*]*[^*/\s])\*\*")
 """What is left of `**ANSWER: 42**` after the marker. The glob `src/**` keeps its stars."""
 _FINAL_STOP = re.compile(r"(?<=[^.\s])\.\Z")
 """A dot after a space or another dot is an argument or an ellipsis."""
+_WORD = re.compile(r"[^\W\d_]+")
+_PLAIN_WORDS = re.compile(rf"{_WORD.pattern}+(?:(?:,? |['\u2019-]){_WORD.pattern}+)*(?: [0-9]+)?!?")
+"""A number can only end them, because a unit follows one, and 5 Mb is not 5 MB."""
+_JSON_START = re.compile(
+    r"""^[ ]*+(?P<fence>```|~~~)|\{\s*+["']|\[\s*+["{\[]|^\[[-0-9\s\]]""", re.MULTILINE
+)
+
+
+def find_conclusion(text: str, *, is_marked: bool) -> str:
+    """Return the conclusion of the reply `text`, which has lost a marker if it `is_marked`."""
+    part, is_marked = locate_answer(text, is_marked=is_marked)
+    return text[slice(*locate_conclusion(text, part, is_marked=is_marked))]
 
 
 def locate_conclusion(text: str, part: Span, *, is_marked: bool) -> Span:
@@ -48,6 +63,43 @@ def locate_conclusion(text: str, part: Span, *, is_marked: bool) -> Span:
     if _announces_more(answer[slice(*paragraph)]):
         return start, end
     return paragraph
+
+
+def locate_only_json(text: str, part: Span) -> Span | None:
+    """Return where the only JSON block, object or array is in that `part` of `text`.
+
+    Return None if there is a second one, even a broken one, since that may be a correction.
+    """
+    position, end = part
+    text = text[:end]
+    found = None
+    while start := _JSON_START.search(text, position):
+        if found:
+            return None
+        if start["fence"]:
+            block = _CODE_BLOCK.match(text, start.start("fence"))
+            if block is None:
+                return None
+            position = block.end()
+            if is_json(block[2]):  # any other block before it is a part of the working
+                found = block.span(2)
+            continue
+        json_end = _find_json_end(text, start.start())
+        if json_end is None or not _is_stated(text, (start.start(), json_end)):
+            return None
+        position = json_end
+        found = start.start(), json_end
+    return found
+
+
+def _is_stated(text: str, span: Span) -> bool:
+    """Return whether `span` stands alone or after a colon, unlike a value in a sentence."""
+    before = text[: span[0]].rpartition("\n")[2].strip()
+    if before.startswith(">") or not _END_OF_LINE.match(text, span[1]):
+        return False
+    if text[span[1] :].lstrip().startswith(("}", "]")):  # it is a part of a broken value
+        return False
+    return not before or before.rstrip("*").endswith(":")
 
 
 def _strip_span(text: str, span: Span) -> Span:
@@ -94,29 +146,58 @@ def remove_decoration(conclusion: str) -> str:
     return text or conclusion
 
 
-def normalize_conclusion(conclusion: str) -> str:
-    """Return the form in which equal conclusions are identical."""
+def read_wording(conclusion: str) -> str:
+    """Return the exact text that `conclusion` delivers, apart from the layout of JSON."""
     text = remove_decoration(conclusion)
     # Scalars stay text, because as JSON the version 3.10 would equal 3.1.
-    if text.startswith(("{", "[")):
-        try:
-            return encode_json(decode_json(text))
-        except ValueError:
-            return _normalize_text(text)
-    return _normalize_text(text)
+    if not text.startswith(("{", "[")):
+        return text
+    try:
+        return encode_json(decode_json(text))
+    except ValueError:  # it is prose that starts with a bracket
+        return text
 
 
-def normalize_value(value: object) -> str:
-    """Return the form in which equal conclusions of a question with a schema are identical."""
-    if isinstance(value, str):
-        return _normalize_text(value)
+def normalize_conclusion(conclusion: str) -> str:
+    """Return the form in which equal conclusions are identical."""
+    text = read_wording(conclusion)
+    if "\n" in text:  # code and lists keep their case and indentation
+        return text
+    words = " ".join(text.split())
+    if _is_plain_words(words):
+        return words.casefold()
+    return text
+
+
+def _is_plain_words(text: str) -> bool:
+    """Return whether the case of `text` is known to be only a matter of style."""
+    if not _PLAIN_WORDS.fullmatch(text):
+        return False
+    if text[0].islower():  # a later capital is deliberate, as in `git switch Main`
+        return text.islower()
+    # So is one within a word, as in `GetUser`.
+    return all(word.isupper() or word[1:] == word[1:].lower() for word in _WORD.findall(text))
+
+
+def normalize_value(value: object, fields: Collection[str] = ()) -> str:
+    """Return the form in which equal values for a schema are identical.
+
+    Of a record, only the `fields` count. One that has none of them counts as a whole.
+    """
+    if isinstance(value, dict):
+        value = {name: value[name] for name in fields if name in value} or value
+    if isinstance(value, str) and not is_json(value):  # the string "1" is not the number
+        return value
     return encode_json(value)
 
 
-def _normalize_text(text: str) -> str:
-    if "\n" in text:  # code and lists keep their case and indentation
-        return text
-    return " ".join(text.split()).casefold()
+def is_json(text: str) -> bool:
+    """Return whether all of `text` is one JSON value."""
+    try:
+        decode_json(text)
+    except ValueError:
+        return False
+    return True
 
 
 def list_readings(conclusion: str) -> list[object]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-FENCE = re.compile(r"\s*(```|~~~)[^`]*$")
+ANSWER_MARKER = "ANSWER:"
+FENCE = re.compile(r"\s*+(`{3,}+|~{3,}+)[^`]*+$")
 MARKER_LINE = (
     r" {0,3}(?:#+ |[-*+] )?(?P<emphasis>[*_`]{1,3})?%s[*_`]{0,3}:"
     r"(?:(?(emphasis)[*_`]{1,3}(?!\S)|(?!))|\*\*|__)?"
@@ -13,16 +14,25 @@ MARKER_LINE = (
 """Matches a marker with its Markdown decoration. A quoted one is somebody else's."""
 CONFIDENCE_LINE = re.compile(r"[-#*_` ]*CONFIDENCE[*_`]*:[*_` ]*(100|[0-9]{1,2})[%*_`.\s]*")
 ANSWER_LINE = re.compile(MARKER_LINE % "ANSWER")
+_INLINE_QUOTATION = re.compile(r"""`[^`]*`|"[^"]*"|\u201c[^\u201c\u201d]*\u201d|\B'[^']*'""")
 
 
 def enumerate_outside_fences(lines: Sequence[str]) -> Iterator[tuple[int, str]]:
     """Yield the lines that are not in a fenced code block, with their indexes."""
-    is_inside = False
+    opening = ""
     for index, line in enumerate(lines):
-        if FENCE.match(line):
-            is_inside = not is_inside
-        elif not is_inside:
+        fence = FENCE.match(line)
+        if opening:
+            # A block can show another one, whose fence is shorter or of the other kind.
+            if fence and fence[1].startswith(opening):
+                opening = ""
+            continue
+        if fence is None:
             yield index, line
+            if marker := ANSWER_LINE.match(line):  # a block can start on the marker's line
+                fence = FENCE.match(line, marker.end())
+        if fence:
+            opening = fence[1]
 
 
 def locate_answer(text: str, *, is_marked: bool) -> tuple[tuple[int, int], bool]:
@@ -37,9 +47,24 @@ def locate_answer(text: str, *, is_marked: bool) -> tuple[tuple[int, int], bool]
 
 
 def find_marker_end(message: str) -> int | None:
-    """Return the offset after the first `ANSWER:` that starts a line outside a code block."""
+    """Return the offset after the last `ANSWER:` that starts a line outside a code block.
+
+    A model that corrects itself repeats the marker.
+    """
     lines = message.split("\n")
-    for index, line in enumerate_outside_fences(lines):
+    for index, line in reversed(list(enumerate_outside_fences(lines))):
         if marker := ANSWER_LINE.match(line):
             return sum(len(earlier) + 1 for earlier in lines[:index]) + marker.end()
     return None
+
+
+def list_stray_answers(answer: str) -> list[str]:
+    """Return what follows each `ANSWER:` within a later line of the prose in `answer`."""
+    stray = []
+    for index, line in enumerate_outside_fences(answer.split("\n")):
+        is_quoted = line.startswith(("    ", "\t")) or line.lstrip().startswith(">")
+        if index == 0 or is_quoted or ANSWER_MARKER not in line:
+            continue
+        if ANSWER_MARKER in _INLINE_QUOTATION.sub("", line):
+            stray.append(line.rpartition(ANSWER_MARKER)[2].removeprefix("**").strip())
+    return stray

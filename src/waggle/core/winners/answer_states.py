@@ -27,6 +27,7 @@ from waggle.core.votes.ballot import BallotCandidate, read_ballot
 from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.question_records import COUNTER_NAME
 from waggle.core.votes.votes import Vote
+from waggle.core.votes.wordings import identify_wording
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.finished_questions import divide_questions
 
@@ -94,7 +95,13 @@ def _rank_first(space: LocalSpace, task: Task, proposal: RuleProposal) -> Ballot
     ranked = outcome.rank_candidates(
         replace(ballot, candidates=weighted, rulings=()), parse_task_rule(task.body)
     )
-    return ranked.places[0].candidate
+    by_answer = {answer.id: item for item in proposal.conclusions for answer in item.answers}
+    winner = by_answer[ranked.places[0].candidate.id]
+    # The rule picks the conclusion. One confident author must not also pick its wording.
+    wording = identify_wording(winner.first)
+    deliverable = {answer.id for answer in winner.answers if identify_wording(answer) == wording}
+    in_order = (place.candidate for place in ranked.places if place.candidate.id in deliverable)
+    return next(in_order, winner.first)
 
 
 def record_states_after_write(space: LocalSpace, tasks: Collection[str]) -> None:

@@ -15,7 +15,7 @@ from waggle.core.votes import answer_schemas, conclusions
 from waggle.core.votes.answer_choice import ANSWER_FILE
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.candidates import Candidate
-from waggle.core.votes.markers import locate_answer
+from waggle.core.votes.markers import ANSWER_MARKER, list_stray_answers, locate_answer
 
 INLINE_ANSWER_BYTES_MAX = 8 * 1024
 """An answer of this size fits into an entry, even if JSON has to escape every character."""
@@ -37,30 +37,42 @@ def build_sample(
 
     `read_value` takes the place of the task's schema.
     """
-    data = text.encode(errors="replace")
-    text = data.decode()
-    part, is_marked = locate_answer(text, is_marked=is_marked)
-    span = conclusions.locate_conclusion(text, part, is_marked=is_marked)
+    text = text.encode(errors="replace").decode()
     try:
-        key = _build_key(task, text[slice(*span)], read_value)
-        body = Candidate(task=task.id, result=_hash_key(key), conclusion=span)
+        span, key = _read_conclusion(task, text, read_value, is_marked=is_marked)
     except ValueError as error:
-        body = build_failed_sample(task, str(error) or "it has the wrong form", text_hash)
-    body = replace(body, size=len(data), text_hash=text_hash, is_step=bool(task.body.step))
-    if len(data) > INLINE_ANSWER_BYTES_MAX:
-        return replace(body, files=(ANSWER_FILE,))
-    return replace(body, text=text)
+        return build_failed_sample(task, str(error) or "it has the wrong form", text_hash, text)
+    body = Candidate(
+        task=task.id,
+        result=_hash_key(key),
+        conclusion=span,
+        text_hash=text_hash,
+        is_step=bool(task.body.step),
+    )
+    return _add_text(body, text)
 
 
-def build_failed_sample(task: Task, reason: str, text_hash: str | None) -> Candidate:
-    """Return the entry for an attempt at `task` that has given nothing to count."""
-    return Candidate(
+def build_failed_sample(
+    task: Task, reason: str, text_hash: str | None, text: str | None = None
+) -> Candidate:
+    """Return the entry for an attempt at `task` whose `text`, if it has one, cannot count."""
+    body = Candidate(
         task=task.id,
         result=_hash_key(f"\nmalformed: {reason}"),
         malformed=reason[:REASON_CHARS_MAX],
         text_hash=text_hash,
         is_step=bool(task.body.step),
     )
+    if text is None:
+        return body
+    return _add_text(body, text)
+
+
+def _add_text(body: Candidate, text: str) -> Candidate:
+    data = text.encode(errors="replace")
+    if len(data) > INLINE_ANSWER_BYTES_MAX:
+        return replace(body, size=len(data), files=(ANSWER_FILE,))
+    return replace(body, size=len(data), text=data.decode())
 
 
 def append_sample(
@@ -75,14 +87,57 @@ def append_sample(
     return written
 
 
+def _read_conclusion(
+    task: Task, text: str, read_value: ReadValue | None, *, is_marked: bool
+) -> tuple[conclusions.Span, str]:
+    """Return where the conclusion of `text` is and its normal form, or raise ValueError."""
+    part, is_marked = locate_answer(text, is_marked=is_marked)
+    span = conclusions.locate_conclusion(text, part, is_marked=is_marked)
+    conclusion = text[slice(*span)]
+    try:
+        if task.body.wants_reasoning and not is_marked:
+            _require_bare_answer(conclusion)
+        key = _build_key(task, conclusion, read_value)
+    except ValueError:
+        # After a marked conclusion, JSON is only evidence.
+        has_evidence = is_marked and text[span[1] : part[1]].strip()
+        block = None
+        if task.body.schema and not has_evidence:
+            block = conclusions.locate_only_json(text, part)
+        if block is None:
+            raise
+        return block, _build_key(task, text[slice(*block)], read_value)
+    if is_marked:
+        _refuse_unclear_correction(text[slice(*part)], conclusion)
+    return span, key
+
+
+def _require_bare_answer(text: str) -> None:
+    """Raise ValueError if the unmarked `text` seems to hold reasoning, which must not count."""
+    has_parts = "\n" in text or ANSWER_MARKER in text
+    if has_parts and not conclusions.is_json(text):
+        raise ValueError(f"no line starts with {ANSWER_MARKER} to set it apart from its reasoning")
+
+
+def _refuse_unclear_correction(answer: str, conclusion: str) -> None:
+    """Raise ValueError if the evidence in `answer` has words such as `FINAL ANSWER: 7`."""
+    # Those within the conclusion are a part of it.
+    own = set(list_stray_answers(conclusion))
+    later = {conclusions.normalize_conclusion(text) for text in {*list_stray_answers(answer)} - own}
+    if later and later != {conclusions.normalize_conclusion(conclusion)}:
+        raise ValueError(f"a later {ANSWER_MARKER} within a line may have taken its answer back")
+
+
 def _build_key(task: Task, conclusion: str, read_value: ReadValue | None) -> str:
     if not conclusion.strip():
         raise ValueError("it has no conclusion")
     if read_value:
-        return conclusions.normalize_value(read_value(conclusion))
-    if task.body.schema:
-        return conclusions.normalize_value(answer_schemas.read_value(conclusion, task.body.schema))
-    return conclusions.normalize_conclusion(conclusion)
+        value = read_value(conclusion)
+    elif task.body.schema:
+        value = answer_schemas.read_value(conclusion, task.body.schema)
+    else:
+        return conclusions.normalize_conclusion(conclusion)
+    return conclusions.normalize_value(value, task.body.vote_on)
 
 
 def _hash_key(key: str) -> str:
@@ -105,7 +160,7 @@ def format_conclusion(task: Task, answer: BallotCandidate, text: str) -> str:
     conclusion = extract_conclusion(answer, text)
     if not task.body.schema:
         return conclusions.remove_decoration(conclusion)
-    value = answer_schemas.read_value(conclusion, task.body.schema)
+    value = answer_schemas.read_recorded_value(conclusion, task.body.schema)
     if isinstance(value, str):
         return value
     return conclusions.encode_json(value)

@@ -16,10 +16,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from typing import Any
 
-from msgspec import Struct
-from msgspec.structs import replace
-
-from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
@@ -29,86 +25,33 @@ from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line,
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import claims, prompts
-from waggle.core.state.edit_rules import require_task_text
 from waggle.core.state.fences import update_fences
-from waggle.core.state.question_terms import apply_terms
-from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction, RuleProposal
 from waggle.core.votes.ballot import BallotCandidate
-from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.checks import CONCLUSION, Check
 from waggle.core.winners import samples
 from waggle.core.winners.answer_states import choose_answer_of_step, record_state_after_evidence
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
-from waggle.core.winners.publishing import require_answer_size
 from waggle.core.winners.steps import find_untrusted_decisions
-from waggle.interfaces.api import step_agents, step_tasks
-from waggle.interfaces.api.step_agents import SampleTurn, StepAgent
+from waggle.interfaces.api import step_agents, step_origins, step_tasks
+from waggle.interfaces.api.step_agents import SampleTurn
+from waggle.interfaces.api.step_outages import AgentOutages
+from waggle.interfaces.api.step_request import StepRequest, build_step_body
 from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
+from waggle.interfaces.api.step_samples import SampleRecorder
 from waggle.interfaces.api.step_tasks import CALLER, Premise
 from waggle.interfaces.api.step_turns import StepTurn
-from waggle.interfaces.api.value_types import ValueType
 
-DEFAULT_LEAD = 2
 PLACE_LEASE_S = 900
 """How long workers leave a shared question's place to a function that has not returned."""
-TITLE_CHARS_MAX = 200
 CONCLUSIONS_SHOWN_MAX = 5
 DEVICES_SHOWN_MAX = 5
 _LOG = logging.getLogger("waggle")
 
 RunPrograms = Callable[[Task, Sequence[str], int], Awaitable[Sequence[str]]]
 """Lets a race sample some programs within so many attempts, check and judge; returns problems."""
-
-
-class StepRequest(Struct, frozen=True, kw_only=True):
-    """The arguments of `Space.decide`, which documents them."""
-
-    prompt: str
-    agents: Sequence[StepAgent]
-    key: str
-    lead: int | None
-    attempts: int | None
-    after: Sequence[DecidedStep[Any] | str]
-    value_type: ValueType
-    check: str | Callable[[Any], object] | None
-    has_judge: bool
-    shared: bool
-    silence_s: float | None = None
-
-
-def build_step_body(request: StepRequest) -> TaskAdd:
-    """Return the task that `request` asks for. Raise `usage` or `invalid` for wrong arguments."""
-    require_task_text("", request.prompt)
-    if not (request.agents or request.shared):
-        raise WaggleError(
-            "usage", "decide has no agent to ask", "Pass agents, or shared=True to use workers."
-        )
-    for spec in (agent for agent in request.agents if isinstance(agent, str)):
-        resolve_agent_spec(spec)  # an invalid agent must leave no task behind
-    for name, number in (("lead", request.lead), ("attempts", request.attempts)):
-        if number is not None and number < 1:
-            raise WaggleError("usage", f"{name} must be at least 1", f"Omit {name}, or raise it.")
-    body = TaskAdd(
-        title=request.prompt.strip().splitlines()[0].strip()[:TITLE_CHARS_MAX],
-        prompt=prompts.truncate_for_entry(request.prompt),
-        wants_answer=True,
-        assignee="" if request.shared else CALLER.name,
-        has_check_function=callable(request.check),
-        step_key=request.key,
-    )
-    body = apply_terms(
-        body,
-        lead=request.lead or (DEFAULT_LEAD if request.check is None else None),
-        attempts=request.attempts,
-        schema=request.value_type.schema,
-        check=request.check if isinstance(request.check, str) else None,
-    )
-    if request.attempts is None:  # every agent can get a turn
-        body = replace(body, attempts=min(max(body.attempts, len(request.agents)), SAMPLES_MAX))
-    return body
 
 
 class StepDecider:
@@ -129,6 +72,8 @@ class StepDecider:
         self._premises: list[Premise] = []
         self._task_id: str | None = None
         self._has_chosen = False
+        self._has_sampled = False
+        self._outages = AgentOutages(request.agents)
         self._untrusted: dict[str, str] | None = None
         """The digest that each untrusted device has chosen, once this call is about to pay."""
         self._prompt_by_hash: dict[str, str] = {}
@@ -152,6 +97,7 @@ class StepDecider:
     async def _follow_rule(self, turn: StepTurn) -> DecidedStep[Any]:
         pauses = iter_poll_intervals()
         repeated: tuple[AnswerDecision, Sequence[str]] | None = None
+        errors = self._outages.errors
         while True:
             # The turn comes before the read, so that it has the samples of whoever had it last.
             has_turn = turn.try_to_take()
@@ -173,7 +119,10 @@ class StepDecider:
                 turn.release()  # another call may have the agents that this one waits for
                 await asyncio.sleep(next(pauses))
             else:
+                failed_before = len(errors)
                 repeated = decision, await work
+                if len(errors) > failed_before:  # other agents take the turns of the failed ones
+                    repeated = None
 
     def _find_task(self, space: LocalSpace, reader: AnswerReader) -> Task | None:
         """Return the step's task, if it has one. Raise an error if it cannot be decided now."""
@@ -216,7 +165,8 @@ class StepDecider:
             proposal.action is QuestionAction.ASK_JUDGE and can_judge
         ):
             return self._run_programs(task, (), self._body.attempts)
-        raise _build_open_error(space, task, decision, ())
+        outages = [error.message for error in self._outages.errors.values()]
+        raise _build_open_error(space, task, decision, [proposal.reason, *outages])
 
     # --- samples ---------------------------------------------------------------------------------
 
@@ -243,7 +193,9 @@ class StepDecider:
             given = step_tasks.list_given_answers(space, self._premises)
             self._prompt_by_hash[text_hash] = load_prompt_with_answers(space, task, given=given)
         open_turns = step_agents.iter_open_turns(self._request.agents, decision.tally.authors)
-        return self._take_samples(task, text_hash, list(itertools.islice(open_turns, count)))
+        ready = self._outages.select_agents()
+        turns = itertools.islice((turn for turn in open_turns if turn.agent in ready), count)
+        return self._take_samples(task, text_hash, list(turns))
 
     async def _take_samples(
         self, task: Task, text_hash: str, turns: list[SampleTurn]
@@ -251,13 +203,33 @@ class StepDecider:
         programs = [str(turn.agent) for turn in turns if step_agents.is_program(turn.agent)]
         local_turns = [turn for turn in turns if not step_agents.is_program(turn.agent)]
         jobs = [self._call_agent(task, text_hash, turn) for turn in local_turns]
-        race = [self._run_programs(task, programs, self._body.attempts)] if programs else []
+        race = [self._sample_programs(task, programs)] if programs else []
         outcomes = await asyncio.gather(*jobs, *race, return_exceptions=True)
         # The other samples are paid for, so they are recorded before an error is raised.
         for outcome in outcomes:
             if isinstance(outcome, BaseException):
                 raise outcome
         return outcomes[-1] or ()  # type: ignore[return-value] # no exception is left
+
+    async def _sample_programs(self, task: Task, programs: Sequence[str]) -> Sequence[str]:
+        """Let a race sample `programs`, and pass them over if that has added no sample."""
+        before = self._count_program_samples(task)
+        problems = await self._run_programs(task, programs, self._body.attempts)
+        if self._count_program_samples(task) > before:
+            self._has_sampled = True
+            return problems
+        with self._open_space() as space:
+            decision = AnswerReader(space).read_decision(task)
+            if decision.chosen or not problems:
+                return problems
+            error = _build_open_error(space, task, decision, problems)
+        self._outages.errors.update(dict.fromkeys(programs, error))
+        return problems
+
+    def _count_program_samples(self, task: Task) -> int:
+        with self._open_space() as space:
+            authors = AnswerReader(space).read_decision(task).tally.authors
+        return sum(step_agents.read_sample_number(author) is None for author in authors)
 
     async def _call_agent(self, task: Task, text_hash: str, turn: SampleTurn) -> None:
         """Record one reply as soon as it returns. An exception uses no attempt."""
@@ -276,9 +248,11 @@ class StepDecider:
     async def _sample_function(self, task: Task, text_hash: str, turn: SampleTurn) -> None:
         prompt = self._prompt_by_hash[text_hash]
         reply = await step_agents.call_for_reply(turn, prompt, self._threads)
-        body = samples.build_sample(task, reply, text_hash, read_value=self._read_value)
+        by = Agent(name=turn.author)
         with self._open_space() as space:
-            _append_sample(space, body, reply, Agent(name=turn.author))
+            recorder = SampleRecorder(space, task, text_hash, self._read_value, by)
+            recorder.record_reply(reply, is_endpoint=False)
+        self._has_sampled = True
 
     async def _sample_endpoint(self, task: Task, text_hash: str, turn: SampleTurn) -> None:
         # httpx is slow to load, and functions do not need it.
@@ -287,12 +261,14 @@ class StepDecider:
 
         model = ModelTurn(turn, task)
         with self._open_space() as space:
-            call = model.build_call(space, self._prompt_by_hash[text_hash], self._request.silence_s)
+            call = model.build_call(space, self._prompt_by_hash[text_hash], self._request)
         reply = await call_endpoint(call)
         with self._open_space() as space:
-            model.record_cost(space, reply)
-            sample = model.build_sample(reply, text_hash, self._read_value)
-            _append_sample(space, sample.body, sample.text, sample.by)
+            error = model.record_reply(space, reply, text_hash, self._read_value)
+        if error:
+            self._outages.errors[str(turn.agent)] = error
+        else:
+            self._has_sampled = True
 
     def _claim_place(self, task: Task, by: Agent) -> str:
         with self._open_space() as space:
@@ -330,6 +306,14 @@ class StepDecider:
                 space.append(Draft(body=body), CALLER)
         return ()
 
+    def _warn_about_other_agents(self, space: LocalSpace, decision: AnswerDecision) -> None:
+        agents = self._request.agents
+        if self._has_sampled or not agents:
+            return
+        authors = decision.tally.authors
+        if not step_origins.has_sample_from(space.view.db, self._body.step, authors, agents):
+            warnings.warn(step_origins.describe_other_agents(agents), stacklevel=1)
+
     def _build_result(
         self,
         space: LocalSpace,
@@ -345,6 +329,7 @@ class StepDecider:
             _LOG.warning("step %s: %s", shorten_id(task.id), conflict)
         record_state_after_evidence(space, task.id, reader, is_new=self._has_chosen)
         reader.read_digest(task)  # stores it, so that the next step need not read this one
+        self._warn_about_other_agents(space, decision)
         text = read_answer_text(space, chosen)
         try:
             value = self._request.value_type.convert(samples.extract_conclusion(chosen, text))
@@ -378,11 +363,6 @@ def _describe_untrusted(devices: Collection[str]) -> str:
 
 async def _report_no_problem() -> Sequence[str]:
     return ()
-
-
-def _append_sample(space: LocalSpace, body: Candidate, text: str, by: Agent) -> None:
-    require_answer_size(body.size, space.config.content_bytes_max)
-    samples.append_sample(space, replace(body, raced=True, blind=True), text, by)
 
 
 def _read_conclusion(space: LocalSpace, answer: BallotCandidate) -> str:

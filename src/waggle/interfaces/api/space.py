@@ -242,6 +242,10 @@ class Space(Entries, MethodGroup):
         schema: Mapping[str, Any] | None = None,
         judge: AgentLike | None = None,
         shared: bool = False,
+        title: str = "",
+        explain: bool = False,
+        vote_on: str | Sequence[str] = (),
+        quote_after: bool = True,
         **options: Unpack[ProgramOptions],
     ) -> DecidedStep[Any]:
         """Ask `agents` in turn until one conclusion is `lead` ahead, and return it.
@@ -252,13 +256,19 @@ class Space(Entries, MethodGroup):
         value or a command. `lead` is 2 by default, or 1 with a check. If it is out of reach within
         `attempts`, the `judge` votes. With `shared`, workers add samples too.
 
-        Functions, `openai:MODEL` and `ollama:MODEL` are called concurrently in this process. Other
-        agents run in a race, to which `options` apply. Raises OpenQuestionError if no answer can be
-        chosen, and the error of a function or a model's server.
+        With `explain`, agents reason before they answer. `vote_on` names the fields of a record
+        that count. With `quote_after=False`, the step depends on `after` without being shown its
+        answers. `title` names the step in place of the prompt's first line.
+
+        Functions and endpoints such as `openai:MODEL` are called concurrently in this process.
+        Other agents run in a race, to which `options` apply. One that is unavailable is passed over
+        with a warning. Raises OpenQuestionError if no answer can be chosen, the error of a
+        function, and that of a model's server if no other agent is left.
         """
         from waggle.interfaces.api import (  # few programs need these
             decide,
             step_agents,
+            step_request,
             value_types,
         )
 
@@ -267,18 +277,23 @@ class Space(Entries, MethodGroup):
             if isinstance(check, str):
                 with self._open_context() as context:
                     check = context.make_command_portable(check)
-            request = decide.StepRequest(
+            request = step_request.StepRequest(
                 prompt=prompt,
-                agents=[agents] if isinstance(agents, str) or callable(agents) else list(agents),
+                agents=step_request.list_values(agents),
                 key=key,
                 lead=lead,
                 attempts=attempts,
-                after=[after] if isinstance(after, str | DecidedStep) else list(after or ()),
+                after=step_request.list_values(after),
                 value_type=value_types.build_value_type(type, schema),
                 check=check,
                 has_judge=judge is not None,
                 shared=shared,
-                silence_s=options.get("silence_timeout") or options.get("timeout"),
+                title=title,
+                explain=explain,
+                vote_on=step_request.list_values(vote_on),
+                quote_after=quote_after,
+                timeout_s=options.get("timeout"),
+                silence_s=options.get("silence_timeout"),
             )
             runner = decide.StepDecider(
                 request, self.stored, partial(self._race_step, race_options)

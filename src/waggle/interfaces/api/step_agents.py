@@ -59,12 +59,22 @@ class SampleTurn(Struct, frozen=True):
     @property
     def author(self) -> str:
         """The name under which a sample from this process is recorded."""
-        if isinstance(self.agent, str):
-            name = resolve_agent_spec(self.agent).name
-        else:
-            function = self.agent.func if isinstance(self.agent, partial) else self.agent
-            name = getattr(function, "__name__", type(function).__name__).strip("_<>")
-        return f"{name[:_NAME_CHARS_MAX] or 'function'}{_NUMBER_SEPARATOR}{self.number}"
+        return f"{get_agent_name(self.agent)}{_NUMBER_SEPARATOR}{self.number}"
+
+
+def get_agent_name(agent: StepAgent) -> str:
+    """Return the name of `agent`, as the authors of its samples start with it."""
+    if isinstance(agent, str):
+        name = resolve_agent_spec(agent).name
+    else:
+        function = agent.func if isinstance(agent, partial) else agent
+        name = getattr(function, "__name__", type(function).__name__).strip("_<>")
+    return name[:_NAME_CHARS_MAX] or "function"
+
+
+def read_sampler_name(writer: str) -> str:
+    """Return the agent's name in a `SampleTurn.author`, or "" for any other `writer`."""
+    return get_writer_name(writer).rpartition(_NUMBER_SEPARATOR)[0]
 
 
 def is_program(agent: StepAgent) -> bool:

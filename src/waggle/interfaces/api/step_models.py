@@ -4,38 +4,44 @@ from __future__ import annotations
 
 import logging
 import os
+import warnings
 
-from msgspec import Struct
-from msgspec.structs import replace
-
-from waggle.agents.command_lines import abbreviate_home, resolve_agent_spec
-from waggle.agents.records.query_costs import AskEnd
-from waggle.agents.runs.endpoint_calls import EndpointCall
-from waggle.agents.runs.instructions import build_endpoint_prompt
-from waggle.agents.runs.run_answers import parse_reply
+from waggle.agents.command_lines import resolve_agent_spec
+from waggle.agents.records.query_costs import SAMPLE_QUERY, AskEnd
+from waggle.agents.runs.endpoint_calls import EndpointCall, find_pause
+from waggle.agents.runs.instructions import build_endpoint_prompt, get_reply_schema
 from waggle.agents.runs.task_text import list_answer_files
-from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S
+from waggle.agents.runs.time_limits import choose_request_timeout_s
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task
-from waggle.core.votes.candidates import Candidate
 from waggle.core.winners import samples
 from waggle.interfaces.api.step_agents import SampleTurn
-from waggle.isolation.clients.endpoints.replies import EndpointReply
-from waggle.isolation.clients.output.reply import ReplyMessage, clean_reply
+from waggle.interfaces.api.step_origins import format_logged_spec
+from waggle.interfaces.api.step_request import StepRequest
+from waggle.interfaces.api.step_samples import SampleRecorder
+from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
+from waggle.isolation.clients.endpoints.requests import list_warnings
 
 _LOG = logging.getLogger("waggle")
 _CODES_BY_FAILURE = {"no_model": "not_found", "too_long": "limit", "failed": "invalid"}
 """Any other failure lies with the server or the environment."""
 
 
-class ModelSample(Struct, frozen=True):
-    """A sample that is ready to be appended."""
+def find_agent_pause(spec: str) -> EndpointFailure | None:
+    """Return why other calls in this process have lately had no answer from the endpoint `spec`."""
+    endpoint = resolve_agent_spec(spec).endpoint
+    return find_pause(endpoint, os.environ) if endpoint else None
 
-    body: Candidate
-    text: str
-    by: Agent
+
+def build_agent_error(spec: str, failure: EndpointFailure) -> WaggleError:
+    """Return the error for a `failure` that the next sample of `spec` would only repeat."""
+    return WaggleError(
+        _CODES_BY_FAILURE.get(failure.kind, "environment"),
+        f"{resolve_agent_spec(spec).name} gave no answer: {failure.message}",
+        f"{failure.next_step} The samples so far are kept.",
+    )
 
 
 class ModelTurn:
@@ -47,52 +53,55 @@ class ModelTurn:
         self._turn = turn
         self._task = task
 
-    def build_call(self, space: LocalSpace, prompt: str, silence_s: float | None) -> EndpointCall:
+    def build_call(self, space: LocalSpace, prompt: str, request: StepRequest) -> EndpointCall:
         assert self._command.endpoint  # noqa: S101 - programs run in a race
+        for warning in list_warnings(self._command.endpoint, os.environ):
+            warnings.warn(warning, stacklevel=1)
         return EndpointCall(
             endpoint=self._command.endpoint,
             prompt=build_endpoint_prompt(self._task, prompt),
             environ=os.environ,
             now_ms=space.runtime.now_ms,
-            timeout_s=silence_s or SILENCE_TIMEOUT_S,
+            timeout_s=choose_request_timeout_s(request.timeout_s, request.silence_s),
             attachments=list_answer_files(space, self._task),
-            schema=self._task.body.schema,
+            schema=get_reply_schema(self._task),
             number=self._turn.number,
             on_warning=lambda message: _LOG.warning("%s: %s", self._command.name, message),
         )
 
-    def record_cost(self, space: LocalSpace, reply: EndpointReply) -> None:
-        """Record the tokens of `reply`, which are spent whether or not it counts."""
-        if reply.tokens:
-            command = abbreviate_home(self._spec)
-            body = AskEnd(command=command, name="sample", task=self._task.id, tokens=reply.tokens)
-            space.append(Draft(body=body), self._identify_author(reply))
-
-    def build_sample(
-        self, reply: EndpointReply, text_hash: str, read_value: samples.ReadValue | None
-    ) -> ModelSample:
-        """Return the sample in `reply`, or raise a failure that the next one would only repeat."""
-        failure = reply.failure
+    def record_reply(
+        self,
+        space: LocalSpace,
+        reply: EndpointReply,
+        text_hash: str,
+        read_value: samples.ReadValue | None,
+    ) -> WaggleError | None:
+        """Record `reply` and its cost. Return the error if it is no sample, not even a bad one."""
         by = self._identify_author(reply)
-        if failure is None:
-            message = ReplyMessage(whole=clean_reply(reply.text) or "")
-            answer = parse_reply(message, self._task.body.schema)
-            body = samples.build_sample(
-                self._task,
-                answer.text,
-                text_hash,
-                is_marked=answer.is_marked,
-                read_value=read_value,
-            )
-            return ModelSample(replace(body, tokens=reply.tokens), answer.text, by)
-        if failure.is_bad_sample:
-            body = samples.build_failed_sample(self._task, failure.text, text_hash)
-            return ModelSample(body, "", by)
-        raise WaggleError(
-            _CODES_BY_FAILURE.get(failure.kind, "environment"),
-            f"{self._command.name} gave no answer: {failure.message}",
-            f"{failure.next_step} The samples so far are kept.",
+        failure = reply.failure
+        if failure and not failure.is_bad_sample:
+            if reply.tokens or reply.cost_microusd:
+                self._record_cost(space, reply, by)
+            return build_agent_error(self._spec, failure)
+        recorder = SampleRecorder(space, self._task, text_hash, read_value, by, reply.tokens)
+        try:
+            self._record_cost(space, reply, by)
+        finally:
+            if failure:
+                recorder.record_failure(reply.text, failure.text)
+            else:
+                recorder.record_reply(reply.text, is_endpoint=True)
+        return None
+
+    def _record_cost(self, space: LocalSpace, reply: EndpointReply, by: Agent) -> None:
+        body = AskEnd(
+            command=format_logged_spec(self._spec),
+            name=SAMPLE_QUERY,
+            task=self._task.id,
+            tokens=reply.tokens,
+            cost_microusd=reply.cost_microusd,
         )
+        space.append(Draft(body=body), by)
 
     def _identify_author(self, reply: EndpointReply) -> Agent:
         model = reply.model or self._command.model

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from waggle.agents.command_lines import abbreviate_home
 from waggle.agents.races import run_planning
 from waggle.agents.races.preflight import ProgramSearch, check_agent_programs
 from waggle.agents.races.race_status import select_runs
@@ -36,5 +37,8 @@ def plan_runs(context: Context, task: Task, programs: Sequence[str]) -> None:
             f"cannot start {missing[0]}, so no program was asked",
             "Install it, or remove it from agents.",
         )
-    resumed = sum(run.is_resumable_by_race for run in select_runs(space, task, ()))
+    left = [run for run in select_runs(space, task, ()) if run.is_resumable_by_race]
+    # A paused run takes the place only of its own agent, or no other would ever be asked.
+    logged = set(map(abbreviate_home, specs))
+    resumed = sum(run.status != "paused" or run.command in logged for run in left)
     run_planning.plan_runs_and_claim_task(space, task.id, specs[resumed:], CALLER)

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from waggle.agents.runs.task_text import GivenAnswer
+from waggle.agents.runs.task_text import GivenAnswer, quote_answer
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Agent
@@ -58,7 +58,7 @@ def read_premises(space: LocalSpace, after: Sequence[DecidedStep[Any] | str]) ->
 
 def list_given_answers(space: LocalSpace, premises: Sequence[Premise]) -> list[GivenAnswer]:
     """Return `premises` as a prompt shows them."""
-    return [(find_task(space.view.db, item.task).body.title, item.text) for item in premises]
+    return [quote_answer(find_task(space.view.db, item.task), item.text) for item in premises]
 
 
 def identify_step(body: TaskAdd, prompt: str, premises: Sequence[Premise]) -> TaskAdd:

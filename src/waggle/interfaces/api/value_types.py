@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import sys
 from collections.abc import Callable, Mapping
@@ -22,19 +23,32 @@ class ValueType(msgspec.Struct, frozen=True):
     """As the task stores it, or "" for plain text."""
     decode: Callable[[str], Any] | None = None
     """Builds the caller's type from JSON. It may be stricter than the schema."""
+    encode: Callable[[Any], bytes] | None = None
+    """The inverse of `decode`."""
 
     def read_json_value(self, conclusion: str) -> object:
-        """Return the JSON value that `conclusion` stands for, or raise ValueError."""
-        if self.decode is None:
+        """Return the JSON value by which `conclusion` is counted, or raise ValueError."""
+        if self.decode is None or self.encode is None:
             return answer_schemas.read_value(conclusion, self.schema)
-        return self._read(conclusion, self.decode)[0]
+        written, decoded = self._read(conclusion, self.decode)
+        try:
+            canonical = self.encode(decoded).decode()
+            # A field that is not serialized would merge different answers.
+            is_lossless = self.decode(canonical) == decoded
+            # A default such as the current time would split equal ones.
+            is_stable = self._read(conclusion, self.decode)[1] == decoded
+            if is_lossless and is_stable:
+                return conclusions.decode_json(canonical)
+        except (ValueError, TypeError, msgspec.MsgspecError):  # it cannot read what it writes
+            return written
+        return written
 
     def convert(self, conclusion: str) -> Any:  # noqa: ANN401 - the caller's type
         """Return `conclusion` as the caller gets it, or raise ValueError."""
         if self.decode:
             return self._read(conclusion, self.decode)[1]
         if self.schema:
-            return self.read_json_value(conclusion)
+            return answer_schemas.read_recorded_value(conclusion, self.schema)
         return conclusions.remove_decoration(conclusion)
 
     @staticmethod
@@ -52,6 +66,8 @@ def build_value_type(python_type: Any, schema: Mapping[str, Any] | None) -> Valu
     """Return the reading for `type=` or `schema=`. Raise `usage` or `invalid` if it is unusable."""
     if python_type is not None and schema is not None:
         raise WaggleError("usage", "decide got both type and schema", "Pass only one of them.")
+    if isinstance(schema, type):
+        raise WaggleError("usage", "decide got a class as its schema", "Pass it as type.")
     if schema is not None:
         return ValueType(answer_schemas.compact_schema(json.dumps(schema)))
     if python_type is None:
@@ -78,9 +94,24 @@ def _describe_type(python_type: Any) -> ValueType:  # noqa: ANN401
         try:
             adapter = pydantic.TypeAdapter(python_type)
             return ValueType(
-                answer_schemas.encode_schema(adapter.json_schema()), adapter.validate_json
+                answer_schemas.encode_schema(adapter.json_schema()),
+                adapter.validate_json,
+                partial(adapter.dump_json, by_alias=True, round_trip=True, warnings=False),
             )
         except pydantic.PydanticUserError as error:
             raise TypeError(error.message) from error
     decode = partial(msgspec.json.decode, type=prepare_type(python_type))
-    return ValueType(answer_schemas.encode_schema(schema), decode)
+    return ValueType(answer_schemas.encode_schema(schema), decode, _encode_value)
+
+
+@dataclasses.dataclass
+class _Holder:
+    """Lets `dataclasses.asdict` convert the dataclasses within any value."""
+
+    value: object
+
+
+def _encode_value(value: object) -> bytes:
+    # msgspec would leave out the defaults of a dataclass, unless the reply has spelled them out.
+    with_defaults = dataclasses.asdict(_Holder(value))["value"]
+    return msgspec.json.encode(with_defaults, order="deterministic")

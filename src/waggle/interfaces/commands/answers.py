@@ -119,6 +119,8 @@ def _group_agreeing_answers(
 ) -> list[list[BallotCandidate]]:
     """Return `ranked` grouped by conclusion, in the order of each group's first answer."""
     counted = {item.id: item for group in decision.tally.conclusions for item in group.answers}
+    standing = {item.id for group in decision.tally.standing for item in group.answers}
+    failed = counted.keys() - standing
     digests = Counter(counted.get(item.id, item).result for item in ranked)
 
     def build_key(item: BallotCandidate) -> object:
@@ -129,9 +131,12 @@ def _group_agreeing_answers(
             return answer.result
         # An author states its own digest, so an equal one does not prove an equal conclusion.
         conclusion = extract_conclusion(answer, read_anonymous_answer(space, answer).text)
-        if task.body.schema:
-            return answer.result, normalize_value(list_readings(conclusion)[0])
-        return answer.result, normalize_conclusion(conclusion)
+        group = answer.result, answer.id in failed
+        if not task.body.schema:
+            return group, normalize_conclusion(conclusion)
+        if task.body.step:  # only its caller knows the type by which these were counted
+            return group
+        return group, normalize_value(list_readings(conclusion)[0], task.body.vote_on)
 
     return list(group_by(ranked, build_key).values())
 

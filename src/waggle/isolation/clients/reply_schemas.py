@@ -1,14 +1,17 @@
 """A question's JSON Schema in the form in which a client or a model's API takes it. Pure.
 
-They take only an object at the root, so any other value travels in the property `VALUE_KEY`.
+They take only an object at the root, so any other value travels in the property `VALUE_KEY`. So
+does every value that comes with reasoning.
 """
 
 from __future__ import annotations
 
 import json
+from functools import lru_cache
 from typing import Any
 
 VALUE_KEY = "value"
+REASONING_KEY = "reasoning"
 
 _COMPOSITIONS = frozenset({"$ref", "allOf", "anyOf", "oneOf", "not", "enum", "const"})
 """The APIs refuse these keywords at the root, even beside `"type": "object"`."""
@@ -19,33 +22,58 @@ _NAME_MAPS = frozenset(
 )
 
 
-def wrap_schema(schema: str) -> dict[str, Any]:
+@lru_cache(maxsize=16)
+def build_reply_schema(schema: str, *, wants_reasoning: bool) -> str:
+    """Return the schema of a whole reply whose conclusion fits `schema`, or "" without one."""
+    if not schema:
+        return ""
+    wrapped = wrap_schema(schema, wants_reasoning=wants_reasoning)
+    return json.dumps(wrapped, separators=(",", ":"), ensure_ascii=False)
+
+
+def wrap_schema(schema: str, *, wants_reasoning: bool = False) -> dict[str, Any]:
     """Return the JSON Schema `schema` with an object at its root."""
-    root: dict[str, Any] = json.loads(schema)
-    if _is_object(root):
+    root = _load_root(schema)
+    if _is_object(root) and not wants_reasoning:
         return root
     hoisted = {}
     if "$id" not in root:  # otherwise its references do not depend on where it is
         root = _move_references(root)
         hoisted = {name: root.pop(name) for name in _ROOT_KEYWORDS if name in root}
+    properties = {VALUE_KEY: root}
+    if wants_reasoning:  # a model writes the properties in this order
+        properties = {REASONING_KEY: {"type": "string"}, **properties}
     return {
         "type": "object",
-        "properties": {VALUE_KEY: root},
-        "required": [VALUE_KEY],
+        "properties": properties,
+        "required": list(properties),
         "additionalProperties": False,
         **hoisted,
     }
 
 
-def unwrap_value(schema: str, value: object) -> object:
-    """Return what `value`, a reply to the wrapped `schema`, says in the terms of `schema`.
+def is_record(schema: str) -> bool:
+    """Return whether `schema` describes an object, which needs no wrapper."""
+    return _is_object(_load_root(schema))
 
-    A value without the wrapper is returned as it is, since a model may follow the prompt instead.
-    """
-    has_wrapper = isinstance(value, dict) and value.keys() == {VALUE_KEY}
-    if isinstance(value, dict) and has_wrapper and not _is_object(json.loads(schema)):
-        return value[VALUE_KEY]
-    return value
+
+def _load_root(schema: str) -> dict[str, Any]:
+    """Return `schema`, with a record at its root if it only refers to one, as msgspec writes it."""
+    root: dict[str, Any] = json.loads(schema)
+    if root.keys() != {"$ref", "$defs"} or not isinstance(root["$defs"], dict):
+        return root
+    definitions = root["$defs"]
+    name = str(root["$ref"]).removeprefix("#/$defs/")
+    record = definitions.get(name)
+    if not (isinstance(record, dict) and _is_object(record)):
+        return root
+    if any(keyword.startswith("$") for keyword in record):  # those depend on their place
+        return root
+    if schema.count(root["$ref"]) == 1:  # nothing else needs the definition
+        del definitions[name]
+    if definitions:
+        return {**record, "$defs": definitions}
+    return record
 
 
 def _is_object(root: dict[str, Any]) -> bool:

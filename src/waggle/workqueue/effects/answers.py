@@ -15,12 +15,12 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import conclusions
 from waggle.core.votes.candidates import list_tasks_of
 from waggle.core.votes.explanations import split_explanation
-from waggle.core.votes.markers import locate_answer
+from waggle.core.votes.markers import find_marker_end, locate_answer
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.samples import format_conclusion
 from waggle.workqueue.effects.rule import EffectAnswer
 
-_OPENING_FENCE = re.compile(r"(`{3,}|~{3,})[^\n`]*\n")
+_OPENING_FENCE = re.compile(r"(`{3,}+|~{3,}+)[^\n`]*+\n")
 
 
 def read_effect_answers(space: LocalSpace, task: Task) -> tuple[EffectAnswer, ...]:
@@ -61,10 +61,11 @@ def extract_effect_text(stored: str, conclusion: conclusions.Span | None) -> str
     Evidence is left out only where the conclusion has a definite end. The second paragraph of a
     letter looks just like evidence.
     """
-    (start, end), _ = locate_answer(stored, is_marked=False)
-    if conclusion is None or start > conclusion[0]:
-        # The real marker was removed before the text was stored, so this one is a part of it.
-        start = 0
+    (_, end), _ = locate_answer(stored, is_marked=False)
+    start = 0
+    if conclusion is not None:
+        # An earlier version has recorded the conclusion after the first marker, and that stands.
+        start = find_marker_end(stored[: conclusion[0]]) or 0
     answer = stored[start:end].strip()
     if conclusion is None:
         return answer

@@ -107,7 +107,7 @@ def _format_results(results: Sequence[TaskResult]) -> str:
 def parse_answer(text: str, conclusion: str) -> GoalAnswer:
     """Return what the answer `text`, which has this `conclusion`, says. Only a bare yes is one."""
     first_line = conclusion.strip().partition("\n")[0]
-    word = conclusions.normalize_conclusion(first_line)
+    word = conclusions.remove_decoration(first_line).casefold()
     _, follow_ups = split_follow_ups(text)
     if word == "yes":
         return GoalAnswer("yes", follow_ups)

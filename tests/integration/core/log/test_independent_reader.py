@@ -82,6 +82,14 @@ def test_reader_names_the_winner_that_waggle_chooses(team: Team, read: Read) -> 
     assert any("\nchosen: " in output for output in outputs)
 
 
+def test_commonest_wording_represents_a_conclusion(team: Team, read: Read) -> None:
+    question = team.ask()
+    texts = {"ann": "paris", "bob": "**Paris**", "cay": "Paris."}
+    answers = [team.answer("laptop", agent, question, text) for agent, text in texts.items()]
+    team.sync("laptop")
+    assert answers[1] in team.compare_winners(read, question)
+
+
 def test_untrusted_device_neither_answers_nor_chooses(team: Team, read: Read) -> None:
     question = team.ask()
     team.sync("laptop", "stranger")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from waggle.core.state.task_entries import TaskAdd
@@ -20,8 +20,10 @@ JSON_VALUES = st.recursive(
 )
 
 
-def sample(text, schema=None):
-    body = TaskAdd(title="Which?", wants_answer=True, schema=json.dumps(schema) if schema else "")
+def sample(text, schema=None, **terms):
+    body = TaskAdd(
+        title="Which?", wants_answer=True, schema=json.dumps(schema) if schema else "", **terms
+    )
     task = Task(
         id="ab" * 32, by="r/ann", at=0, seq=1, body=body, state="open", visible=True, conflicts=0,
         blockers=0, gone=0,
@@ -43,6 +45,11 @@ def sample(text, schema=None):
         ("ANSWER: These two:\n\n- a\n- b", "These two:\n\n- a\n- b"),
         ("ANSWER: # Result\n\n42", "# Result\n\n42"),
         ("```\nANSWER: 1\n```\nANSWER: 2", "2"),
+        ("ANSWER: 5\n\nWait, that is wrong.\n\nANSWER: 7", "7"),
+        ("ANSWER: 5\n\n> ANSWER: 7\n\n    ANSWER: 8\nIt prints `ANSWER: 9`.", "5"),
+        ("ANSWER: 5\n\n````\n```\nANSWER: 7\n```\n````", "5"),
+        ("ANSWER: ```\n5\n```\nNo.\nANSWER: 7", "7"),
+        ("ANSWER: 5\n\nI checked. **FINAL ANSWER:** 5", "5"),
     ],
 )
 def test_the_conclusion_is_the_first_part_after_the_marker(text, conclusion):
@@ -53,7 +60,10 @@ def test_the_conclusion_is_the_first_part_after_the_marker(text, conclusion):
     "texts",
     [
         ("42", "ANSWER: 42\n\nI counted.", "**ANSWER:** **42**.", "**ANSWER: 42**", "`42`"),
-        ("SQLite", "sqlite.", "ANSWER: *SQLITE*\nCONFIDENCE: 10"),
+        ("Paris", "paris.", "ANSWER: *PARIS*\nCONFIDENCE: 10"),
+        ("New York", "new  york"),
+        ("No, it isn't", "NO, IT ISN'T"),
+        ("Section 4", "section 4"),
         ('{"a": 1, "b": [2]}', 'ANSWER:\n```json\n{"b":[2.0],\n"a":1}\n```'),
     ],
 )
@@ -65,6 +75,13 @@ def test_these_answers_agree(texts):
     ("first", "second"),
     [
         ("3.10", "3.1"),
+        ("git branch -d old", "git branch -D old"),
+        ("README.md", "readme.md"),
+        ("git switch Main", "git switch main"),
+        ("UserId", "UserID"),
+        ("MAX_SIZE", "max_size"),
+        ("About 5 MB", "About 5 Mb"),
+        ("echo 'a  b'", "echo 'a b'"),
         ("__init__", "init"),
         ("src/**", "src/"),
         ("git add .", "git add"),
@@ -109,3 +126,51 @@ def test_a_sample_that_does_not_fit_the_schema_is_kept_as_malformed(text):
 def test_a_string_needs_no_quotes_and_keeps_its_digits():
     assert sample("red", {"enum": ["red"]}).result == sample('"red"', {"enum": ["red"]}).result
     assert read_value("3.10", '{"type":"string"}') == "3.10"
+
+
+@pytest.mark.parametrize("end", ["FINAL ANSWER: 7", "Wait, no. ANSWER: 7", "ANSWER:"])
+def test_an_answer_that_may_have_been_taken_back_does_not_count(end):
+    assert sample(f"ANSWER: 5\n\n{end}").malformed
+
+
+@given(JSON_VALUES, JSON_VALUES)
+@example("Yes", "yes")
+@example("1", 1)
+def test_values_for_a_schema_agree_only_if_they_are_equal(first, second):
+    texts = [json.dumps(value, sort_keys=True) for value in (first, second)]
+    assert len({sample(text, {"minLength": 0}).result for text in texts}) == len(set(texts))
+
+
+@pytest.mark.parametrize(
+    ("text", "counts"),
+    [
+        ('17 * 23 = 391, so:\n\n```json\n{"a": 1}\n```\nI hope that helps.', True),
+        ('```py\nprint({"a": 2})\n```\nHere it is: {"a": 1}', True),
+        ('ANSWER: As follows:\n\n{"a": 1}', True),
+        ('{"a": 2}\nNo, rather:\n{"a": 1}', False),
+        ('```json\n{"a": 1}\n```\nWait, it is {"a": ', False),
+        ('It is not {"a": 1}.', False),
+        ('You wrote:\n> it is: {"a": 1}', False),
+        ('ANSWER: unknown\n\nThe file has:\n{"a": 1}', False),
+        ('So:\n{"b": [\n{"a": 1}\n', False),
+        ('So:\n{b:\n{"a": 1}\n}', False),
+    ],
+)
+def test_the_only_json_in_a_reply_is_its_value(text, counts):
+    body = sample(text, {"type": "object"})
+    assert bool(body.malformed) != counts
+    assert body.malformed or text[slice(*body.conclusion)] == '{"a": 1}'
+
+
+def test_only_the_named_fields_count():
+    def count(**record):
+        return sample(json.dumps(record), {"type": "object"}, vote_on=("label",)).result
+
+    assert count(label="a", why="x") == count(label="a", why="y") != count(label="A", why="x")
+    assert count(why="x") != count(why="y")
+
+
+def test_reasoning_is_never_a_conclusion():
+    assert sample("I add.\nANSWER: 7", wants_reasoning=True).result == sample("7").result
+    assert sample("7", wants_reasoning=True).result == sample("7").result
+    assert sample("I add.\nIt is 7.", wants_reasoning=True).malformed

@@ -83,5 +83,5 @@ def test_decide_continues_a_chain_that_another_writer_has_begun(world):
     async def collect(space):
         return [value async for value in add_three_times(space)]
 
-    with waggle.open(repository.work_tree) as space:
+    with waggle.open(repository.work_tree) as space, pytest.warns(UserWarning, match="recorded"):
         assert asyncio.run(collect(space)) == [2, 3, 99]

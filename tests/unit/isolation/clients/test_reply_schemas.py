@@ -5,7 +5,7 @@ import json
 import pytest
 from jsonschema import Draft202012Validator
 
-from waggle.isolation.clients.reply_schemas import unwrap_value, wrap_schema
+from waggle.isolation.clients.reply_schemas import wrap_schema
 from waggle.isolation.clients.strict_schemas import fits_strict_mode
 
 INTEGER = {"type": "integer"}
@@ -36,17 +36,21 @@ def test_a_wrapped_schema_admits_the_same_values(schema, valid, invalid):
     validator = Draft202012Validator(wrap_schema(json.dumps(schema)))
     assert validator.is_valid({"value": valid})
     assert not validator.is_valid({"value": invalid})
-    assert unwrap_value(json.dumps(schema), {"value": valid}) == valid
+    explained = Draft202012Validator(wrap_schema(json.dumps(schema), wants_reasoning=True))
+    assert explained.is_valid({"reasoning": "", "value": valid})
+    assert not explained.is_valid({"reasoning": "", "value": invalid})
 
 
-def test_an_object_is_neither_wrapped_nor_unwrapped():
+def test_an_object_is_not_wrapped():
     schema = build_object(value=INTEGER)
     assert wrap_schema(json.dumps(schema)) == schema
-    assert unwrap_value(json.dumps(schema), {"value": 1}) == {"value": 1}
+    assert wrap_schema(json.dumps({"$ref": "#/$defs/R", "$defs": {"R": schema}})) == schema
 
 
-def test_a_value_without_its_wrapper_is_kept():
-    assert unwrap_value(json.dumps(INTEGER), 7) == 7
+def test_a_record_that_refers_to_itself_keeps_its_definition():
+    tree = build_object(children={"type": "array", "items": {"$ref": "#/$defs/T"}})
+    wrapped = wrap_schema(json.dumps({"$ref": "#/$defs/T", "$defs": {"T": tree}}))
+    assert wrapped == {**tree, "$defs": {"T": tree}}
 
 
 @pytest.mark.parametrize(

@@ -18,8 +18,9 @@ from waggle.agents.races.transcripts import (
     parse_output,
     select_task_run,
 )
-from waggle.agents.records.runs import Run
+from waggle.agents.records.runs import Run, list_runs
 from waggle.base.errors import InvalidError, NotFoundError, WaggleError
+from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     escape_invisible,
@@ -59,7 +60,7 @@ class Transcript(Model, frozen=True, kw_only=True):
     cost_microusd: int | None
     model: str | None
     log: str
-    """The file with the agent's complete output."""
+    """The file with the agent's complete output, or "" for the samples of a step."""
     passages: list[Passage]
     total: int
     """The number of passages in the whole transcript."""
@@ -162,11 +163,14 @@ def transcript(
     Includes the model's messages, its tool calls, the start of their results, and the run's
     duration and cost. For a plain command, shows its output.
 
-    Transcripts are available only on the device where the agent ran.
+    Transcripts are available only on the device where the agent ran. For a step of `decide`,
+    any device shows the prompt and the replies of its functions and endpoints.
     """
     if follow and (from_ or context.in_race):
         reason = "with --from" if from_ else "by an agent in a race"
         raise WaggleError("usage", f"--follow cannot be used {reason}", "Leave out --follow.")
+    if step := _read_step(context, task, agent, (limit, from_, find)):
+        return step
     run_task, run, other_agents = _resolve_run(context, task, agent)
     space = context.space
     run = _emit_passages(context, run, find) if follow else hide_earlier_end(space, run)
@@ -198,6 +202,44 @@ def transcript(
         other_agents=other_agents,
         was_followed=follow,
         is_running=run.slot in list_running_slots(space, run.task),
+    )
+
+
+def _read_step(
+    context: Context, prefix: str | None, agent: str | None, part: tuple[int, int | None, str]
+) -> Transcript | None:
+    """Return that `part` of the transcript of the step `prefix`, or None if a run is meant."""
+    space = context.space
+    task = _find_task(context, prefix) if prefix else None
+    if task is None or not task.body.step or context.in_race:
+        return None
+    if find_agent_run(space, agent or prefix or "", task if agent else None):
+        return None
+    from waggle.agents.races import step_transcripts  # slow to load
+
+    samples = step_transcripts.list_step_samples(space, task, agent)
+    runs = tuple(run.name for run in list_runs(space.view.db, task.id, space.replica))
+    has_only_runs = all(get_writer_name(sample.author) in runs for sample in samples)
+    if has_only_runs and (runs or agent):
+        return None
+    passages = step_transcripts.list_step_passages(space, task, samples)
+    page = select_transcript_page(passages, *part)
+    return Transcript(
+        task=task.id,
+        title=task.body.title,
+        slot=0,
+        agent=agent or format_count(len(samples), "sample"),
+        status="done" if task.state == "done" else "unfinished",
+        duration_ms=None,
+        tokens=sum(sample.tokens or 0 for sample in samples) or None,
+        cost_microusd=None,
+        model=None,
+        log="",
+        passages=page.passages,
+        total=len(passages),
+        before=page.before,
+        after=page.after,
+        other_agents=runs,
     )
 
 

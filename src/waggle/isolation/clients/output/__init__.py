@@ -13,5 +13,6 @@ erasures             applies a terminal's erasures to a reply
 reasoning            removes a model's reasoning from it
 final_message        finds the marked parts of an agent's final message
 answer_text          reads an answer or votes from it
+answer_reader        turns any agent's reply to a question into the text that is stored
 self_reported_tests  test counts as an agent reports them
 """

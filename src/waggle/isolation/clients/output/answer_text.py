@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from waggle.core.votes.markers import (
     ANSWER_LINE,
+    ANSWER_MARKER,
     CONFIDENCE_LINE,
     enumerate_outside_fences,
     find_marker_end,
@@ -22,7 +23,6 @@ from waggle.isolation.clients.output.final_message import (
     find_marked_question,
 )
 
-ANSWER_MARKER = "ANSWER:"
 _VOTE_LINE = re.compile(
     r"(?:[0-9]{1,4}[.)] )?[-+#*_` ]*VOTE[*_`]* ([0-9]{1,4})[*_`]*:[*_` ]*(UP|DOWN)(?![^\W_])(.*)",
     re.IGNORECASE,
@@ -46,7 +46,10 @@ class AnswerVote(Struct, frozen=True):
 
 
 def parse_answer(message: str) -> ParsedAnswer:
-    """Return `message` without colors, its line `CONFIDENCE: N`, and an `ANSWER:` at its start."""
+    """Return `message` without colors, its line `CONFIDENCE: N`, and an `ANSWER:` at its start.
+
+    That marker stays if a later one corrects it.
+    """
     lines = ANSI_ESCAPE.sub("", message).replace("\r\n", "\n").split("\n")
     confidence = None
     for index, line in reversed(list(enumerate_outside_fences(lines))):
@@ -55,9 +58,18 @@ def parse_answer(message: str) -> ParsedAnswer:
             del lines[index]
             break
     text = "\n".join(lines).lstrip("\n").rstrip()
-    if marker := ANSWER_LINE.match(text):
-        text = _remove_marker(marker).lstrip()
-    return ParsedAnswer(text, confidence, is_marked=marker is not None)
+    marker_end = find_marker_end(text)
+    if marker_end is None:
+        return ParsedAnswer(text, confidence)
+    line_start = text.rfind("\n", 0, marker_end) + 1
+    marker = ANSWER_LINE.match(text, line_start)
+    assert marker  # noqa: S101 - it was just found
+    answer = _remove_marker(marker)
+    if line_start == 0:
+        return ParsedAnswer(answer.lstrip(), confidence, is_marked=True)
+    if answer != text[marker_end:]:  # the end of its emphasis must not join the conclusion
+        text = text[:line_start] + ANSWER_MARKER + answer
+    return ParsedAnswer(text, confidence)
 
 
 def _remove_marker(marker: re.Match[str]) -> str:
@@ -69,7 +81,7 @@ def _remove_marker(marker: re.Match[str]) -> str:
 
 
 def find_marked_answer(message: str) -> str:
-    """Return everything after the first `ANSWER:` that starts a line outside a code block."""
+    """Return everything after the last `ANSWER:` that starts a line outside a code block."""
     start = find_marker_end(message)
     return "" if start is None else message[start:].strip()
 

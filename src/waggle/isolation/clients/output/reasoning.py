@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 
+from waggle.core.votes.conclusions import is_json
 from waggle.core.votes.markers import FENCE
 
 _TAG_NAME = "(?:think|thinking)"
@@ -35,7 +36,7 @@ def remove_reasoning(text: str, *, is_ollama_run: bool) -> str | None:
     A script may print `Thinking...` as its progress, so unless `text` is known to come from
     `ollama run`, that line starts reasoning only if the closing one follows.
     """
-    if not _ANY_DELIMITER.search(text):
+    if not _ANY_DELIMITER.search(text) or is_json(text):
         return text
     kept: list[str] = []
     position = 0

@@ -9,14 +9,15 @@ from hypothesis import strategies as st
 
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.reviews.reviewer import find_review_mark
-from waggle.agents.runs.run_answers import Reply, parse_reply
+from waggle.core.state.task_entries import TaskAdd
 from waggle.isolation.clients import get_client
+from waggle.isolation.clients.output.answer_reader import Reply, parse_reply
 from waggle.isolation.clients.output.answer_text import find_answer_mark, find_vote_mark
 from waggle.isolation.clients.output.final_message import find_commit_message
 from waggle.isolation.clients.output.reply import KEPT_CHARS_MAX, clean_reply
 from waggle.isolation.clients.output.transcript_parser import RESTART_LINE, TranscriptReader
 
-INTEGER = '{"type":"integer"}'
+INTEGER = TaskAdd(title="?", schema='{"type":"integer"}')
 BEES = "Bees are incredibly important pollinators, responsible for pollinating "
 
 

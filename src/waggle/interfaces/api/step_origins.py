@@ -1,0 +1,74 @@
+"""Whether the recorded samples of a step came from the agents that a call gives now.
+
+Agents are no part of a step's identity, so that another model can continue a chain. But a caller
+that has changed its model or system message usually expects another answer.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from collections.abc import Collection, Sequence
+from functools import lru_cache
+from hashlib import blake2b
+
+from waggle.agents.command_lines import abbreviate_home, resolve_logged_spec
+from waggle.agents.records.query_costs import SPEC_CHARS_MAX, list_sampled_endpoints
+from waggle.agents.records.runs import list_runs
+from waggle.base.errors import InvalidError
+from waggle.base.utils.text import sanitize_line
+from waggle.core.state.task_lists import list_tasks_of_step
+from waggle.interfaces.api.step_agents import StepAgent, get_agent_name, read_sampler_name
+
+SPEC_SHOWN_CHARS_MAX = 200
+
+
+def format_logged_spec(spec: str) -> str:
+    """Return the endpoint `spec` as the log records it. A hash stands for very long options."""
+    logged = abbreviate_home(spec)
+    if len(logged) <= SPEC_CHARS_MAX:
+        return logged
+    digest = blake2b(logged.encode(errors="replace"), digest_size=8).hexdigest()
+    return f"{logged.split(maxsplit=1)[0]} --system omitted-{digest}"
+
+
+def has_sample_from(
+    db: sqlite3.Connection, step: str, authors: Collection[str], agents: Sequence[StepAgent]
+) -> bool:
+    """Return whether one of `agents` is among the `authors` of the samples of `step`."""
+    names = set(map(read_sampler_name, authors))
+    present = [agent for agent in agents if get_agent_name(agent) in names]
+    if any(map(callable, present)):  # the log has only the name of a function
+        return True
+    recorded = []
+    for task in list_tasks_of_step(db, step, ""):
+        recorded += list_sampled_endpoints(db, task.id)
+        recorded += [run.command for run in list_runs(db, task.id) if run.candidate]
+    if not recorded:  # earlier versions have recorded no options for a reply without a token count
+        return bool(present)
+    specs = [format_logged_spec(agent) for agent in agents if isinstance(agent, str)]
+    return not set(map(_identify_agent, specs)).isdisjoint(map(_identify_agent, recorded))
+
+
+@lru_cache(maxsize=256)
+def _identify_agent(logged_spec: str) -> str:
+    """Return what shapes the answers of an agent, unlike its address, price or limits."""
+    try:
+        command = resolve_logged_spec(logged_spec)
+    except InvalidError:  # another device can record anything
+        return logged_spec
+    endpoint = command.endpoint
+    if endpoint is None:  # a race rewrites the paths of scripts
+        return repr((command.model, [os.path.basename(arg) for arg in command.argv]))
+    fields = sorted(endpoint.fields.items())
+    return repr((endpoint.provider.name, endpoint.model, endpoint.system, fields))
+
+
+def describe_other_agents(agents: Sequence[StepAgent]) -> str:
+    """Say that none of `agents` was asked. It names no step, so that a chain warns only once."""
+    specs = [agent if isinstance(agent, str) else get_agent_name(agent) for agent in agents]
+    shown = "; ".join(sanitize_line(spec, SPEC_SHOWN_CHARS_MAX) for spec in dict.fromkeys(specs))
+    return (
+        "decide returned a recorded answer, and none of its samples came from the agents as they "
+        f"are given now ({shown}). To ask those, pass another key"
+    )

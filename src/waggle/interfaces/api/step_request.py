@@ -1,0 +1,127 @@
+"""The arguments of `Space.decide`, and the task that they ask for."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from types import UnionType
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.command_lines import resolve_agent_spec
+from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import SAMPLES_MAX
+from waggle.core.state import prompts
+from waggle.core.state.edit_rules import require_task_text
+from waggle.core.state.question_terms import apply_terms
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.votes.conclusions import encode_json
+from waggle.interfaces.api.step_agents import StepAgent
+from waggle.interfaces.api.step_result import DecidedStep
+from waggle.interfaces.api.step_tasks import CALLER
+from waggle.interfaces.api.value_types import ValueType
+
+DEFAULT_LEAD = 2
+TITLE_CHARS_MAX = 200
+
+
+class StepRequest(Struct, frozen=True, kw_only=True):
+    """The arguments of `Space.decide`, which documents them."""
+
+    prompt: str
+    agents: Sequence[StepAgent]
+    key: str
+    lead: int | None
+    attempts: int | None
+    after: Sequence[DecidedStep[Any] | str]
+    value_type: ValueType
+    check: str | Callable[[Any], object] | None
+    has_judge: bool
+    shared: bool
+    title: str = ""
+    explain: bool = False
+    vote_on: Sequence[str] = ()
+    quote_after: bool = True
+    timeout_s: float | None = None
+    silence_s: float | None = None
+
+
+def list_values(argument: object) -> list[Any]:
+    """Return the values of an `argument` that can be None, one value or several."""
+    if argument is None:
+        return []
+    if isinstance(argument, str) or callable(argument) or not isinstance(argument, Iterable):
+        return [argument]
+    return list(argument)
+
+
+def build_step_body(request: StepRequest) -> TaskAdd:
+    """Return the task that `request` asks for. Raise `usage` or `invalid` for wrong arguments."""
+    _require_supported_types(request)
+    require_task_text("", request.prompt)
+    if not (request.agents or request.shared):
+        raise WaggleError(
+            "usage", "decide has no agent to ask", "Pass agents, or shared=True to use workers."
+        )
+    for spec in (agent for agent in request.agents if isinstance(agent, str)):
+        resolve_agent_spec(spec)  # an invalid agent must leave no task behind
+    for name, number in (("lead", request.lead), ("attempts", request.attempts)):
+        if number is not None and number < 1:
+            raise WaggleError("usage", f"{name} must be at least 1", f"Omit {name}, or raise it.")
+    title = request.title.strip() or request.prompt.strip()
+    body = TaskAdd(
+        title=title.splitlines()[0].strip()[:TITLE_CHARS_MAX],
+        prompt=prompts.truncate_for_entry(request.prompt),
+        wants_answer=True,
+        assignee="" if request.shared else CALLER.name,
+        has_check_function=callable(request.check),
+        step_key=request.key,
+        withholds_answers=bool(request.after) and not request.quote_after,
+    )
+    body = apply_terms(
+        body,
+        lead=request.lead or (DEFAULT_LEAD if request.check is None else None),
+        attempts=request.attempts,
+        schema=request.value_type.schema,
+        check=request.check if isinstance(request.check, str) else None,
+        explain=request.explain,
+        vote_on=request.vote_on,
+    )
+    if request.attempts is None:  # every agent can get a turn
+        body = replace(body, attempts=min(max(body.attempts, len(request.agents)), SAMPLES_MAX))
+    return replace(body, step_key=_extend_key(body))
+
+
+def _require_supported_types(request: StepRequest) -> None:
+    """Raise `usage` for an argument that another library would take, but `decide` does not."""
+    texts = "Pass one string. Images and lists of messages or parts cannot be sent."
+    _require_type("prompt", request.prompt, str, texts)
+    _require_type("key", request.key, str, "Pass a string.")
+    _require_type("title", request.title, str, "Pass a string.")
+    for field in request.vote_on:
+        _require_type("vote_on", field, str, "Pass the names of fields.")
+    for item in request.after:
+        _require_type("after", item, str | DecidedStep, "Pass awaited steps, or ids of questions.")
+    for agent in request.agents:
+        if not callable(agent):
+            _require_type("agents", agent, str, 'Pass functions, or strings like "openai:MODEL".')
+    if not (request.check is None or callable(request.check)):
+        _require_type("check", request.check, str, "Pass a function or a command.")
+
+
+def _require_type(name: str, value: object, expected: type | UnionType, next_step: str) -> None:
+    if not isinstance(value, expected):
+        problem = f"a value of type {type(value).__name__} is not supported as {name}"
+        raise WaggleError("usage", f"{problem}, so nothing was asked", next_step)
+
+
+def _extend_key(body: TaskAdd) -> str:
+    """Return the key of `body` with those of its options that `hash_step` does not read.
+
+    Every version must compute the same identity, or an older one would take the step as replaced.
+    """
+    options = [body.wants_reasoning, body.vote_on, body.withholds_answers]
+    if not any(options):
+        return body.step_key
+    return f"{body.step_key}\n{encode_json(options)}"

@@ -1,0 +1,141 @@
+"""The one reader of a reply to a question, from a command, client, function or endpoint. Pure.
+
+It returns the text that is stored, in which core/winners/samples.py finds the conclusion.
+"""
+
+from __future__ import annotations
+
+import json
+
+from msgspec import Struct
+
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.votes import answer_schemas, conclusions
+from waggle.core.votes.markers import (
+    ANSWER_MARKER,
+    find_marker_end,
+    list_stray_answers,
+    locate_answer,
+)
+from waggle.isolation.clients.output import answer_text, final_message
+from waggle.isolation.clients.output.answer_text import ParsedAnswer
+from waggle.isolation.clients.output.reply import ReplyMessage
+from waggle.isolation.clients.reply_schemas import REASONING_KEY, VALUE_KEY, is_record
+
+
+class Reply(Struct, frozen=True):
+    """An agent's answer, or else its question. Both are empty if it said nothing."""
+
+    text: str = ""
+    confidence: int | None = None
+    question: str = ""
+    candidate: str = ""
+    """The candidate as which it is published already, or ""."""
+    is_marked: bool = False
+    """Whether `text` followed `ANSWER:`."""
+
+
+class _Unwrapped(Struct, frozen=True):
+    """The parts of a reply in the form of `build_reply_schema`."""
+
+    value: str
+    reasoning: str
+
+
+def parse_reply(message: ReplyMessage, wrapped: TaskAdd | None = None, question: str = "") -> Reply:
+    """Return the answer in `message`, or else `question` or the one that it asks.
+
+    `wrapped` is the task, if the model was given its schema in the form of `build_reply_schema`.
+    """
+    if message.value:
+        parts = _unwrap_json(message.value, wrapped) or _Unwrapped(message.value, "")
+        return _add_evidence(parts, message.whole)
+    question = question or final_message.find_marked_question(message.whole)
+    if question and not answer_text.find_marked_answer(message.whole):
+        return Reply(question=final_message.strip_terminal_controls(question))
+    return parse_stated_answer(message.whole, wrapped)
+
+
+def parse_stated_answer(text: str, wrapped: TaskAdd | None = None) -> Reply:
+    """Do as `parse_reply` for a `text` that its agent has declared to be an answer."""
+    answer = answer_text.parse_answer(text)
+    if wrapped and (unwrapped := _unwrap_answer(answer, wrapped)):
+        return Reply(unwrapped, answer.confidence)
+    return Reply(answer.text, answer.confidence, is_marked=answer.is_marked)
+
+
+def _unwrap_answer(answer: ParsedAnswer, wrapped: TaskAdd) -> str:
+    """Return `answer` with the value in its wrapper as its conclusion, or "" if it has none."""
+    text = answer.text
+    part, is_marked = locate_answer(text, is_marked=answer.is_marked)
+    span = conclusions.locate_conclusion(text, part, is_marked=is_marked)
+    has_working = not is_marked and not conclusions.is_json(text[slice(*span)])
+    if has_working:
+        span = conclusions.locate_only_json(text, part) or span
+    parts = _unwrap_json(text[slice(*span)], wrapped)
+    if parts is None:
+        return ""
+    if is_marked and list_stray_answers(text[slice(*part)]):
+        return ""  # it may have been taken back
+    reasoning = text if has_working or is_marked else parts.reasoning
+    return _add_reasoning(reasoning, parts.value)
+
+
+def _unwrap_json(text: str, wrapped: TaskAdd | None) -> _Unwrapped | None:
+    """Return the parts of `text` if it is the wrapper around a value for the task `wrapped`."""
+    if wrapped is None:
+        return None
+    reply = conclusions.list_readings(text)[0]
+    if not (isinstance(reply, dict) and _is_wrapper(reply, wrapped)):
+        return None
+    value = json.dumps(reply[VALUE_KEY], ensure_ascii=False)
+    return _Unwrapped(value, str(reply.get(REASONING_KEY) or "").strip())
+
+
+def _is_wrapper(reply: dict[str, object], task: TaskAdd) -> bool:
+    """Return whether `reply` wraps a value, and is not a record with a field of that name."""
+    if VALUE_KEY not in reply:
+        return False
+    schema = task.schema
+    is_requested = task.wants_reasoning or not is_record(schema)
+    if not is_requested:
+        return len(reply) == 1 and not _fits(reply, schema) and _fits(reply[VALUE_KEY], schema)
+    if not _fits(reply, schema):
+        return True
+    if reply.keys() - {VALUE_KEY, REASONING_KEY}:
+        return False
+    # A schema that requires nothing would also accept the wrapper around a wrong value.
+    return _fits(reply[VALUE_KEY], schema) or _fits({}, schema)
+
+
+def _fits(value: object, schema: str) -> bool:
+    try:
+        return answer_schemas.read_value(conclusions.encode_json(value), schema) == value
+    except ValueError:
+        return False
+
+
+def _add_reasoning(reasoning: str, answer: str) -> str:
+    """Return `answer` after its `reasoning`, if it has any, so that only `answer` counts."""
+    if not reasoning:
+        return answer
+    start = f"{reasoning}\n\n{ANSWER_MARKER}"
+    if find_marker_end(start) != len(start):  # an open code block would hide the marker
+        quoted = "> " + reasoning.replace("\n", "\n> ")
+        start = f"{quoted}\n\n{ANSWER_MARKER}"
+    return f"{start} {answer}"
+
+
+def _add_evidence(parts: _Unwrapped, prose: str) -> Reply:
+    """Return the value in `parts` as an answer, with the evidence and confidence in `prose`."""
+    marked = answer_text.find_marked_answer(prose)  # other words may be about something else
+    answer = answer_text.parse_answer(marked)
+    if parts.reasoning:
+        return Reply(_add_reasoning(parts.reasoning, parts.value), answer.confidence)
+    # The value takes the place of the conclusion in the prose.
+    _, end = conclusions.locate_conclusion(answer.text, (0, len(answer.text)), is_marked=True)
+    evidence = answer.text[end:].removeprefix("\n```")
+    text = f"{parts.value}\n\n{evidence.strip()}".rstrip()
+    if conclusions.find_conclusion(text, is_marked=True) != parts.value:
+        text = parts.value  # a string that opens a code block would take in the evidence
+    return Reply(text, answer.confidence, is_marked=True)
