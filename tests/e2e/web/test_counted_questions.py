@@ -141,3 +141,33 @@ def test_a_check_that_cannot_start_is_explained(web_project: WebProject) -> None
     web_project.start_web_ui()
     notice = web_project.get(f"task/{task}").text.partition("has given no verdict")[2]
     assert "No such file" in notice.partition("</div>")[0]
+
+
+def test_an_explained_record_is_asked_in_the_form_and_shown_before_its_reasoning(
+    web_project: WebProject, page: Page
+) -> None:
+    url = web_project.start_web_ui()
+    page.goto(f"{url}tasks")
+    page.get_by_text("Add a task").click()
+    page.locator(".new-task").get_by_label("Title").fill("Who?")
+    page.get_by_label("--answer").check()
+    page.get_by_label("--explain").check()
+    page.get_by_label("--schema").fill('{"properties": {"team": {}, "due": {}, "why": {}}}')
+    page.get_by_label("--vote-on").fill("tema")
+    page.get_by_role("button", name="Add task").click()
+    expect(page.locator(".notice.failed")).to_contain_text("it has 'team', 'due', 'why'")
+    expect(page.locator(".notice.failed")).not_to_contain_text("terminal")
+    page.get_by_label("--vote-on").fill("team\n due\n")
+    page.get_by_role("button", name="Add task").click()
+    expect_action_result(page, "Who?")
+    (task,) = web_project.json("task", "list")["tasks"]
+    assert (task["explain"], task["vote_on"]) == (True, ["due", "team"])
+
+    note = web_project.json("task", "take", task["id"])["note"]
+    assert "reasoning first" in note
+    assert "counted: due, team" in note
+    record = '{"team": "ops", "due": 3}'
+    web_project.json("publish", task["id"], "--text", f"A disk is full.\n\nANSWER: {record}")
+    page.goto(f"{url}task/{task['id']}")
+    expect(page.locator(".terms")).to_contain_text("due, team")
+    expect(page.locator(".reply pre")).to_have_text([record, "A disk is full."])

@@ -7,7 +7,11 @@ import pytest
 from waggle.core.votes.conclusions import locate_conclusion
 from waggle.core.votes.markers import locate_answer
 from waggle.isolation.clients.output.answer_text import parse_answer
-from waggle.workqueue.effects.answers import build_answer_values, extract_effect_text
+from waggle.workqueue.effects.answers import (
+    build_answer_values,
+    extract_effect_text,
+    extract_explained_effect_text,
+)
 from waggle.workqueue.effects.rule import EffectAnswer
 
 LETTER = "Dear Ann,\n\nCome at seven.\n\nBob"
@@ -57,3 +61,11 @@ def test_a_request_is_tied_to_the_text_and_not_only_to_its_id():
     values = {build_answer_values([EffectAnswer("t", "", "c", text)]) for text in texts}
     assert len(values) == len(texts)
     assert build_answer_values([]) == ()
+
+
+@pytest.mark.parametrize("reasoning", ["", "It is odd.", "ANSWER: 5\nWait.", "Try:\n```\nx"])
+@pytest.mark.parametrize("answer", ["ANSWER: 23", "**ANSWER:**\n```\n23\n```"])
+def test_reasoning_reaches_no_effect(reasoning, answer):
+    text = f"{reasoning}\n\n{answer}"
+    start = text.index("23")
+    assert extract_explained_effect_text(text, (start, start + 2)) == "23"

@@ -60,12 +60,16 @@ def build_task_answers(
         hidden = _build_blind_answers(space, task, groups, decision)
         return TaskAnswers(task=task.id, title=task.body.title, others=hidden)
     answers = [_build_answer(space, task, group, decision, outcome, only) for group in groups[:top]]
+    why = _explain_state(decision) or _explain_margin(decision) or outcome.said
+    if task.body.vote_on and decision.answers:
+        # All authors of a group are named above one record, which only one of them has written.
+        why += f" (counted by {', '.join(task.body.vote_on)}; other fields are one sample's)"
     return TaskAnswers(
         task=task.id,
         title=task.body.title,
         chosen=next((answer for answer in answers if answer.state == "chosen"), None),
         others=tuple(answer for answer in answers if answer.state != "chosen"),
-        why=_explain_state(decision) or _explain_margin(decision) or outcome.said,
+        why=why,
         hold=decision.hold if task.state != "dropped" else "",
         conflict=decision.conflict,
         overruled=decision.overruled,

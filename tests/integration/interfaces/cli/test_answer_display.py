@@ -11,6 +11,8 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
 from waggle.core.state.answers import AnswersUsed
 from waggle.core.votes.choices import ResultChosen
+from waggle.core.votes.question_records import COUNTER_NAME
+from waggle.core.votes.votes import Vote
 
 ABOUT_CODE = re.compile(r"\b(tests?|tested|changes?|apply|land|waggle/next)\b")
 
@@ -223,3 +225,25 @@ def test_work_and_status_count_the_attempts_and_report_an_answer_once(team):
     assert re.search(r"chosen: .*\n +\| Because.", summary)
     assert not ABOUT_CODE.search(summary + read(team, "status"))
     assert "Because." not in read(team, "work", "--agent", second)
+
+
+def test_every_report_puts_an_explained_answer_before_its_reasoning(team):
+    task = team.add_task("Which database?", "--answer", "--explain")
+    reasoning = "\n".join(f"thought {number}" for number in range(50))
+    answer = publish(team, task, "ann", f"{reasoning}\n\nANSWER: SQLite")
+    for command in (["choose"], ["show", task, "--blind"], ["task", "show", task], ["status"]):
+        assert re.search("SQLite.*reasoning", read(team, *command), re.DOTALL)
+    assert "thought 49" in read(team, "show", answer)
+    (shown,) = team.json("choose")["answers"]["others"]
+    assert (shown["text"], shown["reasoning"]) == ("SQLite", reasoning)
+
+
+def test_a_vote_completes_a_margin_but_an_older_versions_choice_does_not(team):
+    task = team.add_task("Which database?", "--answer", "--rule", "ahead(2)")
+    answer = publish(team, task, "ann", "SQLite")
+    with team.space() as space:
+        choice = Vote(candidate=answer, score=100, raced=True)
+        space.append(Draft(body=choice), Agent(name=COUNTER_NAME))
+    assert team.json("task", "show", task)["answers"]["chosen"] is None
+    team.json("vote", answer, "--up", "--as", "bob")
+    assert "was chosen: it leads 2 to 0" in read(team, "choose")

@@ -9,7 +9,6 @@ from waggle.core.state.question_terms import apply_terms, replace_terms
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.votes.explanations import split_explanation
 from waggle.core.votes.record_fields import list_record_fields
-from waggle.workqueue.effects.answers import extract_explained_effect_text
 
 QUESTION = TaskAdd(title="Who?", wants_answer=True)
 RECORD = {"properties": {"team": {}, "owner": {"properties": {"name": {}}}}}
@@ -53,8 +52,7 @@ def test_an_edit_keeps_the_options():
 @pytest.mark.parametrize("reasoning", ["", "It is odd.", "ANSWER: 5\nWait.", "Try:\n```\nx"])
 @pytest.mark.parametrize("marker", ["ANSWER: ", "**ANSWER:**\n"])
 @pytest.mark.parametrize("answer", ["23", "```\n23\n```"])
-def test_reasoning_is_set_apart_and_reaches_no_effect(reasoning, marker, answer):
+def test_reasoning_is_set_apart(reasoning, marker, answer):
     text = f"{reasoning}\n\n{marker}{answer}"
     span = (text.index("23"), text.index("23") + 2)
     assert split_explanation(text, span) == (reasoning, answer)
-    assert extract_explained_effect_text(text, span) == "23"
