@@ -7,6 +7,7 @@ BENCHMARKS = {
     "workers": ("workers", "how fast workers react on several devices, and what they cost"),
     "decide": ("decide", "the cost and the accuracy of steps that are decided by counting"),
     "models": ("models", "what votes, a check and a larger model do for a real model's chains"),
+    "schemas": ("schemas", "schemas from Pydantic and Zod, against the verdicts of both"),
     "fleet": ("fleet", "many short-lived workers on one git remote"),
     "steering": ("steering", "the delay until a running agent has a message"),
     "sandbox": ("sandbox", "the cost of each sandbox backend, also with a large node_modules"),

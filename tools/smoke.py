@@ -109,7 +109,7 @@ def check_store() -> None:
 
 
 def check_schema() -> None:
-    """Use jsonschema and referencing."""
+    """Use jsonschema-rs."""
     schema = '{"$ref": "#/$defs/count", "$defs": {"count": {"type": "integer"}}}'
     added = run_waggle("task", "add", "How many?", "--answer", "--schema", schema, "--json")
     task = json.loads(added)["task"]["id"]

@@ -92,7 +92,7 @@ def test_terms_are_corrected_in_the_form_and_decide_the_question(
     expect(page.locator(".reply").get_by_text("I counted.")).to_be_visible()
     expect(page.locator(".reply").get_by_text("I looked.")).to_be_visible()
     malformed = page.locator(".reply", has_text="malformed")
-    expect(malformed).to_contain_text("is not of type 'integer'")
+    expect(malformed).to_contain_text('is not of type "integer"')
     expect(malformed.locator("form")).to_have_count(0)
     assert Axe().run(page).violations_count == 0
 

@@ -26,6 +26,7 @@ review_order       which two candidates the reviewer compares next
 conclusions        the part of an answer that is counted, and when two are equal
 wordings           the exact texts among answers that count together
 answer_schemas     the JSON Schemas that conclusions must fit
+schemas            checking and applying such a schema
 question_records   requested ballots, and the choices of the count
 answer_tally       counts the answers to a question by conclusion
 answer_rule        what an open question needs next

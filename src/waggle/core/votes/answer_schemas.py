@@ -1,22 +1,19 @@
-"""The JSON Schemas that conclusions must fit. Pure; jsonschema is loaded on first use."""
+"""The JSON Schemas that conclusions must fit. The validator is loaded on first use."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from contextlib import suppress
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text_encodings import decode_saved_text
 from waggle.core.votes import conclusions
 
-if TYPE_CHECKING:
-    from jsonschema.protocols import Validator
-
 SCHEMA_BYTES_MAX = 12 * 1024
 """A schema of this size fits into a task's entry beside the longest prompt."""
 PROBLEM_CHARS_MAX = 300
+_STRING_KEYWORDS = frozenset({"enum", "const", "pattern", "format", "minLength", "maxLength"})
 
 
 def decode_schema_file(content: bytes) -> str:
@@ -28,16 +25,28 @@ def decode_schema_file(content: bytes) -> str:
 @lru_cache(maxsize=64)
 def compact_schema(text: str) -> str:
     """Return the JSON Schema `text` as a task stores it. Raise `invalid` if it is unusable."""
+    from waggle.core.votes.schemas import dialects, limits, mistakes
+
     try:
-        schema = json.loads(text)
-        _check_schema(schema)
+        document = json.loads(text)
+        if not isinstance(document, dict):
+            raise ValueError("it is not a JSON object")  # noqa: TRY004 - the caller passed a text
+        schema = dialects.remove_wrappers(document)
+        dialects.convert_openapi_keywords(schema)
+        compact = encode_schema(schema)
+        limits.find_problem(compact, None)
+        mistake = mistakes.find_mistake(schema)
     except (ValueError, RecursionError) as error:
-        raise WaggleError(
-            "invalid",
-            f"the schema is invalid: {str(error)[:PROBLEM_CHARS_MAX]}",
-            'Nothing was asked. Give a JSON Schema, such as {"type": "integer"}.',
-        ) from error
-    return encode_schema(schema)
+        hint = 'Give a JSON Schema that is complete in itself, such as {"type": "integer"}.'
+        raise _build_refusal(str(error), hint) from error
+    if mistake:
+        raise _build_refusal(mistake.problem, mistake.hint)
+    return compact
+
+
+def _build_refusal(problem: str, hint: str) -> WaggleError:
+    message = f"the schema is invalid: {problem[:PROBLEM_CHARS_MAX]}"
+    return WaggleError("invalid", message, f"Nothing was asked. {hint}")
 
 
 def encode_schema(schema: object) -> str:
@@ -53,64 +62,57 @@ def encode_schema(schema: object) -> str:
     return text
 
 
-def _check_schema(schema: object) -> None:
-    """Raise ValueError unless `schema` is valid and has everything that it refers to."""
-    from jsonschema import Draft202012Validator, SchemaError, validators
-    from referencing import Registry, Resource
-    from referencing.exceptions import Unresolvable
-    from referencing.jsonschema import DRAFT202012
-
-    if not isinstance(schema, dict):
-        raise ValueError("it is not a JSON object")  # noqa: TRY004 - the caller passed a text
-    try:
-        dialect = validators.validator_for(schema, default=Draft202012Validator)
-        dialect.check_schema(schema)
-    except SchemaError as error:
-        raise ValueError(f"{error.json_path}: {error.message}") from error
-    except (TypeError, AttributeError) as error:
-        raise ValueError("its $schema is not a URI") from error
-    root = Resource.from_contents(schema, default_specification=DRAFT202012)
-    for resolver, reference in _iter_references(Registry().resolver_with_root(root), root):
-        try:
-            resolver.lookup(reference)
-        except Unresolvable as error:
-            raise ValueError(f"it does not contain {reference}, and none is downloaded") from error
-
-
-def _iter_references(resolver: Any, resource: Any) -> Iterator[tuple[Any, str]]:  # noqa: ANN401 - referencing does not export these types
-    """Yield each `$ref` in `resource`, after the resolver of the place where it is."""
-    contents = resource.contents
-    if isinstance(contents, dict) and "$ref" in contents:
-        yield resolver, contents["$ref"]
-    for child in resource.subresources():
-        yield from _iter_references(resolver.in_subresource(child), child)
-
-
-@lru_cache(maxsize=16)
-def _build_validator(schema_text: str) -> Validator:
-    from jsonschema import Draft202012Validator, validators
-    from referencing import Registry
-
-    schema = json.loads(schema_text)
-    dialect = validators.validator_for(schema, default=Draft202012Validator)
-    # With an empty registry, a `$ref` in another device's task downloads nothing.
-    return dialect(schema, registry=Registry())
+def read_value(conclusion: str, schema: str) -> object:
+    """Return the JSON value in `conclusion` that fits `schema`, or raise ValueError."""
+    return _find_fitting_reading(conclusion, schema, is_lenient=False)
 
 
 def read_recorded_value(conclusion: str, schema: str) -> object:
-    """Return the JSON value in the `conclusion` of a recorded sample, or raise ValueError."""
-    return read_value(conclusion, schema)
+    """Return the JSON value in the `conclusion` of a recorded sample, or raise ValueError.
+
+    Its author may have been a version that checked no formats, and read patterns as Python does.
+    """
+    with suppress(ValueError):  # the earlier rules are tried next
+        return read_value(conclusion, schema)
+    return _find_fitting_reading(conclusion, schema, is_lenient=True)
 
 
-def read_value(conclusion: str, schema: str) -> object:
-    """Return the JSON value in `conclusion` that fits `schema`, or raise ValueError."""
-    readings: list[Any] = conclusions.list_readings(conclusion)
-    try:
-        validator = _build_validator(schema)
-        for value in readings:
-            if validator.is_valid(value):
+def _find_fitting_reading(conclusion: str, schema: str, *, is_lenient: bool) -> object:
+    from waggle.core.votes.schemas import limits
+
+    problems = []
+    for value in conclusions.list_readings(conclusion):
+        try:
+            text = conclusions.encode_json(value)
+            valid_text = text.encode(errors="replace").decode()
+            if text != valid_text and not is_lenient:
+                problems.append("it is not valid Unicode")
+                break
+            problem = limits.find_problem(schema, valid_text, is_lenient=is_lenient)
+            if not problem:
                 return value
-        problem = next(iter(validator.iter_errors(readings[0]))).message
-    except Exception as error:  # noqa: BLE001 - a schema from the log can fail in any way
-        problem = f"the schema cannot be applied: {error}"
-    raise ValueError(problem[:PROBLEM_CHARS_MAX])
+            problems.append(problem)
+            if not is_lenient and not _may_be_bare_string(value, schema):
+                break
+        except (ValueError, RecursionError) as error:
+            problems.append(f"the schema cannot be applied: {error}")
+            break
+    raise ValueError(problems[0][:PROBLEM_CHARS_MAX].encode(errors="replace").decode())
+
+
+def _may_be_bare_string(value: object, schema: str) -> bool:
+    """Return whether the text of a JSON `value` that does not fit may be meant as a string.
+
+    Otherwise the quotes of `"a"` would count as characters, and `3` would fit `{"minimum": 5}`.
+    """
+    from waggle.core.votes.schemas import tree
+
+    if isinstance(value, str):
+        return False
+    root = json.loads(schema)
+    for node in tree.list_subschemas(root, tree.IN_PLACE_APPLICATORS):
+        if "string" in str(node.get("type")) or node.keys() & _STRING_KEYWORDS:
+            return True
+        if "$ref" in node and tree.follow_pointer(root, node["$ref"]) is None:
+            return True  # only the validator knows where it leads
+    return False
