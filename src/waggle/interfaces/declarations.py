@@ -61,8 +61,8 @@ FOLDS = (
     ),
     (
         "asks",
-        2,
-        "e2c126c2",
+        3,
+        "858b3873",
         "ask.end ask.review_failed",
         "agents.records.query_costs:QUERY_COST_FOLD",
     ),
@@ -125,7 +125,7 @@ FOLDS = (
 )
 """The name, version, schema hash, kinds and location of each fold."""
 EXTENSIONS = (
-    ("task_in_progress", "agents.records.runs:find_task_writer_was_racing_on", "runs"),
+    ("task_in_progress", "agents.records.rival_runs:find_task_writer_was_racing_on", "runs"),
     ("missed_messages", "agents.records.steering:find_missed_messages", "steering"),
     ("upload_content", "isolation.worktree.lfs_upload:upload_candidate_content", ""),
     ("delivered", "workqueue.records.branch:filter_landed_or_landing", "branch"),

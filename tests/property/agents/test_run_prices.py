@@ -11,7 +11,6 @@ from tests.support.properties.folded_views import SEEDS, open_folded_view
 from tests.support.properties.worlds import START_MS, GeneratedWorld, shuffle_into_batches, worlds
 
 from waggle.agents.records import runs
-from waggle.agents.records.costs import list_run_prices
 from waggle.agents.records.runs import RunEnd, RunPlan, RunUsage
 from waggle.core.state.task_entries import TaskAdd
 
@@ -27,6 +26,6 @@ def test_prices_are_those_of_the_full_usage(
 ) -> None:
     with open_folded_view(shuffle_into_batches(Random(seed), world.entries)) as view:
         prices = [usage.cost_microusd for usage in runs.list_run_usage(view.db, since_ms)]
-        assert sorted(list_run_prices(view.db, since_ms)) == sorted(
+        assert sorted(runs.list_run_prices(view.db, since_ms)) == sorted(
             price for price in prices if price is not None
         )

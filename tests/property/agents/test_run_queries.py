@@ -11,6 +11,7 @@ from tests.support.properties.sample_ids import UNKNOWN_ID
 from tests.support.properties.worlds import GeneratedWorld, shuffle_into_batches, worlds
 
 from waggle.agents.records import runs
+from waggle.agents.records.rival_runs import find_task_writer_was_racing_on
 from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.core.state.task_entries import TaskAdd
 
@@ -33,9 +34,9 @@ def test_races_are_found_by_their_runs(world: GeneratedWorld, seed: int) -> None
                     for run, entry in first.items()
                     if run[0] == replica and run in ended and entry.at <= at <= ended[run].at
                 ]
-                found = runs.find_task_writer_was_racing_on(view.db, f"{replica}/ann", at)
+                found = find_task_writer_was_racing_on(view.db, f"{replica}/ann", at)
                 assert found == (max(during)[1] if during else None)
-                assert runs.find_task_writer_was_racing_on(view.db, f"{replica}/nobody", at) is None
+                assert find_task_writer_was_racing_on(view.db, f"{replica}/nobody", at) is None
         tried = runs.list_worker_runs(view.db)
         assert [(item.replica, item.task, item.slot, item.based_on) for item in tried] == [
             (*run, entry.body.on)

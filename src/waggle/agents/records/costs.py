@@ -6,7 +6,6 @@ runs are counted next to each sum, and no price is estimated for them.
 
 from __future__ import annotations
 
-import sqlite3
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 
@@ -14,7 +13,6 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents.records.runs import Usage, list_run_usage
-from waggle.base.utils.clock import make_timestamp
 from waggle.base.utils.model import Model
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import tasks
@@ -76,22 +74,6 @@ def sum_costs(usages: Iterable[Usage], accepted_ids: Collection[str]) -> Cost:
         tokens=sum(tokens) if tokens else None,
         accepted=len({usage.candidate for usage in usages}.intersection(accepted_ids)),
     )
-
-
-def list_run_prices(db: sqlite3.Connection, since_ms: int) -> list[int]:
-    """Return only the known prices of `list_run_usage`, in millionths of a dollar and unordered."""
-    rows = db.execute(
-        """SELECT max(coalesce(e.cost_microusd, 0), coalesce(u.cost_microusd, 0))
-        FROM run_end e LEFT JOIN run_usage u USING (task, replica, slot)
-        CROSS JOIN run_plan USING (task, replica, slot)
-        WHERE coalesce(e.cost_microusd, u.cost_microusd) IS NOT NULL AND (e.at >= ?1 OR u.at >= ?1)
-        UNION ALL SELECT u.cost_microusd
-        FROM run_usage u LEFT JOIN run_end e USING (task, replica, slot)
-        CROSS JOIN run_plan USING (task, replica, slot)
-        WHERE u.cost_microusd IS NOT NULL AND u.at >= ?1 AND e.at IS NULL""",
-        (make_timestamp(since_ms),),
-    )
-    return [price for (price,) in rows]
 
 
 def rank_agents_by_price(view: ViewSnapshot, labels: Iterable[str] = ()) -> list[AgentPrice]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sqlite3
+
 from waggle.core.state.registers import ALWAYS
 
 
@@ -20,3 +22,15 @@ WHERE task = {task} AND replica || '/' || name <> {viewer}"""
 SANDBOX_VIEWS_SQL = f"""
 CREATE TEMP VIEW rival_run AS {build_rival_runs_sql("race_task()", "viewer()")};
 """
+
+
+def find_task_writer_was_racing_on(db: sqlite3.Connection, writer: str, at: int) -> str | None:
+    """Return the task that `writer` was racing on at timestamp `at`, or None if there was none."""
+    replica, _, name = writer.partition("/")
+    row = db.execute(
+        """SELECT p.task FROM run_plan p JOIN run_end e USING (task, replica, slot)
+        WHERE p.replica = ?3 AND p.name = ?1 AND ?2 BETWEEN p.at AND e.at
+        ORDER BY p.at DESC LIMIT 1""",
+        (name, at, replica),
+    ).fetchone()
+    return row[0] if row else None

@@ -299,18 +299,6 @@ def filter_worker_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str
     return {task for (task,) in rows}
 
 
-def find_task_writer_was_racing_on(db: sqlite3.Connection, writer: str, at: int) -> str | None:
-    """Return the task that `writer` was racing on at timestamp `at`, or None if there was none."""
-    replica, _, name = writer.partition("/")
-    row = db.execute(
-        """SELECT p.task FROM run_plan p JOIN run_end e USING (task, replica, slot)
-        WHERE p.replica = ?3 AND p.name = ?1 AND ?2 BETWEEN p.at AND e.at
-        ORDER BY p.at DESC LIMIT 1""",
-        (name, at, replica),
-    ).fetchone()
-    return row[0] if row else None
-
-
 class PlannedRun(Struct, frozen=True):
     """A run on any device, with its end if it has one."""
 
@@ -497,6 +485,22 @@ def list_run_usage(
         (make_timestamp(since_ms), task),
     )
     return [Usage(*row) for row in rows]
+
+
+def list_run_prices(db: sqlite3.Connection, since_ms: int) -> list[int]:
+    """Return only the known prices of `list_run_usage`, in millionths of a dollar and unordered."""
+    rows = db.execute(
+        """SELECT max(coalesce(e.cost_microusd, 0), coalesce(u.cost_microusd, 0))
+        FROM run_end e LEFT JOIN run_usage u USING (task, replica, slot)
+        CROSS JOIN run_plan USING (task, replica, slot)
+        WHERE coalesce(e.cost_microusd, u.cost_microusd) IS NOT NULL AND (e.at >= ?1 OR u.at >= ?1)
+        UNION ALL SELECT u.cost_microusd
+        FROM run_usage u LEFT JOIN run_end e USING (task, replica, slot)
+        CROSS JOIN run_plan USING (task, replica, slot)
+        WHERE u.cost_microusd IS NOT NULL AND u.at >= ?1 AND e.at IS NULL""",
+        (make_timestamp(since_ms),),
+    )
+    return [price for (price,) in rows]
 
 
 # --- Checkpoints ---------------------------------------------------------------------------------

@@ -13,7 +13,6 @@ from functools import partial
 import msgspec
 
 from waggle.agents.records import runs
-from waggle.agents.records.costs import list_run_prices
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
@@ -251,7 +250,7 @@ def _sum_recent_costs(db: sqlite3.Connection, now_ms: int) -> int | None:
     from waggle.agents.records import query_costs
 
     queries = query_costs.list_query_usage(db, now_ms - DAY_MS)
-    prices = list_run_prices(db, now_ms - DAY_MS)
+    prices = runs.list_run_prices(db, now_ms - DAY_MS)
     prices += [query.cost_microusd for query in queries if query.cost_microusd is not None]
     return sum(prices) if prices else None
 
