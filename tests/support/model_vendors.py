@@ -258,9 +258,9 @@ _NO_CREDIT = {
     "openai": mock.insufficient_quota(),
 }
 _RATE_LIMITS = {
-    "anthropic": Anthropic.rate_limit(30),
-    "google": Google.rate_limit(30),
-    "openai": mock.rate_limit(30),
+    "anthropic": Anthropic.rate_limit(600),
+    "google": Google.rate_limit(600),
+    "openai": mock.rate_limit(600),
 }
 
 
@@ -280,7 +280,7 @@ class VendorServers:
         }
 
     def inject_fault(self, vendor: str, fault: str) -> None:
-        """Make every request to `vendor` meet one of the `FAULTS`."""
+        """Make every request to `vendor` meet one of the `FAULTS`, none of which passes soon."""
         replies: dict[str, Reply | mock.Held] = {
             "no credit": _NO_CREDIT[vendor],
             "rate limit": _RATE_LIMITS[vendor],

@@ -278,13 +278,6 @@ def build_failed_reply(
     )
 
 
-def explain_error_response(
-    endpoint: ModelEndpoint, server: ServerAddress, status: int, body: bytes
-) -> EndpointFailure:
-    """Return why `server` has sent `status` and `body` instead of a chat completion."""
-    return read_failure(endpoint, server, status, {}, body, 0)
-
-
 def explain_missing_server(
     endpoint: ModelEndpoint, server: ServerAddress, reason: str
 ) -> EndpointFailure:

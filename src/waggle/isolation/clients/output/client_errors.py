@@ -38,6 +38,7 @@ _KINDS_BY_CODE: Mapping[str, ClientErrorKind] = {
     "enforced_spend_limit_reached": "credit",
     "api_key_invalid": "login",
     "invalid_api_key": "login",
+    "authentication_error": "login",
     "model_not_found": "no_model",
     "context_length_exceeded": "too_long",
     "exceed_context_size_error": "too_long",
