@@ -8,6 +8,7 @@ BENCHMARKS = {
     "decide": ("decide", "the cost and the accuracy of steps that are decided by counting"),
     "models": ("models", "what votes, a check and a larger model do for a real model's chains"),
     "schemas": ("schemas", "schemas from Pydantic and Zod, against the verdicts of both"),
+    "endpoints": ("endpoints", "what https and a rate limit cost a batch of steps"),
     "fleet": ("fleet", "many short-lived workers on one git remote"),
     "steering": ("steering", "the delay until a running agent has a message"),
     "sandbox": ("sandbox", "the cost of each sandbox backend, also with a large node_modules"),

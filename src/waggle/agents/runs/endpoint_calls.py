@@ -19,10 +19,10 @@ from waggle.agents.runs.endpoint_connections import (
     find_connections,
 )
 from waggle.agents.runs.endpoint_pace import CONCURRENCY, AfterRefusal, PacedRequest
-from waggle.agents.runs.endpoint_queue import EndpointQueue, QueuedCall, RequestOutcome
+from waggle.agents.runs.endpoint_queue import EndpointQueue, ExchangeOutcome, QueuedCall
 from waggle.agents.runs.endpoint_thread import get_endpoint_thread
 from waggle.base.errors import WaggleError
-from waggle.isolation.clients.endpoints import replies, requests
+from waggle.isolation.clients.endpoints import error_responses, replies, requests
 from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
 from waggle.isolation.clients.endpoints.requests import ServerAddress
 from waggle.isolation.clients.endpoints.spec import ModelEndpoint
@@ -143,17 +143,16 @@ class _ModelSession:
         self._queue = queue
         self._queued = queued
         self._delays_s = list(RETRY_DELAYS_S)
-        self._sent_schema: str | None = None
         self._schema_refusal: EndpointFailure | None = None
         """The failure because of which the next request leaves out the schema."""
 
-    async def ask_model(self) -> RequestOutcome:
+    async def ask_model(self) -> ExchangeOutcome:
         """Repeat the request until it is served, or until that is of no use."""
         while True:
             outcome = await self._queue.send(self._queued, self._send_request)
             failure = outcome.reply.failure
             if outcome.is_served or failure is None:
-                self._remember_schema()
+                self._remember_schema(outcome)
                 return outcome
             if outcome.after in {AfterRefusal.END_CALL, AfterRefusal.END_ALL_CALLS}:
                 return outcome
@@ -172,34 +171,34 @@ class _ModelSession:
             else:
                 return outcome
 
-    async def _send_request(self) -> RequestOutcome:
+    async def _send_request(self) -> ExchangeOutcome:
         # This is decided only now, because another call may have found out in the meantime.
         schema = self._call.schema
         if self._schema_refusal or (schema and self._queue.takes_schema.get(schema) is False):
             schema = None
-        self._sent_schema = schema
         return await self._sender.ask_model(schema)
 
     async def _wait_to_repeat(self, warning: str, delay_s: float) -> None:
         self._queue.warn_rarely(self._call.on_warning, warning)
         await self._queue.wait_to_repeat(self._queued, delay_s)
 
-    def _may_be_about_schema(self, outcome: RequestOutcome, failure: EndpointFailure) -> bool:
-        if not self._sent_schema or outcome.asked_wait_s is not None:
+    def _may_be_about_schema(self, outcome: ExchangeOutcome, failure: EndpointFailure) -> bool:
+        schema = self._call.schema
+        if not (schema and outcome.has_schema) or outcome.asked_wait_s is not None:
             return False
         if failure.kind == "failed":
             return outcome.status in _INVALID_REQUEST_STATUSES
-        if failure.kind != "busy" or self._queue.takes_schema.get(self._sent_schema):
+        if failure.kind != "busy" or self._queue.takes_schema.get(schema):
             return False
         # Ollama sends a 500 for a schema that it cannot use. Unlike others, that one persists.
         persists = not self._delays_s or outcome.after is AfterRefusal.REPEAT
         return outcome.status == 500 and persists
 
-    def _remember_schema(self) -> None:
+    def _remember_schema(self, outcome: ExchangeOutcome) -> None:
         schema = self._call.schema
         takes_schema = self._queue.takes_schema
-        if self._sent_schema:
-            takes_schema[self._sent_schema] = True
+        if schema and outcome.has_schema:
+            takes_schema[schema] = True
         elif schema and self._schema_refusal and schema not in takes_schema:
             takes_schema[schema] = False
             self._call.on_warning(
@@ -219,15 +218,21 @@ class _RequestSender:
         self._server = server
         self._call = call
 
-    async def ask_model(self, schema: str | None) -> RequestOutcome:
+    async def ask_model(self, schema: str | None) -> ExchangeOutcome:
+        call = self._call
+        body = requests.build_request_body(
+            call.endpoint, call.prompt, schema=schema, number=call.number
+        )
+        outcome = await self._request_completion(msgspec.json.encode(body))
+        return replace(outcome, has_schema="response_format" in body)
+
+    async def _request_completion(self, data: bytes) -> ExchangeOutcome:
         call, server = self._call, self._server
         endpoint = call.endpoint
-        body = requests.build_request_body(endpoint, call.prompt, schema=schema, number=call.number)
-        data = msgspec.json.encode(body)
         try:
             response = await self._exchange(server.completions_url, data, call.timeout_s)
         except _NoResponseError as error:
-            return RequestOutcome(reply=EndpointReply(failure=error.failure))
+            return ExchangeOutcome(reply=EndpointReply(failure=error.failure))
         completion = replies.parse_completion(response.body) if response.status == 200 else None
         if completion is None:
             return self._read_refusal(response)
@@ -241,9 +246,9 @@ class _RequestSender:
             context_size = await self._read_context_size()
         whole_prompt = f"{endpoint.system or ''} {call.prompt}".lstrip()
         reply = replies.read_completion(endpoint, whole_prompt, completion, context_size)
-        return RequestOutcome(reply=reply, is_served=True)
+        return ExchangeOutcome(reply=reply, is_served=True)
 
-    def _read_refusal(self, response: ServerResponse) -> RequestOutcome:
+    def _read_refusal(self, response: ServerResponse) -> ExchangeOutcome:
         endpoint = self._call.endpoint
         now_ms = self._call.now_ms()
         failure = replies.read_failure(
@@ -253,7 +258,9 @@ class _RequestSender:
         if failure.until_ms is not None:
             asked_wait_s = (failure.until_ms - now_ms) / 1000
         reply = EndpointReply(failure=failure)
-        return RequestOutcome(reply=reply, status=response.status, asked_wait_s=asked_wait_s)
+        # An error inside status 200 has a status of its own.
+        status = error_responses.read_error(response.status, response.body).status
+        return ExchangeOutcome(reply=reply, status=status, asked_wait_s=asked_wait_s)
 
     async def _read_context_size(self) -> int | None:
         """Ask Ollama with which context it has loaded the model, which its reply does not say."""

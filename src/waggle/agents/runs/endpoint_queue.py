@@ -28,12 +28,14 @@ _ACCOUNT_ERROR_KINDS = frozenset({"credit", "login", "no_model"})
 _SERVER_ERROR_KINDS = frozenset({"busy", "lost", "silent"})
 
 
-class RequestOutcome(Struct, frozen=True, kw_only=True):
+class ExchangeOutcome(Struct, frozen=True, kw_only=True):
     """What has become of one request."""
 
     reply: EndpointReply
     is_served: bool = False
     """Whether the model has replied, even if that does not count."""
+    has_schema: bool = False
+    """Whether the request had a `response_format`."""
     status: int | None = None
     asked_wait_s: float | None = None
     after: AfterRefusal | None = None
@@ -44,7 +46,7 @@ class _CallGroup(Struct):
     """The calls that the next outage ends. Calls that start after it are sent again."""
 
     has_ended: asyncio.Event = field(default_factory=asyncio.Event)
-    outcome: RequestOutcome | None = None
+    outcome: ExchangeOutcome | None = None
 
 
 class QueuedCall(Struct, frozen=True):
@@ -82,8 +84,8 @@ class EndpointQueue:
         return call
 
     async def send(
-        self, call: QueuedCall, ask_model: Callable[[], Awaitable[RequestOutcome]]
-    ) -> RequestOutcome:
+        self, call: QueuedCall, ask_model: Callable[[], Awaitable[ExchangeOutcome]]
+    ) -> ExchangeOutcome:
         """Run `ask_model` in the endpoint thread when it is the turn of `call`."""
         # While the caller's loop is busy, paid replies must not pile up where a kill loses them.
         places = call.request.concurrency
@@ -96,7 +98,7 @@ class EndpointQueue:
         until_s = max(call.request.repeat_s, self._clock() + delay_s)
         await self._thread.run(_wait_for_event(call.group.has_ended, until_s))
 
-    async def leave(self, call: QueuedCall, outcome: RequestOutcome) -> None:
+    async def leave(self, call: QueuedCall, outcome: ExchangeOutcome) -> None:
         """End `call` with `outcome`, which may pause the endpoint."""
         if outcome.reply.failure and not outcome.is_served and outcome.after is None:
             await self._thread.run(self._note_failed_call(call, outcome))
@@ -113,15 +115,15 @@ class EndpointQueue:
             warn(message)
 
     async def _send_in_turn(
-        self, call: QueuedCall, ask_model: Callable[[], Awaitable[RequestOutcome]]
-    ) -> RequestOutcome:
+        self, call: QueuedCall, ask_model: Callable[[], Awaitable[ExchangeOutcome]]
+    ) -> ExchangeOutcome:
         if outage := await self._wait_for_turn(call):
             return outage
         self._pace.start_request(self._clock())
         try:
             outcome = await ask_model()
         finally:
-            self._pace.end_request()
+            self._pace.end_request(self._clock())
             self._has_changed.set()
         outcome = replace(outcome, after=self._note_outcome(call.request, outcome))
         if outcome.after is AfterRefusal.END_ALL_CALLS:
@@ -129,7 +131,7 @@ class EndpointQueue:
             self._end_group(call.group, outcome)
         return outcome
 
-    async def _wait_for_turn(self, call: QueuedCall) -> RequestOutcome | None:
+    async def _wait_for_turn(self, call: QueuedCall) -> ExchangeOutcome | None:
         """Return None when `call` may be sent, or the outage that has ended it."""
         if call.group.outcome:
             return call.group.outcome
@@ -142,7 +144,7 @@ class EndpointQueue:
                 await _wait_for_event(self._has_changed, start_s)
         return call.group.outcome
 
-    def _note_outcome(self, request: PacedRequest, outcome: RequestOutcome) -> AfterRefusal | None:
+    def _note_outcome(self, request: PacedRequest, outcome: ExchangeOutcome) -> AfterRefusal | None:
         failure = outcome.reply.failure
         if outcome.is_served or failure is None:
             self._pace.note_reply(self._clock())
@@ -161,7 +163,7 @@ class EndpointQueue:
             return self._pace.note_refusal(request, outcome.asked_wait_s, self._clock())
         return AfterRefusal.END_ALL_CALLS if is_outage else None
 
-    async def _note_failed_call(self, call: QueuedCall, outcome: RequestOutcome) -> None:
+    async def _note_failed_call(self, call: QueuedCall, outcome: ExchangeOutcome) -> None:
         kind = outcome.reply.failure and outcome.reply.failure.kind
         if kind in PAUSING_ERROR_KINDS:
             self._start_pause(outcome)
@@ -170,13 +172,13 @@ class EndpointQueue:
             if len(self._refused_prompts) >= UNKNOWN_REFUSALS_MAX:
                 self._start_pause(outcome)
 
-    def _start_pause(self, outcome: RequestOutcome) -> None:
+    def _start_pause(self, outcome: ExchangeOutcome) -> None:
         length_s: float = PAUSE_S
         if outcome.asked_wait_s is not None:
             length_s = max(outcome.asked_wait_s, PAUSE_S_MIN)
         self._pause = (outcome.reply.failure, self._clock() + length_s)
 
-    def _end_group(self, group: _CallGroup, outcome: RequestOutcome) -> None:
+    def _end_group(self, group: _CallGroup, outcome: ExchangeOutcome) -> None:
         if group is not self._group:  # a late response says nothing new about later calls
             return
         self._group = _CallGroup()
