@@ -106,7 +106,7 @@ class Batch:
     def _receive(self, model: int, request: PacedRequest, wait_s: float) -> None:
         self._paces[model].end_request(self.now_s)
         if not wait_s:
-            self._paces[model].note_reply(self.now_s)
+            self._paces[model].note_reply(request, self.now_s)
             self.served_s.append(self.now_s)
             self._open.remove(request.prompt_hash)
             return

@@ -47,7 +47,7 @@ _PROBE_S = 1.0
 _BACKOFF_S = (1.0, 2.0, 4.0, 8.0)
 _WAITS_MIN = 3
 """How often a server's wait is observed before its refusal is final."""
-_SINGLED_OUT_MAX = 8
+_SINGLED_OUT_MAX = 10
 
 
 class AfterRefusal(Enum):
@@ -68,6 +68,8 @@ class PacedRequest(Struct, kw_only=True):
     last_refused_s: float = math.inf
     singled_out: int = 0
     """How often it was refused again although the server was serving others."""
+    refused_with: list[PacedRequest] = []
+    """The requests that seemed to be singled out, until this one was refused too."""
     repeat_s: float = -math.inf
     """When it may queue again."""
 
@@ -87,6 +89,7 @@ class _RefusalStreak(Struct):
     began_s: float
     prompts: set[int] = set()
     waits: int = 0
+    suspect: PacedRequest | None = None
 
 
 class EndpointPace:
@@ -96,6 +99,7 @@ class EndpointPace:
         self._running = 0
         self._sent_s = -math.inf
         self._served_s = -math.inf
+        self._served_prompt: int | None = None
         self._ended_s = -math.inf
         self._forget_limit()
 
@@ -145,9 +149,12 @@ class EndpointPace:
         self._running -= 1
         self._ended_s = now_s
 
-    def note_reply(self, now_s: float) -> None:
-        """Note that the server has served a request."""
+    def note_reply(self, request: PacedRequest, now_s: float) -> None:
+        """Note that the server has served `request`."""
+        for other in request.refused_with:  # the server was then refusing ordinary requests too
+            other.singled_out -= 1
         self._served_s = now_s
+        self._served_prompt = request.prompt_hash
         self._served_since_slowed += 1
         self._streak = None
         self._empty_rounds = 0
@@ -158,13 +165,19 @@ class EndpointPace:
     ) -> AfterRefusal:
         """Note that the server had no capacity for `request`, and return what follows."""
         self._round.accepted -= 1
+        # At a low rate, the turn that was refused would otherwise delay the next by minutes.
+        self._next_s = min(self._next_s, now_s + _BACKOFF_S[-1])
         if asked_wait_s is not None and asked_wait_s * 1000 > SHORT_WAIT_MS_MAX:
             return self._give_up()
         streak = self._streak = self._streak or _RefusalStreak(now_s)
         streak.prompts.add(request.prompt_hash)
-        is_alone = len(streak.prompts) == 1
+        is_alone = len(streak.prompts) == 1 and request.prompt_hash != self._served_prompt
         if is_alone and request.last_refused_s < self._served_s:
             request.singled_out += 1
+            streak.suspect = request
+        elif streak.suspect and not is_alone:
+            request.refused_with.append(streak.suspect)
+            streak.suspect = None
         request.first_refused_s = min(request.first_refused_s, now_s)
         request.last_refused_s = now_s
         if is_alone and request.singled_out:

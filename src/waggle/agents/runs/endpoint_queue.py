@@ -147,7 +147,7 @@ class EndpointQueue:
     def _note_outcome(self, request: PacedRequest, outcome: ExchangeOutcome) -> AfterRefusal | None:
         failure = outcome.reply.failure
         if outcome.is_served or failure is None:
-            self._pace.note_reply(self._clock())
+            self._pace.note_reply(request, self._clock())
             self._failed_prompts.clear()
             self._refused_prompts.clear()
             self._pause = (None, 0)
