@@ -57,7 +57,9 @@ async def build_examples(space: Space, form: PromptForm) -> list[tuple[str, str]
 
 def _format_example(step: Step, *, explain: bool) -> str:
     if explain:
-        return json.dumps({REASONING_KEY: step.working, VALUE_KEY: step.total})
+        # After examples with spaces, the model wants two in a row, which Ollama's grammar forbids.
+        reply = {REASONING_KEY: step.working, VALUE_KEY: step.total}
+        return json.dumps(reply, separators=(",", ":"))
     return json.dumps({VALUE_KEY: step.total})
 
 

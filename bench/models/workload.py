@@ -35,8 +35,9 @@ class Step(Struct, frozen=True):
         if units.total < 0:  # borrow a ten
             units = Step(units.before + 10, self.change)
         tens = self.before - units.before
-        parts = f"We have {self.before} = {tens} + {units.before}"
-        return f"{parts}, {units.question} {units.total}, {tens} + {units.total} = {self.total}"
+        parts = f"{self.before}={tens}+{units.before}"
+        changed = f"{units.before}{self.change:+}={units.total}"
+        return f"{parts},{changed},{tens}+{units.total}={self.total}"
 
 
 EXAMPLES = (Step(52, -7), Step(45, 8), Step(53, 9), Step(62, -4), Step(58, -6))

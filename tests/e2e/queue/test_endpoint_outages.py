@@ -73,9 +73,6 @@ def test_agent_with_an_outage_is_passed_over(team, server, command, outage):
 def test_race_names_the_endpoints_that_cannot_start_before_it_asks_any(team):
     race = ("race", "--answer", "Which?", "--lead=1")
     keyless = f"{AGENTS[1]} {WITHOUT_KEY}"
-    _, error = team.expect_error(*race, keyless)
-    assert error["message"].startswith("no agent can start: MISSING_KEY")
-    assert not team.entries("task.add")
     racing = team.start(*race, AGENTS[0], keyless, f"--judge=openai:c {WITHOUT_KEY}")
     for name in ("openai:b", "openai:c"):
         assert racing.wait_for_event("warning")["message"].startswith(f"cannot start {name}")

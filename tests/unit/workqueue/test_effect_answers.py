@@ -10,7 +10,6 @@ from waggle.isolation.clients.output.answer_text import parse_answer
 from waggle.workqueue.effects.answers import (
     build_answer_values,
     extract_effect_text,
-    extract_explained_effect_text,
 )
 from waggle.workqueue.effects.rule import EffectAnswer
 
@@ -63,9 +62,9 @@ def test_a_request_is_tied_to_the_text_and_not_only_to_its_id():
     assert build_answer_values([]) == ()
 
 
-@pytest.mark.parametrize("reasoning", ["", "It is odd.", "ANSWER: 5\nWait.", "Try:\n```\nx"])
+@pytest.mark.parametrize("reasoning", ["", "It is odd.", "ANSWER: 5\nWait.", "> ```\n> x"])
 @pytest.mark.parametrize("answer", ["ANSWER: 23", "**ANSWER:**\n```\n23\n```"])
 def test_reasoning_reaches_no_effect(reasoning, answer):
     text = f"{reasoning}\n\n{answer}"
     start = text.index("23")
-    assert extract_explained_effect_text(text, (start, start + 2)) == "23"
+    assert extract_effect_text(text, (start, start + 2)) == "23"

@@ -76,16 +76,6 @@ def check_agent_programs(specs: Sequence[str], search: ProgramSearch) -> list[st
     )
 
 
-def require_usable_endpoint(specs: Sequence[str], environ: Mapping[str, str]) -> None:
-    """Raise `environment` if all of `specs` are endpoints that lack a key or an address."""
-    commands = [command_lines.resolve_agent_spec(spec) for spec in specs]
-    errors = [error for command in commands if (error := _find_endpoint_error(command, environ))]
-    if errors and len(errors) == len(commands):
-        reasons = "; ".join(dict.fromkeys(error.message for error in errors))
-        next_steps = " ".join(dict.fromkeys(error.next_step for error in errors))
-        raise WaggleError("environment", f"no agent can start: {reasons}", next_steps)
-
-
 def list_endpoint_warnings(specs: Iterable[str], environ: Mapping[str, str]) -> list[str]:
     """Return which endpoints among `specs` cannot start, and what is doubtful about the others."""
     warnings = []

@@ -35,7 +35,7 @@ class FailureCause(Enum):
     """The agent is paused."""
 
 
-class RequestOutcome(Struct, frozen=True, kw_only=True, gc=False):
+class RunResponse(Struct, frozen=True, kw_only=True, gc=False):
     """How a run of an endpoint has last ended."""
 
     task: str
@@ -46,13 +46,13 @@ class RequestOutcome(Struct, frozen=True, kw_only=True, gc=False):
     task_at_fault: bool = False
 
 
-def read_outcome(run: PlannedRun) -> RequestOutcome | None:
+def read_outcome(run: PlannedRun) -> RunResponse | None:
     """Return the outcome of an endpoint's `run`, or None if it shows nothing about the server."""
     was_served = run.status in {"done", "empty"}
     if not was_served and run.error_kind not in _AMBIGUOUS_KINDS:
         return None
     ended_ms = timestamp_to_millis(run.ended_at)
-    return RequestOutcome(
+    return RunResponse(
         task=run.task,
         started_ms=ended_ms - run.duration_ms,
         ended_ms=ended_ms,
@@ -64,19 +64,19 @@ def read_outcome(run: PlannedRun) -> RequestOutcome | None:
 class EndpointHistory:
     """The outcomes of one agent on one device."""
 
-    def __init__(self, outcomes: Iterable[RequestOutcome]) -> None:
+    def __init__(self, outcomes: Iterable[RunResponse]) -> None:
         self._outcomes = sorted(outcomes, key=lambda outcome: outcome.ended_ms)
         self._last_by_task = {outcome.task: outcome for outcome in self._outcomes}
         # The start counts, because a request that preceded an outage can end during it.
         served = (outcome.started_ms for outcome in self._outcomes if not outcome.error_kind)
         self._served_ms = max(served, default=0)
 
-    def find_failure(self, task: str) -> RequestOutcome | None:
+    def find_failure(self, task: str) -> RunResponse | None:
         """Return the last outcome of `task`, if that is a failure."""
         last = self._last_by_task.get(task)
         return last if last and last.error_kind else None
 
-    def has_served_since(self, failure: RequestOutcome) -> bool:
+    def has_served_since(self, failure: RunResponse) -> bool:
         """Return whether the model has replied to a request that was sent after `failure`."""
         return self._served_ms >= failure.ended_ms
 

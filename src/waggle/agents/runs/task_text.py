@@ -13,8 +13,8 @@ from waggle.agents.runs import answer_budget
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX, ShownAnswer
 from waggle.agents.runs.prompt_parts import fence_as_data, load_prompt_with_note
 from waggle.core.state.prompts import require_whole_prompt
-from waggle.core.votes.markers import ANSWER_MARKER, find_marker_end
-from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.votes.markers import ANSWER_MARKER
+from waggle.core.winners.chosen_answers import AnswerReader, read_bare_answer
 
 if TYPE_CHECKING:
     from waggle.core.log.space import LocalSpace
@@ -78,13 +78,6 @@ def describe_answer_terms(task: Task) -> str:
     return text
 
 
-def quote_answer(question: Task, text: str) -> GivenAnswer:
-    """Return the answer `text` to `question` as the prompts of its dependents show it."""
-    if question.body.wants_reasoning:  # that is for people and judges, and nobody has voted on it
-        text = text[find_marker_end(text) or 0 :].strip()
-    return question.body.title, text
-
-
 def find_text_before_answers(prompt: str) -> str:
     """Return the task's own text in `prompt` if answers of dependencies follow it, or else ""."""
     text, separator, _ = prompt.partition(_GIVEN_ANSWER.format(""))
@@ -116,7 +109,10 @@ def _read_given_answers(space: LocalSpace, task: Task) -> list[GivenAnswer]:
     if task.body.withholds_answers:
         return []
     given = AnswerReader(space).list_given_answers(task)
-    return [quote_answer(question, read_answer_text(space, answer)) for question, answer in given]
+    return [
+        (question.body.title, read_bare_answer(space, question, answer))
+        for question, answer in given
+    ]
 
 
 def _fit_given_answers(

@@ -195,7 +195,7 @@ def is_json(text: str) -> bool:
     """Return whether all of `text` is one JSON value."""
     try:
         decode_json(text)
-    except ValueError:
+    except ValueError:  # only the parser can tell
         return False
     return True
 

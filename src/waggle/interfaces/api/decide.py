@@ -190,7 +190,7 @@ class StepDecider:
         text_hash = reader.read_text_version(task).hash_with_note()
         if text_hash not in self._prompt_by_hash:
             _refuse_untrusted_text(space, task)
-            given = step_tasks.list_given_answers(space, self._premises)
+            given = step_tasks.list_given_answers(space, reader, self._premises)
             self._prompt_by_hash[text_hash] = load_prompt_with_answers(space, task, given=given)
         open_turns = step_agents.iter_open_turns(self._request.agents, decision.tally.authors)
         ready = self._outages.select_agents()

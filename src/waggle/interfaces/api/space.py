@@ -265,12 +265,8 @@ class Space(Entries, MethodGroup):
         with a warning. Raises OpenQuestionError if no answer can be chosen, the error of a
         function, and that of a model's server if no other agent is left.
         """
-        from waggle.interfaces.api import (  # few programs need these
-            decide,
-            step_agents,
-            step_request,
-            value_types,
-        )
+        # Few programs need these.
+        from waggle.interfaces.api import decide, step_agents, step_request, value_types
 
         with rewrite_errors_in_python_syntax():
             race_options = step_agents.collect_race_options(options, judge)
@@ -295,9 +291,8 @@ class Space(Entries, MethodGroup):
                 timeout_s=options.get("timeout"),
                 silence_s=options.get("silence_timeout"),
             )
-            runner = decide.StepDecider(
-                request, self.stored, partial(self._race_step, race_options)
-            )
+            run_programs = partial(self._race_step, race_options)
+            runner = decide.StepDecider(request, self.stored, run_programs)
         decided = await runner.run()
         if any(map(step_agents.is_program, request.agents)):  # the choice followed their race
             with self._open_context() as context:

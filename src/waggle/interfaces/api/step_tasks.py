@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from waggle.agents.runs.task_text import GivenAnswer, quote_answer
+from waggle.agents.runs.task_text import GivenAnswer
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Agent
@@ -19,7 +19,7 @@ from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.candidates import get_task_id
-from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text, read_bare_answer
 from waggle.interfaces.api.step_result import DecidedStep
 
 CALLER = Agent(name="space.decide")
@@ -56,9 +56,18 @@ def read_premises(space: LocalSpace, after: Sequence[DecidedStep[Any] | str]) ->
     return sorted(premises.values())
 
 
-def list_given_answers(space: LocalSpace, premises: Sequence[Premise]) -> list[GivenAnswer]:
+def list_given_answers(
+    space: LocalSpace, reader: AnswerReader, premises: Sequence[Premise]
+) -> list[GivenAnswer]:
     """Return `premises` as a prompt shows them."""
-    return [quote_answer(find_task(space.view.db, item.task), item.text) for item in premises]
+    given = []
+    for premise in premises:
+        question = find_task(space.view.db, premise.task)
+        text = premise.text
+        if question.body.wants_reasoning and (chosen := reader.read_decision(question).chosen):
+            text = read_bare_answer(space, question, chosen)
+        given.append((question.body.title, text))
+    return given
 
 
 def identify_step(body: TaskAdd, prompt: str, premises: Sequence[Premise]) -> TaskAdd:

@@ -14,7 +14,6 @@ from waggle.core.state.effects import EffectRequest
 from waggle.core.state.tasks import Task
 from waggle.core.votes import conclusions
 from waggle.core.votes.candidates import list_tasks_of
-from waggle.core.votes.explanations import split_explanation
 from waggle.core.votes.markers import find_marker_end, locate_answer
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.samples import format_conclusion
@@ -33,26 +32,13 @@ def read_effect_answers(space: LocalSpace, task: Task) -> tuple[EffectAnswer, ..
         except NotFoundError:  # the callers say that it has not arrived
             text = None
         else:
-            if question.body.wants_reasoning:
-                text = extract_explained_effect_text(stored, candidate.conclusion)
-            else:
-                text = extract_effect_text(stored, candidate.conclusion)
+            text = extract_effect_text(stored, candidate.conclusion)
             if question.body.schema:
                 with suppress(ValueError):  # a person has approved an answer that does not fit
                     text = format_conclusion(question, candidate, stored)
             text = text.rstrip() + "\n"
         answers.append(EffectAnswer(question.id, question.body.title, candidate.id, text))
     return tuple(sorted(answers, key=lambda answer: answer.task))
-
-
-def extract_explained_effect_text(stored: str, conclusion: conclusions.Span | None) -> str:
-    """Do as `extract_effect_text` with what follows the reasoning, which no effect may publish."""
-    reasoning, _ = split_explanation(stored, conclusion)
-    if conclusion is None or not reasoning:
-        return extract_effect_text(stored, conclusion)
-    offset = stored.index(reasoning) + len(reasoning)
-    start, end = conclusion
-    return extract_effect_text(stored[offset:], (start - offset, end - offset))
 
 
 def extract_effect_text(stored: str, conclusion: conclusions.Span | None) -> str:

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from waggle.agents.records.agent_questions import AgentQuestion
 from waggle.agents.records.query_costs import AgentOutage, FailedReview
-from waggle.agents.runs.endpoint_faults import RequestOutcome
+from waggle.agents.runs.endpoint_faults import RunResponse
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import shorten_id
@@ -271,7 +271,7 @@ class Attempt(Struct, frozen=True, kw_only=True, gc=False):
     """Whether it ended within a minute without changes, as clients do at a usage limit."""
     prompt_too_long: bool = False
     """Whether it failed because of its task's size."""
-    request: RequestOutcome | None = None
+    request: RunResponse | None = None
     """If its agent is an endpoint, whether the server has served it."""
     note: str = ""
     at_limit: bool = False

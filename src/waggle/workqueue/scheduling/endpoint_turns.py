@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from waggle.agents.command_lines import abbreviate_home
-from waggle.agents.runs.endpoint_faults import EndpointHistory, RequestOutcome
+from waggle.agents.runs.endpoint_faults import EndpointHistory, RunResponse
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_pairs
 from waggle.workqueue.integration.model import QueueState
@@ -82,7 +82,7 @@ class EndpointTurns:
             return 0
         return failure.ended_ms
 
-    def _find_failure(self, task: str, agent: str) -> RequestOutcome | None:
+    def _find_failure(self, task: str, agent: str) -> RunResponse | None:
         if task not in self._failed_tasks:
             return None
         history = self._histories.get(abbreviate_home(agent))

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from waggle.agents.runs.endpoint_faults import EndpointHistory, FailureCause, RequestOutcome
+from waggle.agents.runs.endpoint_faults import EndpointHistory, FailureCause, RunResponse
 from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S, choose_request_timeout_s
 from waggle.workqueue.scheduling.endpoint_turns import TASK_FAULT_DELAY_MS, EndpointTurns
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
@@ -14,7 +14,7 @@ KINDS = ("limit", "busy", "lost", "silent", "credit", "login", "failed")
 
 
 def make_outcome(task, at_ms, error_kind="", **fields):
-    return RequestOutcome(
+    return RunResponse(
         task=task, started_ms=at_ms, ended_ms=at_ms + 1, error_kind=error_kind, **fields
     )
 
@@ -81,7 +81,7 @@ def test_another_error_a_long_wait_and_an_earlier_request_prove_nothing():
     assert history.attribute_failure("a", "limit") is FailureCause.TASK
     assert history.attribute_failure("a", "credit") is FailureCause.ENDPOINT
     assert history.attribute_failure("a", "limit", wait_ms=3_600_000) is FailureCause.ENDPOINT
-    overlapping = RequestOutcome(task="b", started_ms=5, ended_ms=20)
+    overlapping = RunResponse(task="b", started_ms=5, ended_ms=20)
     assert (
         EndpointHistory([failure, overlapping]).attribute_failure("a", "limit")
         is FailureCause.ENDPOINT

@@ -13,7 +13,6 @@ from msgspec import Struct
 from waggle.agents import acp, command_lines
 from waggle.agents.races.leader_review import describe_open_choice
 from waggle.agents.races.orchestration import get_race_dir
-from waggle.agents.races.preflight import require_usable_endpoint
 from waggle.agents.races.race import Race
 from waggle.agents.races.race_status import lock_race
 from waggle.agents.records.runs import Run, list_runs
@@ -217,8 +216,6 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     _require_usable_judge(context, request)
     ensure_store(context)
     is_new = not (request.resume or request.task or context.earlier_write_with_same_key)
-    if is_new and request.answer:  # an existing question may be decided by the samples that it has
-        require_usable_endpoint(request.agent, context.environ)
     resumed_task = find_race_to_resume_and_add_agents(context, request) if request.resume else None
     if resumed_task is not None:
         request = merge_saved_request(context, resumed_task, request)

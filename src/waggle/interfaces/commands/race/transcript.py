@@ -25,6 +25,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     escape_invisible,
     format_count,
+    format_dollars,
     format_duration,
     sanitize_line,
     shorten_id,
@@ -124,7 +125,7 @@ def format_run_stats(result: Transcript) -> Iterator[str]:
     if result.tokens is not None:
         yield f"{result.tokens:,} tokens"
     if result.cost_microusd is not None:
-        yield f"${result.cost_microusd / 1_000_000:,.2f}"
+        yield format_dollars(result.cost_microusd)
     if result.model:
         yield sanitize_line(result.model, 60)
 

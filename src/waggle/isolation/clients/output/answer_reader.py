@@ -111,7 +111,7 @@ def _is_wrapper(reply: dict[str, object], task: TaskAdd) -> bool:
 def _fits(value: object, schema: str) -> bool:
     try:
         return answer_schemas.read_value(conclusions.encode_json(value), schema) == value
-    except ValueError:
+    except ValueError:  # the sample records the reason
         return False
 
 
