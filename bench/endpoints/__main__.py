@@ -24,7 +24,7 @@ from bench.speed.machine_info import format_machine_info
 from bench.speed.timing import Samples
 
 COUNTS = {
-    "--cpu-rows": (300, "steps of each batch whose CPU time is measured"),
+    "--cpu-rows": (200, "steps of each batch whose CPU time is measured"),
     "--repeats": (3, "rounds of those batches"),
 }
 
@@ -38,7 +38,7 @@ class BatchPlan(NamedTuple):
     models: int = len(MODELS)
 
 
-LIMITED_BATCHES = (BatchPlan(500, limit=50), BatchPlan(300, at_a_time=300, limit=10, models=1))
+LIMITED_BATCHES = (BatchPlan(250, limit=25), BatchPlan(300, at_a_time=300, limit=10, models=1))
 
 
 class BatchRun(Struct, frozen=True, kw_only=True):
