@@ -86,7 +86,7 @@ async def call_endpoint(call: EndpointCall) -> EndpointReply:
     await queue.leave(queued, outcome)
     for warning in sender.warnings:
         call.on_warning(warning)
-    return outcome.reply
+    return replies.add_usage(outcome.reply, sender.refusals)
 
 
 def find_pause(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> EndpointFailure | None:
@@ -214,6 +214,8 @@ class _RequestSender:
         self, connections: ServerConnections, server: ServerAddress, call: EndpointCall
     ) -> None:
         self.warnings: list[str] = []
+        self.refusals: list[EndpointReply] = []
+        """The failed requests with their usage. An outcome has none, as calls can share it."""
         self._connections = connections
         self._server = server
         self._call = call
@@ -254,6 +256,7 @@ class _RequestSender:
         failure = replies.read_failure(
             endpoint, self._server, response.status, response.headers, response.body, now_ms
         )
+        self.refusals.append(replies.build_failed_reply(endpoint, failure, response.body))
         asked_wait_s = None
         if failure.until_ms is not None:
             asked_wait_s = (failure.until_ms - now_ms) / 1000

@@ -5,7 +5,14 @@ from dataclasses import dataclass
 
 import pytest
 from tests.support import model_server as mock
-from tests.support.model_vendors import AGENTS, FAULTS, VOTERS, Google, run_vendor_servers
+from tests.support.model_vendors import (
+    AGENTS,
+    FAULTS,
+    VOTERS,
+    Google,
+    OpenRouter,
+    run_vendor_servers,
+)
 
 REASONS = {"no credit": "has no credit", "rate limit": "is at its rate limit", "slow": "within 3 s"}
 
@@ -41,6 +48,14 @@ def test_geminis_short_wait_costs_it_no_vote(space, vendors):
     replies = [mock.text("ANSWER: 7"), Google.rate_limit(0.01)]
     vendors.servers["google"].script = lambda _request: replies.pop()
     assert asyncio.run(space.decide("Which?", agents=AGENTS["google"], lead=1)).value == "7"
+
+
+def test_reply_that_broke_off_is_paid_for_but_not_counted(space, vendors):
+    replies = [mock.text("ANSWER: 42"), OpenRouter.broken_choice("ANSWER: 4")]
+    vendors.servers["openrouter"].script = lambda _request: replies.pop()
+    step = asyncio.run(space.decide("Which?", agents=AGENTS["openrouter"], lead=1))
+    assert step.value == "42"
+    assert space.cost(step.task).total.cost_microusd == 25_000
 
 
 def test_each_vendor_enforces_a_dataclass_at_the_first_request(space, vendors):

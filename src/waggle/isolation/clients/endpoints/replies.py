@@ -6,7 +6,7 @@ reply to only a part of the prompt. The response is untrusted.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -276,6 +276,15 @@ def build_failed_reply(
         cost_microusd=compute_cost_microusd(endpoint, usage),
         failure=failure,
     )
+
+
+def add_usage(reply: EndpointReply, others: Sequence[EndpointReply]) -> EndpointReply:
+    """Return `reply` with the tokens and the cost of the `others` that its call has received."""
+    billed = (reply, *others)
+    tokens = sum(item.tokens or 0 for item in billed)
+    costs = [item.cost_microusd for item in billed if item.cost_microusd is not None]
+    cost_microusd = sum(costs) if costs else None
+    return msgspec.structs.replace(reply, tokens=tokens or None, cost_microusd=cost_microusd)
 
 
 def explain_missing_server(
