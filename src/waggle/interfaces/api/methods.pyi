@@ -1003,7 +1003,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Transcript:
-        """Show an agent's transcript for a task. Includes the model's messages, its tool calls, the start of their results, and the run's duration and cost. For a plain command, shows its output. Transcripts are available only on the device where the agent ran."""
+        """Show an agent's transcript for a task. Includes the model's messages, its tool calls, the start of their results, and the run's duration and cost. For a plain command, shows its output. Transcripts are available only on the device where the agent ran. For a step of `decide`, any device shows the prompt and the replies of its functions and endpoints."""
     def stop(
         self,
         task: TaskLike | None = ...,
