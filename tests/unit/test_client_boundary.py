@@ -17,6 +17,8 @@ EXEMPT = {
     "isolation/clients/__init__.py",
     # Some providers' hosts and keys have the name of their client.
     "isolation/clients/providers.py",
+    "isolation/clients/endpoints/spec.py",
+    "isolation/clients/output/client_errors.py",
     # The released option `share --claude`.
     "interfaces/commands/shared_files/claude_memory.py",
     "interfaces/commands/shared_files/share.py",

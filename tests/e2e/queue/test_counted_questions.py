@@ -76,6 +76,14 @@ def decide(path, agents, **options):
         return asyncio.run(space.decide("Which?", agents=agents, **options))
 
 
+@pytest.mark.parametrize("other", ["echo 42", lambda _prompt: "42"], ids=["program", "function"])
+def test_decide_passes_over_a_paused_client(team, other):
+    silent = "quiet=acp:sh -c 'cat >/dev/null'"
+    with pytest.warns(UserWarning, match="no response from the model"):
+        step = decide(team.repo_root, [silent, other], lead=1, silence_timeout=0.1)
+    assert (step.value, step.samples) == ("42", 1)
+
+
 def test_decide_mixes_functions_with_programs_and_a_command(team):
     step = decide(team.repo_root, [lambda _: 41, "right=echo 42"], check=IS_42, type=int)
     assert (step.value, step.samples) == (42, 2)

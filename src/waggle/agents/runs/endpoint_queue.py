@@ -14,11 +14,8 @@ from msgspec.structs import replace
 from waggle.agents.runs.endpoint_pace import AfterRefusal, EndpointPace, PacedRequest
 from waggle.agents.runs.endpoint_thread import EndpointThread
 from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
-from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
+from waggle.isolation.clients.output.client_errors import PAUSE_S, PAUSE_S_MIN, PAUSING_ERROR_KINDS
 
-PAUSE_S = 300
-PAUSE_S_MIN = 30
-"""The shortest pause, for a server whose limit should already have ended."""
 UNKNOWN_REFUSALS_MAX = 2
 """An endpoint is paused once it has refused this many prompts in a row for an unknown reason."""
 OUTAGE_PROMPTS_MIN = 8

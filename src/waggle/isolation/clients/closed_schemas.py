@@ -97,6 +97,6 @@ def _admits_value(node: object, value: object, definitions: dict[str, Any]) -> b
     schema = {"type": "array", "items": node, "$defs": definitions}
     try:
         answer_schemas.read_value(json.dumps([value]), json.dumps(schema))
-    except ValueError:
+    except ValueError:  # the schema then stays open
         return False
     return True

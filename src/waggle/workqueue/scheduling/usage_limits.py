@@ -12,15 +12,14 @@ from msgspec import Struct
 
 from waggle.agents import command_lines
 from waggle.agents.records.query_costs import AgentOutage
-from waggle.isolation.clients.output.client_errors import describe_outage
+from waggle.isolation.clients.output.client_errors import PAUSE_S, PAUSE_S_MIN, describe_outage
 from waggle.workqueue.integration.model import Attempt
 
 QUICK_RETRIES_MS = (5_000, 20_000)
 """The first delays after a judge, a reviewer or a check has given no result."""
-VENDOR_BACKOFF_MS = (300_000, 600_000, 1_200_000, 2_400_000, 3_600_000)
+VENDOR_BACKOFF_MS = (PAUSE_S * 1000, 600_000, 1_200_000, 2_400_000, 3_600_000)
 """Increasing delays for a client whose runs keep ending immediately without changes."""
-VENDOR_BACKOFF_MS_MIN = 30_000
-"""The shortest delay, for a client whose limit should already have ended."""
+VENDOR_BACKOFF_MS_MIN = PAUSE_S_MIN * 1000
 EARLY_EXITS_MAX = 2
 """After this many such runs in a row, the client is assumed to be at a usage limit."""
 
