@@ -47,6 +47,9 @@ def test_full_manual_workflow(subprocess_workspace: Workspace) -> None:
     listed = subprocess_workspace.json("tasks")
     assert [listed_task["id"] for listed_task in listed["tasks"]] == [added["task"]["id"]]
     assert set(listed["tasks"][0]) == {
+        "explain",
+        "vote_on",
+        "margin",
         "id",
         "title",
         "by",
