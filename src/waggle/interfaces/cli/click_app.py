@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
+from enum import Enum
 from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
@@ -84,6 +85,11 @@ def _to_click_parameter(parameter: Parameter) -> click.Parameter:
         click_type = click.Choice(click_type)
     elif parameter.minimum is not None or parameter.maximum is not None:
         click_type = _make_bounded_number_parser(click_type, parameter.minimum, parameter.maximum)
+    help_text = parameter.help
+    show_default = isinstance(parameter.default, int | float | str) and parameter.default != ""
+    if isinstance(parameter.default, Enum):  # Click would show its name, which nobody can type
+        help_text = f"{help_text}  [default: {parameter.default.value}]"
+        show_default = False
     return click.Option(
         [*parameter.flags, parameter.name],
         type=click_type,
@@ -91,8 +97,8 @@ def _to_click_parameter(parameter: Parameter) -> click.Parameter:
         required=parameter.required,
         metavar=parameter.metavar,
         **default_kwargs,
-        show_default=isinstance(parameter.default, int | float | str) and parameter.default != "",
-        help=parameter.help,
+        show_default=show_default,
+        help=help_text,
         shell_complete=_complete_parameter,
     )
 

@@ -19,6 +19,7 @@ from waggle.interfaces.cli.help_topics import (
 )
 from waggle.interfaces.cli.main import run_command_line
 from waggle.interfaces.commands.operation import COMMAND_NAMES, load_command
+from waggle.interfaces.commands.parameters import list_parameters
 
 Capture = pytest.CaptureFixture[str]
 ALL_NAMES = sorted({*COMMAND_NAMES, *(name.split()[0] for name in COMMAND_NAMES), "help"})
@@ -83,6 +84,15 @@ def test_all_ways_to_ask_for_help_agree(name: str, capsys: Capture) -> None:
     assert get_output(capsys, *name.split(), "-h") == shown
     if name not in TOPICS:
         assert get_output(capsys, "help", *name.split()) == shown
+
+
+@pytest.mark.parametrize("name", COMMAND_NAMES)
+def test_help_shows_a_numeric_default_as_a_number(name: str, capsys: Capture) -> None:
+    shown = " ".join(get_output(capsys, *name.split(), "--help").split())
+    for parameter in list_parameters(load_command(name)):
+        is_number = parameter.value_type in (int, float) and not parameter.multiple
+        if is_number and parameter.flag and isinstance(parameter.default, int | float):
+            assert f"[default: {parameter.default}]" in shown, parameter.flag
 
 
 def test_command_help_has_details_and_arguments(capsys: Capture) -> None:
