@@ -1,8 +1,12 @@
 """Races and workers while an endpoint, or one of its questions, fails."""
 
+import json
+
 import pytest
 from tests.support import model_server as mock
 from tests.support.model_server import Held, OpenAI, run_model_server
+
+from waggle.agents.settings_files import RACE_REQUEST_FILE
 
 pytestmark = pytest.mark.usefixtures("without_remote")
 
@@ -37,6 +41,16 @@ def test_slow_question_uses_an_attempt_after_another_has_worked_in_the_next_work
     assert "although the model has answered another" in worked.out + worked.err
     assert team.json("choose", easy)["answers"]["chosen"]["text"] == "42"
     assert team.waggle("choose", hard, "--json").result["answers"]["samples"] == 1
+
+
+def test_a_race_keeps_a_silence_timeout_that_equals_the_default_for_clients(team, server):
+    server.script = lambda _: mock.insufficient_quota()
+    task = team.add_task("Which?", "--answer", "--lead=1")
+    team.waggle("race", "--task", task, AGENTS[0])
+    [saved] = team.repo_root.rglob(RACE_REQUEST_FILE)
+    assert "silence_timeout" not in json.loads(saved.read_text())
+    team.waggle("race", "--resume", "--task", task, "--silence-timeout=300")
+    assert json.loads(saved.read_text())["silence_timeout"] == 300
 
 
 def test_unknown_refusal_that_repeats_pauses_the_agent_and_spares_the_backlog(team, server):

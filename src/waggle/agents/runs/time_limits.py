@@ -14,11 +14,16 @@ SILENCE_TIMEOUT_S: float = _DefaultSeconds(300)
 """By default, how long a client may wait for its model's first response, or keep retrying."""
 
 
+def is_default_silence(silence_s: object) -> bool:
+    """Return whether `silence_s` is the default, and not a number that the user gave."""
+    return isinstance(silence_s, _DefaultSeconds)
+
+
 def choose_request_timeout_s(timeout_s: float | None, silence_s: float | None) -> float:
     """Return how long one request to an endpoint may take, given the options of its run.
 
     An endpoint is silent while its model thinks, so only a `silence_s` from the user applies.
     """
-    if silence_s is None or isinstance(silence_s, _DefaultSeconds):
+    if silence_s is None or is_default_silence(silence_s):
         return timeout_s or AGENT_TIMEOUT_S
     return min(silence_s, timeout_s or silence_s)

@@ -20,7 +20,7 @@ from waggle.agents.races.preflight import (
 from waggle.agents.races.sampling import take_turns
 from waggle.agents.records.runs import list_planned_tasks, list_runs
 from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
-from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S
+from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S, is_default_silence
 from waggle.agents.settings_files import RACE_REQUEST_FILE
 from waggle.base.errors import WaggleError
 from waggle.base.git.revisions import resolve_head_commit
@@ -443,4 +443,10 @@ def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> R
 
 
 def _drop_defaults(options: dict[str, object]) -> dict[str, object]:
-    return {name: value for name, value in options.items() if value != getattr(RaceRequest(), name)}
+    return {name: value for name, value in options.items() if not _is_default(name, value)}
+
+
+def _is_default(name: str, value: object) -> bool:
+    if name == "silence_timeout":  # the same number from the user also limits endpoints
+        return is_default_silence(value)
+    return bool(value == getattr(RaceRequest(), name))
