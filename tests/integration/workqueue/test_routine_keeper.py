@@ -106,6 +106,19 @@ def test_a_period_behind_an_unfinished_one_is_skipped_for_good_and_notifies_once
     assert second.prompt == "Check it"
 
 
+def test_the_next_period_gets_an_explained_answer_without_its_reasoning(routine):
+    tasks = "[answer] [explain] Which city?"
+    routine.set_schedule(text=f'[schedules.brief]\ncron = "30 * * * *"\ntasks = "{tasks}"\n')
+    routine.wait(1)
+    [question] = routine.list_open()
+    answer_question(routine.space, question.id, "Lyon is smaller.\n\nANSWER: Paris")
+    routine.wait(1)
+    [question] = routine.list_open()
+    assert question.body.wants_reasoning
+    assert "Paris" in question.prompt
+    assert "Lyon" not in question.prompt
+
+
 def test_a_failing_routine_goes_on_without_piling_up_and_notifies_once_until_it_succeeds(routine):
     notices = []
     for ending in (routine.fail, routine.fail, routine.finish, routine.fail):

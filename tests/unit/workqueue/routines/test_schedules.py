@@ -34,6 +34,7 @@ GOOD = {"cron": "0 7 * * mon-fri", "tasks": "[answer] Write the brief"}
         ({"tasks": "[seq:1] [depends:2] a\n[seq:2] [depends:1] b"}, "cycle"),
         ({"tasks": "- [x] Write"}, "marked as done"),
         ({"tasks": "[answer] [lead:3] [attempts:2] Write"}, "line 1"),
+        ({"tasks": "[answer] [vote-on:label] Write"}, "schema"),
         ({"tasks": "[answer] [schema:brief.json] Write"}, "not a file"),
         ({"tasks": "\n".join(f"- Task {number}" for number in range(51))}, "at most 50"),
     ],
