@@ -16,7 +16,12 @@ from waggle.isolation.clients.output.final_message import (
     FOLLOW_UP_MARKER,
     QUESTION_MARKER,
 )
-from waggle.isolation.clients.reply_schemas import REASONING_KEY, VALUE_KEY, build_reply_schema
+from waggle.isolation.clients.reply_schemas import (
+    REASONING_KEY,
+    VALUE_KEY,
+    build_reply_schema,
+    is_record,
+)
 from waggle.isolation.sandbox.service_spec import Services
 from waggle.testrunner.changes.commit_files import CommitFiles
 
@@ -53,6 +58,8 @@ _MARKED_FORMAT = (
     "question allows. Give any evidence after a blank line."
 )
 _JSON_FORMAT = "\n\nReply with only JSON that fits this schema:\n\n{}"
+_VALUE_FORMAT = f'\n\nReply with only a JSON object whose "{VALUE_KEY}" fits this schema:\n\n{{}}'
+"""A small model makes more mistakes if it is shown the schema of the whole object."""
 _JSON_REASONING = (
     f'\n\nFirst reason step by step in "{REASONING_KEY}". Then give your answer in "{VALUE_KEY}".'
 )
@@ -134,15 +141,22 @@ def build_endpoint_prompt(task: Task, prompt: str) -> str:
     if task.body.schema:
         # The server may allow nothing but that JSON, so the prompt must ask for no other form.
         prompt = prompt.replace(describe_answer_terms(task), "")
-        if task.body.wants_reasoning:
-            prompt += _JSON_REASONING
-        prompt += _JSON_FORMAT.format(get_reply_schema(task))
+        prompt += _describe_json_reply(task)
     elif not task.body.wants_reasoning:
         prompt += _BARE_FORMAT if task.body.lead else _MARKED_FORMAT
     # A small model answers the last question that it reads, which would be a dependency's.
     if 0 < len(question) <= REPEATED_QUESTION_CHARS_MAX:
         prompt += f"\n\nNow answer this:\n\n{question}"
     return prompt
+
+
+def _describe_json_reply(task: Task) -> str:
+    """Return the request for a reply that fits `get_reply_schema(task)`."""
+    if task.body.wants_reasoning:
+        return _JSON_REASONING + _JSON_FORMAT.format(get_reply_schema(task))
+    if is_record(task.body.schema):
+        return _JSON_FORMAT.format(get_reply_schema(task))
+    return _VALUE_FORMAT.format(task.body.schema)
 
 
 def describe_pull_request(space: LocalSpace, spec: str, base: str) -> str:

@@ -2,6 +2,7 @@
 
 import asyncio
 import email.utils
+import json
 import time
 
 import msgspec
@@ -50,6 +51,17 @@ def test_models_and_functions_count_together_and_are_asked_only_once(space, serv
     log = "".join(entry.line for entry in space.log(limit=0).entries)
     assert "gpt-5-mini-2025-08-07" in log
     assert OpenAI.key not in log
+
+
+def test_the_prompt_for_a_plain_value_names_the_field_that_the_server_enforces(space, server):
+    server.script = lambda _: mock.text('{"value": 7}')
+    assert decide(space, type=int, lead=1).value == 7
+    (request,) = server.requests
+    sent = request.body["response_format"]["json_schema"]["schema"]
+    [(field, schema)] = sent["properties"].items()
+    words, _, shown = request.prompt.rpartition("\n")
+    assert f'"{field}"' in words
+    assert json.loads(shown) == schema
 
 
 def test_cut_off_replies_use_attempts_and_never_agree(space, server):
