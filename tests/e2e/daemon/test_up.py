@@ -148,12 +148,11 @@ def test_api_follow_yields_each_entry_once_and_in_order(clones: list[Path]) -> N
 def test_api_daemon_serves_all_spaces(clones: list[Path]) -> None:
     async def work() -> list[str]:
         async with AsyncExitStack() as stack:
-            reviews = []
+            reviews = [stack.enter_context(waggle.open(clone, "reviews")) for clone in clones]
+            # Follow first, because the daemons exchange "begin" as soon as they run.
+            following = asyncio.create_task(collect_titles(reviews[1].follow(), 2))
             for directory in clones:
                 await stack.enter_async_context(waggle.open(directory))
-                reviews.append(stack.enter_context(waggle.open(directory, "reviews")))
-            following = asyncio.create_task(collect_titles(reviews[1].follow(), 2))
-            await asyncio.sleep(0)
             reviews[0].task.add("read the greeting")
             return await asyncio.wait_for(following, TIMEOUT_S)
 
