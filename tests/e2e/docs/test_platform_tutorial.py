@@ -7,6 +7,7 @@ OpenClaw and systemd, and the devices' clock is set forward instead of waiting f
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 import signal
@@ -98,6 +99,12 @@ class Device:
     def has_logged(self, text: str) -> bool:
         return text in self.log.read_text()
 
+    def list_done_titles(self) -> list[str]:
+        """Return the tasks that this device knows to be done, without a sync of its own."""
+        argv = ["waggle", "task", "list", "--state", "done", "--json"]
+        output = subprocess.check_output(argv, cwd=self.shell.cwd, env=self.shell.env)
+        return [task["title"] for task in json.loads(output)["tasks"]]
+
     @contextmanager
     def run_service(self) -> Iterator[None]:
         """Run the unit that the reader has enabled, and stop it as systemd would."""
@@ -118,6 +125,11 @@ class Device:
                 worker.send_signal(signal.SIGTERM)
                 worker.wait()
                 sys.stdout.write(f"--- {self.home.name}\n{self.log.read_text()}")
+
+    def run_service_until(self, text: str) -> None:
+        """Run the service until it has printed `text`."""
+        with self.run_service():
+            wait_until(lambda: self.has_logged(text), text)
 
 
 class Platform:
@@ -157,27 +169,28 @@ class Platform:
             (machine.home / ".config/waggle/mail.ini").write_text(settings)
 
     def record_routine(self) -> None:
-        run_services(self.machines[:1], until="brief: its next period is")
+        self.devices["desktop"].run_service_until("brief: its next period is")
 
     def draft_brief(self) -> None:
         """Run the workers in turn, so that only one of them requests the approval."""
         desktop, server = self.machines
         self.set_clock(hours=24 + 8)
-        run_services([desktop], until="done     claude: Write my morning brief")
-        run_services([server], until="needs approval")
+        desktop.run_service_until("done     claude: Write my morning brief")
+        server.run_service_until("needs approval")
         assert server.has_logged("claude-judge votes on 2 answers")
         assert not self.mail.received
 
     def send_brief(self) -> None:
-        run_services(self.machines, until="mail: done")
+        """Run both workers concurrently, so that they compete for the email."""
+        with ExitStack() as stack:
+            for machine in self.machines:
+                stack.enter_context(machine.run_service())
+            # The loser prints nothing if the log tells it the outcome before the ledger does.
+            wait_until(self.is_sent_everywhere, "both machines know that the brief is sent")
+        assert any(machine.has_logged("mail: done") for machine in self.machines)
 
-
-def run_services(machines: list[Device], until: str) -> None:
-    """Run the services of `machines` concurrently, until each has printed the text `until`."""
-    with ExitStack() as stack:
-        for machine in machines:
-            stack.enter_context(machine.run_service())
-        wait_until(lambda: all(machine.has_logged(until) for machine in machines), until)
+    def is_sent_everywhere(self) -> bool:
+        return all("Send the brief" in machine.list_done_titles() for machine in self.machines)
 
 
 def test_voted_brief_is_sent_once(temporary_home: Path, mail_server: MailServer) -> None:
