@@ -24,6 +24,7 @@ briefing_text      their order and wording in all interfaces
 outcome            composes the rules and explains the ranking
 review_order       which two candidates the reviewer compares next
 conclusions        the part of an answer that is counted, and when two are equal
+json_values        reads and writes the JSON in answers, without rounding a number
 wordings           the exact texts among answers that count together
 answer_schemas     the JSON Schemas that conclusions must fit
 schemas            checking and applying such a schema

@@ -8,7 +8,7 @@ from functools import lru_cache
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text_encodings import decode_saved_text
-from waggle.core.votes import conclusions
+from waggle.core.votes import conclusions, json_values
 
 SCHEMA_BYTES_MAX = 12 * 1024
 """A schema of this size fits into a task's entry beside the longest prompt."""
@@ -83,7 +83,7 @@ def _find_fitting_reading(conclusion: str, schema: str, *, is_lenient: bool) -> 
     problems = []
     for value in conclusions.list_readings(conclusion):
         try:
-            text = conclusions.encode_json(value)
+            text = json_values.encode_json(value)
             valid_text = text.encode(errors="replace").decode()
             if text != valid_text and not is_lenient:
                 problems.append("it is not valid Unicode")

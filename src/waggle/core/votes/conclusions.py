@@ -10,12 +10,12 @@ import json
 import re
 from collections.abc import Collection
 
+from waggle.core.votes.json_values import decode_json, encode_json, is_json
 from waggle.core.votes.markers import MARKER_LINE, locate_answer
 
 Span = tuple[int, int]
 """The offsets of the first character of a part of a text, and of the one after its last."""
 
-_EXACT_FLOAT_MAX = 2**53
 _CODE_BLOCK = re.compile(
     r"(`{3,}+|~{3,}+)[^\n`]*+\n(.*?)\n[ \t]*+\1[ \t]*+$", re.DOTALL | re.MULTILINE
 )
@@ -191,15 +191,6 @@ def normalize_value(value: object, fields: Collection[str] = ()) -> str:
     return encode_json(value)
 
 
-def is_json(text: str) -> bool:
-    """Return whether all of `text` is one JSON value."""
-    try:
-        decode_json(text)
-    except ValueError:  # only the parser can tell
-        return False
-    return True
-
-
 def list_readings(conclusion: str) -> list[object]:
     """Return the JSON values that `conclusion` can stand for. A string needs no quotes."""
     text = remove_decoration(conclusion)
@@ -207,25 +198,3 @@ def list_readings(conclusion: str) -> list[object]:
         return [decode_json(text), text]
     except ValueError:
         return [text]
-
-
-def decode_json(text: str) -> object:
-    """Return the JSON value `text`, in which 1.0 is 1. Raise ValueError if it is not JSON."""
-    try:
-        return json.loads(text, parse_float=_parse_float, parse_constant=_parse_float)
-    except RecursionError as error:
-        raise ValueError("it is nested too deeply") from error
-
-
-def _parse_float(text: str) -> float:
-    number = float(text)
-    if not abs(number) < float("inf"):
-        raise ValueError(f"{text} is not a JSON number")
-    if number.is_integer() and abs(number) < _EXACT_FLOAT_MAX:
-        return int(number)
-    return number
-
-
-def encode_json(value: object) -> str:
-    """Return `value` as JSON with sorted keys and no white space."""
-    return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False)

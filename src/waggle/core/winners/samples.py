@@ -11,7 +11,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal.journal import Written
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task
-from waggle.core.votes import answer_schemas, conclusions
+from waggle.core.votes import answer_schemas, conclusions, json_values
 from waggle.core.votes.answer_choice import ANSWER_FILE
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.candidates import Candidate
@@ -115,7 +115,7 @@ def _read_conclusion(
 def _require_bare_answer(text: str) -> None:
     """Raise ValueError if the unmarked `text` seems to hold reasoning, which must not count."""
     has_parts = "\n" in text or ANSWER_MARKER in text
-    if has_parts and not conclusions.is_json(text):
+    if has_parts and not json_values.is_json(text):
         raise ValueError(f"no line starts with {ANSWER_MARKER} to set it apart from its reasoning")
 
 
@@ -163,4 +163,4 @@ def format_conclusion(task: Task, answer: BallotCandidate, text: str) -> str:
     value = answer_schemas.read_recorded_value(conclusion, task.body.schema)
     if isinstance(value, str):
         return value
-    return conclusions.encode_json(value)
+    return json_values.encode_json(value)

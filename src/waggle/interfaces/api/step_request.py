@@ -16,7 +16,7 @@ from waggle.core.state import prompts
 from waggle.core.state.edit_rules import require_task_text
 from waggle.core.state.question_terms import apply_terms
 from waggle.core.state.task_entries import TaskAdd
-from waggle.core.votes.conclusions import encode_json
+from waggle.core.votes.json_values import encode_json
 from waggle.interfaces.api.step_agents import StepAgent
 from waggle.interfaces.api.step_result import DecidedStep
 from waggle.interfaces.api.step_tasks import CALLER

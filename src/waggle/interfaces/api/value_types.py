@@ -13,7 +13,7 @@ import msgspec
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.parsing import prepare_type
-from waggle.core.votes import answer_schemas, conclusions
+from waggle.core.votes import answer_schemas, conclusions, json_values
 
 
 class ValueType(msgspec.Struct, frozen=True):
@@ -38,7 +38,7 @@ class ValueType(msgspec.Struct, frozen=True):
             # A default such as the current time would split equal ones.
             is_stable = self._read(conclusion, self.decode)[1] == decoded
             if is_lossless and is_stable:
-                return conclusions.decode_json(canonical)
+                return json_values.decode_json(canonical)
         except (ValueError, TypeError, msgspec.MsgspecError):  # it cannot read what it writes
             return written
         return written
@@ -48,7 +48,8 @@ class ValueType(msgspec.Struct, frozen=True):
         if self.decode:
             return self._read(conclusion, self.decode)[1]
         if self.schema:
-            return answer_schemas.read_recorded_value(conclusion, self.schema)
+            value = answer_schemas.read_recorded_value(conclusion, self.schema)
+            return json_values.round_numbers(value)  # without a type, callers expect floats
         return conclusions.remove_decoration(conclusion)
 
     @staticmethod
@@ -56,7 +57,7 @@ class ValueType(msgspec.Struct, frozen=True):
         errors = []
         for value in conclusions.list_readings(conclusion):
             try:
-                return value, decode(conclusions.encode_json(value))
+                return value, decode(json_values.encode_json(value))
             except (ValueError, msgspec.DecodeError) as error:
                 errors.append(error)
         raise ValueError(" ".join(str(errors[0]).split())) from errors[0]

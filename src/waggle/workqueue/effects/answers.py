@@ -12,7 +12,7 @@ from waggle.core.ledger.once import compute_command_digest
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import EffectRequest
 from waggle.core.state.tasks import Task
-from waggle.core.votes import conclusions
+from waggle.core.votes import conclusions, json_values
 from waggle.core.votes.candidates import list_tasks_of
 from waggle.core.votes.markers import find_marker_end, locate_answer
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
@@ -73,7 +73,7 @@ def _is_only_code_block(answer: str, concluded: str) -> bool:
 
 def _is_json_document(text: str) -> bool:
     try:
-        return isinstance(conclusions.decode_json(text), dict | list)
+        return isinstance(json_values.decode_json(text), dict | list)
     except ValueError:  # it is prose
         return False
 

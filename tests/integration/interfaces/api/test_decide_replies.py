@@ -5,6 +5,7 @@ import dataclasses
 import itertools
 import json
 import uuid
+from decimal import Decimal
 
 import pydantic
 import pytest
@@ -115,6 +116,15 @@ def test_a_rejection_covers_the_same_words_under_another_digest(space, monkeypat
 )
 def test_decoded_values_are_counted(space, value_type, first, second, samples):
     assert decide(space, say(first, second), type=value_type).samples == samples
+
+
+def test_a_number_keeps_the_digits_that_a_float_would_lose(space, server):
+    amounts = itertools.chain(["1.000000000000000001"], itertools.repeat("1.000000000000000002"))
+    server.script = lambda _: mock.text(f'{{"value": {next(amounts)}}}')
+    step = decide(space, GPT, type=Decimal)
+    assert (step.value, step.samples) == (Decimal("1.000000000000000002"), 4)
+    # Without a type, a caller gets what `json` makes of a number.
+    assert decide(space, GPT, schema={"type": "number"}).value == 1.0
 
 
 def test_the_chosen_sample_supplies_the_fields_that_do_not_count(space):

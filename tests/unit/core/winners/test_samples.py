@@ -89,6 +89,7 @@ def test_these_answers_agree(texts):
         ("[1, 2]", "[2, 1]"),
         ('{"a": "X"}', '{"a": "x"}'),
         ('{"a": true}', '{"a": 1}'),
+        ("[1.000000000000000001]", "[1.000000000000000002]"),
         ("a\nb", "A\nb"),
         ("ANSWER: These:\n\na", "ANSWER: These:\n\nb"),
     ],
@@ -116,7 +117,9 @@ def test_only_a_long_answer_is_attached():
     assert short.result == long.result
 
 
-@pytest.mark.parametrize("text", ["many", "4.5", '"4"', "true", "NaN", "ANSWER:"])
+@pytest.mark.parametrize(
+    "text", ["many", "4.5", "4.0000000000000000001", '"4"', "true", "NaN", "ANSWER:"]
+)
 def test_a_sample_that_does_not_fit_the_schema_is_kept_as_malformed(text):
     body = sample(text, {"type": "integer"})
     assert body.malformed

@@ -13,8 +13,10 @@ import resource
 import signal
 import sys
 from contextlib import suppress
+from decimal import Decimal
 from functools import lru_cache
 
+from waggle.core.votes.json_values import decode_json
 from waggle.core.votes.schemas import tree, validation
 from waggle.core.votes.schemas.tree import Schema
 from waggle.core.votes.schemas.validation import SchemaError
@@ -61,7 +63,7 @@ def _is_small_work(schema: str, value: str) -> bool:
         if weight is None or weight * len(value) > _SMALL_WORK_MAX:
             return False
         is_short = len(value) <= _FEW_NUMBERS_CHARS_MAX
-        return _is_ordinary_json(json.loads(value), allows_any_number=is_short)
+        return _is_ordinary_json(decode_json(value), allows_any_number=is_short)
     except (ValueError, RecursionError):  # the other process reports it
         return False
 
@@ -69,6 +71,8 @@ def _is_small_work(schema: str, value: str) -> bool:
 def _is_ordinary_json(value: object, *, allows_any_number: bool = False) -> bool:
     for part, depth in tree.iter_parts(value):
         if depth > _SMALL_DEPTH_MAX:
+            return False
+        if isinstance(part, Decimal):  # one comparison with 1e-9999 takes milliseconds
             return False
         if allows_any_number or not part or not isinstance(part, int | float):
             continue

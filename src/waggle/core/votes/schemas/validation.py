@@ -15,6 +15,7 @@ from urllib.parse import quote
 
 import jsonschema_rs
 
+from waggle.core.votes.json_values import decode_json
 from waggle.core.votes.schemas import formats, tree
 from waggle.core.votes.schemas.tree import Schema
 
@@ -67,9 +68,11 @@ def find_problem(schema: str, value: str | None, *, is_lenient: bool, is_linear:
     """
     with _report_failures():
         validator = _build_validator(schema, is_lenient=is_lenient, is_linear=is_linear)
+        # Versions up to 0.18 have validated a long number after rounding it.
+        decode = json.loads if is_lenient else decode_json
         try:
             if value is not None:
-                validator.validate(json.loads(value))
+                validator.validate(decode(value))
         except jsonschema_rs.ValidationError as error:
             return _describe_error(error)
     return ""

@@ -5,12 +5,10 @@ It returns the text that is stored, in which core/winners/samples.py finds the c
 
 from __future__ import annotations
 
-import json
-
 from msgspec import Struct
 
 from waggle.core.state.task_entries import TaskAdd
-from waggle.core.votes import answer_schemas, conclusions
+from waggle.core.votes import answer_schemas, conclusions, json_values
 from waggle.core.votes.markers import (
     ANSWER_MARKER,
     find_marker_end,
@@ -69,7 +67,7 @@ def _unwrap_answer(answer: ParsedAnswer, wrapped: TaskAdd) -> str:
     text = answer.text
     part, is_marked = locate_answer(text, is_marked=answer.is_marked)
     span = conclusions.locate_conclusion(text, part, is_marked=is_marked)
-    has_working = not is_marked and not conclusions.is_json(text[slice(*span)])
+    has_working = not is_marked and not json_values.is_json(text[slice(*span)])
     if has_working:
         span = conclusions.locate_only_json(text, part) or span
     parts = _unwrap_json(text[slice(*span)], wrapped)
@@ -88,7 +86,7 @@ def _unwrap_json(text: str, wrapped: TaskAdd | None) -> _Unwrapped | None:
     reply = conclusions.list_readings(text)[0]
     if not (isinstance(reply, dict) and _is_wrapper(reply, wrapped)):
         return None
-    value = json.dumps(reply[VALUE_KEY], ensure_ascii=False)
+    value = json_values.format_json(reply[VALUE_KEY])
     return _Unwrapped(value, str(reply.get(REASONING_KEY) or "").strip())
 
 
@@ -110,7 +108,7 @@ def _is_wrapper(reply: dict[str, object], task: TaskAdd) -> bool:
 
 def _fits(value: object, schema: str) -> bool:
     try:
-        return answer_schemas.read_value(conclusions.encode_json(value), schema) == value
+        return answer_schemas.read_value(json_values.encode_json(value), schema) == value
     except ValueError:  # the sample records the reason
         return False
 

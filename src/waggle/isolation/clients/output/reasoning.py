@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from waggle.core.votes.conclusions import is_json
+from waggle.core.votes.json_values import is_json
 from waggle.core.votes.markers import FENCE
 
 _TAG_NAME = "(?:think|thinking)"

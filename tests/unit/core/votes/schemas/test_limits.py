@@ -42,6 +42,11 @@ def test_an_ordinary_schema_starts_no_process(monkeypatch):
         read_value(json.dumps(["a b", "word " * 40 + "!"]), schema)
 
 
+def test_a_number_that_no_float_holds_is_left_to_the_other_process(monkeypatch):
+    monkeypatch.setattr(limits, "_ask_subprocess", lambda _request: (True, "it was asked"))
+    assert limits.find_problem("{}", "[1e-9999]") == "it was asked"
+
+
 def test_a_meta_schema_is_not_read(tmp_path):
     path = tmp_path / "nothing.json"
     path.write_text('{"not": {}}')
