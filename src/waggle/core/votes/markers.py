@@ -14,6 +14,8 @@ MARKER_LINE = (
 """Matches a marker with its Markdown decoration. A quoted one is somebody else's."""
 CONFIDENCE_LINE = re.compile(r"[-#*_` ]*CONFIDENCE[*_`]*:[*_` ]*(100|[0-9]{1,2})[%*_`.\s]*")
 ANSWER_LINE = re.compile(MARKER_LINE % "ANSWER")
+_STRAY_MARKER = re.compile(rf"{ANSWER_MARKER}|(?i:final answer)[*_]{{0,3}}:")
+"""Models write a final answer in any case. A mere `answer:` is common in evidence."""
 _INLINE_QUOTATION = re.compile(r"""`[^`]*`|"[^"]*"|\u201c[^\u201c\u201d]*\u201d|\B'[^']*'""")
 
 
@@ -63,8 +65,8 @@ def list_stray_answers(answer: str) -> list[str]:
     stray = []
     for index, line in enumerate_outside_fences(answer.split("\n")):
         is_quoted = line.startswith(("    ", "\t")) or line.lstrip().startswith(">")
-        if index == 0 or is_quoted or ANSWER_MARKER not in line:
+        if index == 0 or is_quoted or not _STRAY_MARKER.search(line):
             continue
-        if ANSWER_MARKER in _INLINE_QUOTATION.sub("", line):
-            stray.append(line.rpartition(ANSWER_MARKER)[2].removeprefix("**").strip())
+        if _STRAY_MARKER.search(_INLINE_QUOTATION.sub("", line)):
+            stray.append(_STRAY_MARKER.split(line)[-1].removeprefix("**").strip())
     return stray

@@ -50,6 +50,8 @@ def sample(text, schema=None, **terms):
         ("ANSWER: 5\n\n````\n```\nANSWER: 7\n```\n````", "5"),
         ("ANSWER: ```\n5\n```\nNo.\nANSWER: 7", "7"),
         ("ANSWER: 5\n\nI checked. **FINAL ANSWER:** 5", "5"),
+        ("ANSWER: 5\n\nMy final answer: **5**.", "5"),
+        ("ANSWER: 5\n\nEvidence for this answer: I counted.", "5"),
     ],
 )
 def test_the_conclusion_is_the_first_part_after_the_marker(text, conclusion):
@@ -131,7 +133,10 @@ def test_a_string_needs_no_quotes_and_keeps_its_digits():
     assert read_value("3.10", '{"type":"string"}') == "3.10"
 
 
-@pytest.mark.parametrize("end", ["FINAL ANSWER: 7", "Wait, no. ANSWER: 7", "ANSWER:"])
+@pytest.mark.parametrize(
+    "end",
+    ["FINAL ANSWER: 7", "Final answer: 7", "**Final Answer**: 7", "Wait, no. ANSWER: 7", "ANSWER:"],
+)
 def test_an_answer_that_may_have_been_taken_back_does_not_count(end):
     assert sample(f"ANSWER: 5\n\n{end}").malformed
 

@@ -11,13 +11,13 @@ import re
 from waggle.core.votes.json_values import is_json
 from waggle.core.votes.markers import FENCE
 
-_TAG_NAME = "(?:think|thinking)"
+_TAGS = ("think", "thinking", "thought")  # Gemma 4 writes the last
+_TAG_NAME = f"(?:{'|'.join(_TAGS)})"
 _OLLAMA_END = r"^\.\.\.done thinking\.[ \r]*$"
 _FIRST_START = re.compile(rf"\s*(?:<(?P<tag>{_TAG_NAME})>|Thinking\.\.\.\r?$)", re.MULTILINE)
 _LATER_START = re.compile(rf" {{0,3}}<(?P<tag>{_TAG_NAME})>(?! +\S|[,.:;])")
-_END_BY_TAG = {
-    "think": re.compile(r"(?<!`)</think>|</think>(?!`)"),
-    "thinking": re.compile(r"(?<!`)</thinking>|</thinking>(?!`)"),
+_END_BY_TAG: dict[str | None, re.Pattern[str]] = {
+    **{tag: re.compile(rf"(?<!`)</{tag}>|</{tag}>(?!`)") for tag in _TAGS},
     None: re.compile(_OLLAMA_END, re.MULTILINE),
 }
 _LONE_END = re.compile(

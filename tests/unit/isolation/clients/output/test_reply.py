@@ -91,12 +91,14 @@ def test_a_long_output_is_cleaned_in_linear_time(unit):
     [
         ("<think>\nANSWER: 1\n</think>\n\nANSWER: 2", "ANSWER: 2"),
         ("<think>`</think>`\nANSWER: 1\n```</think>2", "2"),
+        ("<thought>* Draft\nANSWER: 1\n</thought>2", "2"),
         ("ANSWER: 1\n</think>\n\n2", "2"),
         ("ANSWER: 1, or not.</think>2", "2"),
         ("Hm.\n<think>\nVOTE 1: UP\n</think>\nNo.", "Hm.\nNo."),
         ("Thinking...\nAPPROVE\n...done thinking.\n\nREJECT", "REJECT"),
         ("A banner\nThinking...\nAPPROVE\n...done thinking.\n\nNo", "No"),
         ("<think>\nAPPROVE", None),
+        ("<thought>\nAPPROVE", None),
         ("ANSWER: 1\n<think>\nOr is it", None),
     ],
 )
