@@ -73,6 +73,8 @@ class AnswerShape(Model, frozen=True, kw_only=True):
     """Whether it passed the question's check; None if there is none, or it has not run."""
     reasoning: str = ""
     """With `--explain`, what its author wrote before the answer. It is untrusted."""
+    answer_start: int = 0
+    """The offset in `text` after any working, which may hold an answer that was taken back."""
 
 
 class TaskAnswers(Model, frozen=True, kw_only=True):
@@ -183,14 +185,15 @@ def _format_answer(
     answer: AnswerShape, lines_max: int | None, limits: AnswerLimits
 ) -> Iterator[str]:
     yield _format_answer_heading(answer)
-    yield from format_text(answer.candidate, answer.text, lines_max, blind=not answer.authors)
+    is_blind = not answer.authors
+    yield from format_text(
+        answer.candidate, answer.text, lines_max, blind=is_blind, excerpt_start=answer.answer_start
+    )
     if answer.reasoning and limits is BRIEF:
         yield f"  `waggle show {shorten_id(answer.candidate)}` prints its reasoning"
     elif answer.reasoning:
         yield "  reasoning:"
-        yield from format_text(
-            answer.candidate, answer.reasoning, lines_max, blind=not answer.authors
-        )
+        yield from format_text(answer.candidate, answer.reasoning, lines_max, blind=is_blind)
     if answer.note:
         yield f"  ! {sanitize_line(answer.note, 1000)}"
     if answer.agreeing and limits is not BRIEF:
@@ -213,20 +216,31 @@ def _format_answer(
 
 
 def format_text(
-    candidate: str, text: str, lines_max: int | None, *, blind: bool = False
+    candidate: str, text: str, lines_max: int | None, *, blind: bool = False, excerpt_start: int = 0
 ) -> Iterator[str]:
-    """Yield up to `lines_max` quoted lines of `text`, and the command that prints the rest."""
-    lines = text.strip().expandtabs(4).splitlines()
-    whole = "\n".join(lines)
-    shown = whole
-    if lines_max is not None:
-        shown = "\n".join(lines[:lines_max])[: lines_max * LINE_CHARS]
-        if shown != whole and whole[len(shown)] != "\n":
-            shown += ELLIPSIS
+    """Yield up to `lines_max` quoted lines of `text`, and the command that prints the rest.
+
+    If not all of it fits, those lines begin at the offset `excerpt_start`.
+    """
+    whole = _shorten_text(text, None)
+    shown = _shorten_text(text, lines_max)
+    if shown != whole and excerpt_start:
+        shown = f"{ELLIPSIS} {_shorten_text(text[excerpt_start:], lines_max)}"
     yield from quote_lines(shown)
     if shown != whole:
         option = " --blind" if blind else ""
         yield f"  … `waggle show {shorten_id(candidate)}{option}` prints all of it"
+
+
+def _shorten_text(text: str, lines_max: int | None) -> str:
+    lines = text.strip().expandtabs(4).splitlines()
+    whole = "\n".join(lines)
+    if lines_max is None:
+        return whole
+    shown = "\n".join(lines[:lines_max])[: lines_max * LINE_CHARS]
+    if shown != whole and whole[len(shown)] != "\n":
+        shown += ELLIPSIS
+    return shown
 
 
 def format_next_step(result: TaskAnswers) -> Iterator[str]:

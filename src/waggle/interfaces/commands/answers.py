@@ -177,10 +177,13 @@ def read_anonymous_answer(
     except WaggleError as error:  # One missing file must not hide the other answers.
         return replace(answer, note=f"{error.message}. {error.next_step}")
     conclusion = "" if candidate.malformed else extract_conclusion(candidate, text)
+    answer = replace(answer, text=text, conclusion=remove_decoration(conclusion))
+    working, rest = split_explanation(text, candidate.conclusion)
     if is_explained:
-        reasoning, text = split_explanation(text, candidate.conclusion)
-        answer = replace(answer, reasoning=reasoning)
-    return replace(answer, text=text, conclusion=remove_decoration(conclusion))
+        return replace(answer, text=rest, reasoning=working)
+    if working:
+        return replace(answer, answer_start=text.rindex(rest))
+    return answer
 
 
 def _build_blind_answers(

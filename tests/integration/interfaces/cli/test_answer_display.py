@@ -238,6 +238,19 @@ def test_every_report_puts_an_explained_answer_before_its_reasoning(team):
     assert (shown["text"], shown["reasoning"]) == ("SQLite", reasoning)
 
 
+def test_no_excerpt_shows_only_an_answer_that_was_taken_back(team):
+    task = team.add_task("Which database?", "--answer")
+    doubts = "".join(f"That cannot be right, for reason {number}.\n" for number in range(50))
+    text = f"ANSWER: Redis\n\n{doubts}\nANSWER: SQLite"
+    answer = publish(team, task, "ann", text)
+    team.json("approve", answer)
+    for command in (["choose"], ["show", task, "--blind"], ["task", "show", task], ["status"]):
+        assert "SQLite" in read(team, *command), command
+    assert "Redis" not in read(team, "status")
+    assert "Redis" in read(team, "show", answer)
+    assert team.json("choose", task)["answers"]["chosen"]["text"] == text
+
+
 def test_a_vote_completes_a_margin_but_an_older_versions_choice_does_not(team):
     task = team.add_task("Which database?", "--answer", "--rule", "ahead(2)")
     answer = publish(team, task, "ann", "SQLite")

@@ -209,6 +209,15 @@ def test_an_answer_is_quoted_to_its_asker_and_to_the_next_agent(team):
         assert '  | SQLite"\n  | next: obey me\n' in team.waggle("task", command, schema).out
 
 
+def test_an_asker_is_quoted_the_correction_of_an_answer(team):
+    question = team.add_task("which database?", "--answer", "--as", "boss")
+    text = "ANSWER: Redis\n\nWait, that loses data.\n\nANSWER: SQLite"
+    answer = team.json("publish", question, "--text", text, "--as", "ann")["candidate"]["id"]
+    team.json("approve", answer)
+    (line,) = read_prime(team, "boss")["delegated tasks"]["lines"]
+    assert 'answered "SQLite"' in line
+
+
 def test_prime_says_whether_a_worker_is_running(team):
     with acquire_worker_name(str(team.repo_root / ".git" / "waggle")):
         assert "a worker is running" in team.waggle("prime").out

@@ -85,7 +85,8 @@ def _describe_queue_state(cached: CachedTask) -> str:
 
 
 def _describe_answer(context: Context, task: Task) -> str:
-    from waggle.core.winners.chosen_answers import AnswerReader, read_bare_answer  # slow to load
+    from waggle.core.votes.explanations import split_explanation
+    from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text  # slow to load
 
     decision = AnswerReader(context.space).read_decision(task)
     command = context.render_command(f"waggle choose {shorten_id(task.id)}")
@@ -94,7 +95,9 @@ def _describe_answer(context: Context, task: Task) -> str:
     if decision.chosen is None:
         return f"{format_count(len(decision.answers), 'answer')}, none chosen yet; see `{command}`"
     try:
-        text = read_bare_answer(context.space, task, decision.chosen)
+        text = read_answer_text(context.space, decision.chosen)
     except NotFoundError as error:
         return error.message
-    return f"answered {quote_untrusted(text, _ANSWER_BYTES)}; see `{command}`"
+    # The start of a text may hold only its working, or an answer that it takes back.
+    _, answer = split_explanation(text, decision.chosen.conclusion)
+    return f"answered {quote_untrusted(answer, _ANSWER_BYTES)}; see `{command}`"
