@@ -1,4 +1,8 @@
-"""The URL of the running web UI, so that other commands can print it."""
+"""The URLs of the web UI, so that other commands can print them.
+
+The local URL contains a secret and is valid only while the web UI runs. The public URL contains
+none, and is kept while the web UI is stopped, so that a notification can still link to it.
+"""
 
 from __future__ import annotations
 
@@ -7,11 +11,12 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.files import read_file, write_private_file
+from waggle.base.utils.files import read_file, translate_write_errors, write_private_file
 from waggle.base.utils.sqlite import hold_lock
 
 _LOCK = "page"
 _FILE = "page.link"
+_PUBLIC_URL_FILE = "page.public"
 
 
 @contextmanager
@@ -44,3 +49,22 @@ def get_running_web_url(store_dir: str) -> str | None:
         return None
     except WaggleError as error:
         return url if error.code == "busy" else None
+
+
+def read_public_url(store_dir: str) -> str | None:
+    """Return the origin that `waggle web --public-url` last used in this clone, or None."""
+    try:
+        return read_file(os.path.join(store_dir, _PUBLIC_URL_FILE)).decode().strip() or None
+    except (OSError, UnicodeDecodeError):  # a link is optional, so its absence is never an error
+        return None
+
+
+def save_public_url(store_dir: str, origin: str) -> None:
+    """Record `origin`, which has no trailing slash, for `read_public_url`."""
+    write_private_file(os.path.join(store_dir, _PUBLIC_URL_FILE), origin)
+
+
+def forget_public_url(store_dir: str) -> None:
+    """Remove the recorded origin, if there is one."""
+    with translate_write_errors(store_dir), suppress(FileNotFoundError):
+        os.remove(os.path.join(store_dir, _PUBLIC_URL_FILE))
