@@ -15,6 +15,7 @@
   effect_answers   the answers that the approval of an effect covers
   last_sync        when this device last synced, for the views of other devices
   named_output     supplies the devices' names to the output that people read
+  queue_state      the states that the queue gives its tasks
   status_refresh   refreshes the queue snapshot after a decision
   shared_attempts  exchanges logs for a task that several devices attempt
   answers          collects the answers to a task

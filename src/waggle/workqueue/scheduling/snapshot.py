@@ -295,6 +295,7 @@ def _save_status_cache(
                 is_from_decision=task in decided,
                 is_settled=task in settled,
                 landed=landed[task],
+                ready_ms=scheduled.ready_ms,
             )
             for task, scheduled in snapshot.tasks.items()
         },

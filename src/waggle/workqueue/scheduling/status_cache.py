@@ -39,6 +39,8 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True
     """Whether the next refresh may copy this instead of loading it; see working_set.py."""
     landed: int = 0
     """How many of its candidates the target contains."""
+    ready_ms: int = 0
+    """The time before which the queue does not start it."""
 
 
 class CachedStatus(Struct, frozen=True, kw_only=True):
