@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import math
 import os
-from collections.abc import Callable, Coroutine, Iterator, Mapping
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
@@ -127,6 +127,8 @@ class Context:
         """Asks the user a yes/no question. Without a terminal, the answer is no."""
         self.prompt_choice: Callable[[str, int], int | None] = lambda _question, _maximum: None
         """Lets the user choose a number from 1 to a maximum with one key press."""
+        self.require_shown: Callable[[Sequence[str]], None] = lambda _subject: None
+        """Receives what a command is about to act on, and raises if the user saw something else."""
         self.on_output: Callable[[int, bytes], None] = lambda _stream, _chunk: None
         """Receives a subprocess's output as it is produced: stream 1 is stdout, 2 is stderr."""
         self.stdin_fd: int | None = None

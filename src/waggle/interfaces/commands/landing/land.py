@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Annotated
@@ -392,11 +392,21 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
     )
 
 
+def describe_landing(candidates: Iterable[str], *, reverts: bool) -> list[str]:
+    """Return what a person agrees to by landing `candidates`, for `Context.require_shown`."""
+    subject = sorted(candidates)
+    if reverts:
+        subject.append("revert")
+    return subject
+
+
 def _take_tested_snapshot(
     context: Context, onto: str, sync: Callable[[], None], *, moves_target: bool = False
 ) -> Snapshot:
     def refresh() -> Snapshot:
         snapshot = refresh_queue_snapshot(context, onto)
+        branch = snapshot.branch
+        context.require_shown(describe_landing(branch.candidates, reverts=bool(branch.reverted)))
         return snapshot.for_landing() if moves_target else snapshot
 
     def may_be_behind(tested: str, current: str) -> bool:

@@ -204,6 +204,7 @@ def _answer_last_question(
         recorded = context.read_recorded_body(previous_write, Answer)
         return QuestionShape(call=recorded.call, answers=[], answer=recorded.value)
     pending = tie_breaks.load_last_question(context.space, task)
+    context.require_shown([pending.question.call, *(side.value for side in pending.question.sides)])
     correct_value = value if answer is None else _get_value_by_number(pending, answer)
     tie_breaks.record_answer_as_test(
         context.space,

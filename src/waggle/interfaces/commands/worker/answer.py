@@ -118,6 +118,7 @@ def answer(
     questions = select_answerable_questions(space, resolved_task, earlier)
     raced = filter_race_questions(space, questions)
     if earlier is None:
+        context.require_shown([question.id for question in questions])
         _record_answers_and_plan_runs(context, resolved_task, questions, raced, text)
     space.commit_journal()
     slots = list_resuming_slots(space, resolved_task.id, raced)
