@@ -12,15 +12,21 @@ from waggle.core.state.tasks import Task
 from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES
 from waggle.testrunner.suites import note_cache
-from waggle.workqueue.scheduling import status_cache
-from waggle.workqueue.scheduling.status_cache import is_worker_running
+from waggle.workqueue.scheduling.current_status import read_current_statuses
+from waggle.workqueue.scheduling.status_cache import CachedStatus, is_worker_running, list_statuses
 
 
 def build_queue_check(space: LocalSpace) -> Callable[[Task], bool]:
     """Return a function that tells whether a task is unfinished or waits to land."""
-    statuses = status_cache.list_statuses(space.store_dir)
+    statuses: list[CachedStatus] = []
+    if list_statuses(space.store_dir):  # only a queue that ran here has left any files
+        current, failures = read_current_statuses(space)
+        if not failures:
+            statuses = list(current.values())
     unlanded = {candidate for status in statuses for candidate in status.results}
-    cached_tasks = status_cache.load_tasks(space.store_dir)
+    cached_tasks = {
+        task: item for status in reversed(statuses) for task, item in status.tasks.items()
+    }
 
     def is_queued(task: Task) -> bool:
         if not statuses or not disk_usage.is_closed(space, task):

@@ -1,4 +1,4 @@
-"""Gathers the facts for `decide_stage` from the log, the queue's snapshot and the running races.
+"""Gathers the facts for `decide_stage` from the log, the queue and the running races.
 
 Lists of tasks must start quickly, and must work with the core alone. Whatever else is needed is
 therefore imported only when the log has an entry that calls for it.
@@ -6,33 +6,30 @@ therefore imported only when the log has an entry that calls for it.
 
 from __future__ import annotations
 
-import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Literal
 
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.mentions import read_mentions_since
-from waggle.core.state import claims, task_lists
+from waggle.core.state import claims
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates
+from waggle.interfaces.commands.queue_state import Queues, explain_unknown_states, read_queues
 from waggle.interfaces.commands.task_stage import QueueFacts, StageFacts, TaskStage, decide_stage
-from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.core.votes.outcome import Outcome
     from waggle.core.winners.chosen_answers import AnswerReader
     from waggle.interfaces.commands.question_state import QuestionState
-    from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
-
-_SNAPSHOT_PATHS = ("branch.json", "targets")
-"""Where `status_cache` keeps the snapshot of the primary target, and those of the others."""
+    from waggle.workqueue.scheduling.status_cache import CachedTask
 
 
 def read_stages(space: LocalSpace, tasks: Sequence[Task]) -> dict[str, TaskStage]:
     """Return the stage of each of `tasks`, by id."""
-    return _StageReader(space, tasks).read_stages()
+    if not tasks:
+        return {}
+    return _StageReader(space, tasks, read_queues(space)).read_stages()
 
 
 def read_stage(space: LocalSpace, task: str) -> TaskStage:
@@ -40,75 +37,61 @@ def read_stage(space: LocalSpace, task: str) -> TaskStage:
     return read_stages(space, list_tasks_by_id(space.refresh_view(), [task]))[task]
 
 
+def read_new_task_stage(space: LocalSpace, task: Task) -> TaskStage:
+    """Return the stage of the `task` that was just added, if possible without the queue.
+
+    Every new task puts the queue's cache behind, and scripts add thousands.
+    """
+    db = space.refresh_view()
+    may_be_held = task.body.parent or task.body.pins_base
+    if may_be_held or any(candidates.exist_for_task(db, item) for item in task.body.depends):
+        return read_stage(space, task.id)
+    return _StageReader(space, [task], Queues()).read_stages()[task.id]
+
+
 def read_queue_stages(space: LocalSpace, states: Mapping[str, str]) -> dict[str, TaskStage]:
     """Return the stages of a whole queue, given the queue's `states` by task.
 
     In time nearly all of its tasks have landed or were answered, so those are not loaded.
     """
-    snapshots = _Snapshots(space)
+    queues = read_queues(space)
+    queued = queues.merge_tasks()
+    to_land = _list_candidates_to_land(queues)
     stages: dict[str, TaskStage] = {}
     for task, state in states.items():
-        cached = snapshots.tasks.get(task)
+        cached = queued.get(task)
         if state == "done" and cached and cached.is_settled:
-            queue = snapshots.describe(cached)
             answered: TaskStage | None = "answered" if cached.is_from_decision else None
-            stages[task] = decide_stage(StageFacts(queue=queue, candidates=answered))
+            facts = StageFacts(queue=_describe_queued_task(cached, to_land), candidates=answered)
+            stages[task] = decide_stage(facts)
     others = list_tasks_by_id(space.refresh_view(), (task for task in states if task not in stages))
-    return stages | _StageReader(space, others, snapshots).read_stages()
+    return stages | _StageReader(space, others, queues).read_stages()
 
 
-def _may_have_snapshot(space: LocalSpace) -> bool:
-    """Return whether a queue may have run in this clone, without loading the queue's code."""
-    if not is_package_present("workqueue"):
-        return False
-    paths = (os.path.join(space.store_dir, name) for name in _SNAPSHOT_PATHS)
-    return any(map(os.path.exists, paths))
+def _list_candidates_to_land(queues: Queues) -> set[str]:
+    return {candidate for status in queues.statuses.values() for candidate in status.results}
 
 
-class _Snapshots:
-    """The last snapshots of this clone's queues."""
-
-    def __init__(self, space: LocalSpace) -> None:
-        self._db = space.refresh_view()
-        self._statuses: list[CachedStatus] = []
-        if _may_have_snapshot(space):
-            from waggle.workqueue.scheduling.status_cache import list_statuses
-
-            self._statuses = list_statuses(space.store_dir)
-        self.tasks: dict[str, CachedTask] = {}
-        self._to_land: set[str] = set()
-        for status in reversed(self._statuses):
-            self.tasks.update(status.tasks)
-            self._to_land.update(status.results)
-
-    def describe(self, cached: CachedTask) -> QueueFacts:
-        return QueueFacts(
-            state=cached.state,
-            has_candidate=cached.result is not None,
-            has_notice=bool(cached.notice),
-            would_land=cached.result in self._to_land,
-            has_landed=cached.landed > 0,
-        )
-
-    def may_be_behind(self, task: str) -> bool:
-        """Return whether the log may have an entry about `task` that its snapshot has not seen."""
-        status = next((status for status in self._statuses if task in status.tasks), None)
-        if status is None:
-            return False
-        mentioned = read_mentions_since(self._db, status.cursor, with_dependencies=False)
-        return mentioned is None or task in mentioned
+def _describe_queued_task(cached: CachedTask, to_land: Container[str | None]) -> QueueFacts:
+    return QueueFacts(
+        state=cached.state,
+        has_candidate=cached.result is not None,
+        has_notice=bool(cached.notice),
+        would_land=cached.result in to_land,
+        has_landed=cached.landed > 0,
+    )
 
 
 class _StageReader:
     """Reads the stages of some tasks, with one query for all of them where there is one."""
 
-    def __init__(
-        self, space: LocalSpace, tasks: Sequence[Task], snapshots: _Snapshots | None = None
-    ) -> None:
+    def __init__(self, space: LocalSpace, tasks: Sequence[Task], queues: Queues) -> None:
         self._space = space
         self._tasks = tasks
         self._view = space.read_snapshot()
-        self._snapshots = snapshots or _Snapshots(space)
+        self._queued = queues.merge_tasks()
+        self._to_land = _list_candidates_to_land(queues)
+        self._unknown = explain_unknown_states(space, queues, [task.id for task in tasks])
         self._has_runs = self._view.has_entries("runs")
 
     def read_stages(self) -> dict[str, TaskStage]:
@@ -123,7 +106,7 @@ class _StageReader:
         question = self._questions.get(task.id)
         if question and question.is_replaced:
             return StageFacts(stored="dropped")  # as it is once a device has recorded that
-        cached = self._find_current_snapshot(task)
+        cached = self._find_queued_task(task)
         queue = self._read_queue_facts(task, cached)
         if StageFacts(stored=stored, queue=queue).is_finished:
             return StageFacts(
@@ -134,10 +117,10 @@ class _StageReader:
             stored=stored,
             queue=queue,
             effect=self._effects.get(task.id),
-            candidates=self._read_ranking(task, is_in_snapshot=cached is not None),
+            candidates=self._read_ranking(task, is_queued=cached is not None),
             is_running=race == "running" or task.id in self._running,
             is_claimed=task.id in self._claimed,
-            is_blocked=self._is_blocked(task),
+            is_blocked=cached is None and self._has_unfinished_dependency(task),
             is_interrupted=race == "interrupted",
             is_unjudged=task.id in self._unjudged,
             has_race_question=task.id in self._asking,
@@ -162,31 +145,30 @@ class _StageReader:
             return QueueFacts(state=state, has_notice=bool(question.notice))
         if question and (question.lacks_prompt or self._has_reopened_dependency(task)):
             return QueueFacts(state="waiting")
-        if question and (cached is None or cached.is_from_decision):
+        if cached:
+            return _describe_queued_task(cached, self._to_land)
+        if self._is_unknown(task):
+            return QueueFacts(is_unknown=True)
+        if question:
             return QueueFacts(state="ready")  # even if it was marked as done with an old answer
-        return self._snapshots.describe(cached) if cached else QueueFacts()
+        return QueueFacts()
 
-    def _find_current_snapshot(self, task: Task) -> CachedTask | None:
-        """Return what the queue says about `task`, unless the log has since contradicted it."""
-        cached = self._snapshots.tasks.get(task.id)
-        if cached is None or cached.state == "dropped":  # a dropped task has been restored
-            return None
-        if cached.state == "done":
-            was_reopened = task.state == "open" and cached.result is None
-            return None if was_reopened else cached
-        has_finished = task.state == "done"
-        is_unblocked = bool(cached.waits_for) and not (cached.result or cached.notice)
-        is_unblocked = is_unblocked and all(map(self._is_done, cached.waits_for))
-        if is_unblocked or (has_finished and self._snapshots.may_be_behind(task.id)):
+    def _find_queued_task(self, task: Task) -> CachedTask | None:
+        cached = self._queued.get(task.id)
+        # The queue skips a duplicate, which stays open until a sync removes it.
+        if cached is None or cached.unknown or cached.state == "dropped":
             return None
         return cached
 
-    def _is_done(self, task: str) -> bool:
-        found = list_tasks_by_id(self._view.db, [task])
-        if not found or found[0].state != "done":
+    def _is_unknown(self, task: Task) -> bool:
+        if task.id not in self._unknown:
             return False
-        cached = self._snapshots.tasks.get(task)
-        return cached is None or cached.state == "done" or self._snapshots.may_be_behind(task)
+        # The queue has nothing to say about a task that was closed without any candidate.
+        return task.state == "open" or candidates.exist_for_task(self._view.db, task.id)
+
+    def _has_unfinished_dependency(self, task: Task) -> bool:
+        """Return whether `task`, which no queue has, must wait."""
+        return task.blockers > 0 or self._has_reopened_dependency(task)
 
     def _has_reopened_dependency(self, task: Task) -> bool:
         """Return whether `task` depends on a question that is marked as done but has no answer."""
@@ -212,19 +194,6 @@ class _StageReader:
 
         return AnswerReader(self._space)
 
-    def _is_blocked(self, task: Task) -> bool:
-        if self._has_reopened_dependency(task):
-            return True
-        if not task.blockers:
-            return False
-        for dependency in task_lists.list_dependencies(self._view.db, task.id):
-            # The queue builds on an approved candidate before a worker marks its task as done.
-            cached = self._snapshots.tasks.get(dependency.id)
-            is_accepted = cached is not None and cached.state == "done" and cached.result
-            if dependency.state != "done" and not is_accepted:
-                return True
-        return False
-
     # --- candidates ---
 
     def _read_result(self, task: Task, cached: CachedTask | None) -> TaskStage | None:
@@ -240,44 +209,23 @@ class _StageReader:
             return "landed"
         from waggle.core.winners.representatives import find_landed_candidate
 
-        if find_landed_candidate(self._space, task.id):
-            return "landed"
-        if cached is None and result and self._is_merged_by_queue(task.id):
-            return "accepted"
-        return None
+        return "landed" if find_landed_candidate(self._space, task.id) else None
 
-    def _is_merged_by_queue(self, task: str, *, include_review: bool = False) -> bool:
-        if not is_package_present("workqueue"):
-            return False
-        from waggle.core.winners.leaderboard import load_ballot
-        from waggle.workqueue.scheduling.representatives import find_queue_representative
-
-        ballot = load_ballot(self._space, task)
-        merged = find_queue_representative(self._space, ballot, include_review=include_review)
-        # An approved candidate of a race enters a queue only if somebody runs one.
-        return merged is not None and candidates.get_origin(self._view.db, merged).is_from_worker
-
-    def _read_ranking(self, task: Task, *, is_in_snapshot: bool) -> TaskStage | None:
+    def _read_ranking(self, task: Task, *, is_queued: bool) -> TaskStage | None:
         """Return what the candidates of the unfinished `task` wait for, if anything."""
         db = self._view.db
         if task.body.wants_answer or not candidates.exist_for_task(db, task.id):
             return None
         from waggle.core.winners import leaderboard, representatives
 
-        if not is_in_snapshot and representatives.find_landed_candidate(self._space, task.id):
+        if not is_queued and representatives.find_landed_candidate(self._space, task.id):
             return "landed"
         outcome = leaderboard.rank_candidates(self._space, task.id)
         if outcome.status == "open":
             return None
-        if not candidates.get_origin(db, outcome.places[0].candidate.id).is_from_worker:
-            return _name_ranking(outcome)
-        return None if is_in_snapshot else self._read_queue_position(task.id)
-
-    def _read_queue_position(self, task: str) -> TaskStage | None:
-        """Return where a worker's candidate is, for a device that has no snapshot with `task`."""
-        if self._is_merged_by_queue(task):
-            return "accepted"
-        return "in review" if self._is_merged_by_queue(task, include_review=True) else None
+        if candidates.get_origin(db, outcome.places[0].candidate.id).is_from_worker:
+            return None  # the queue says what becomes of it
+        return _name_ranking(outcome)
 
     # --- claims, runs and effects ---
 

@@ -17,23 +17,25 @@ TaskStage = Literal[
     "has a winner", "tied", "disputed", "decided", "contested",
     "in review", "needs input", "needs approval", "on hold", "stopped",
     "failed", "refused", "in doubt", "conflict",
-    "accepted", "landed", "answered", "done", "dropped", "removed",
+    "accepted", "landed", "answered", "done", "dropped", "removed", "unknown",
 ]  # fmt: skip
 """Each value is the text that is printed. They are in the order of the task board."""
 STAGES: tuple[TaskStage, ...] = get_args(TaskStage)
 IN_PROGRESS_STAGES: tuple[TaskStage, ...] = (
-    "running", "claimed", "unjudged", "ready", "waiting", "held", "stopped",
+    "running", "claimed", "unjudged", "ready", "waiting", "held", "stopped", "unknown",
 )  # fmt: skip
 FINISHED_STAGES: tuple[TaskStage, ...] = ("accepted", "landed", "answered", "done")
 _PROBLEM_STAGES = frozenset({"failed", "refused", "in doubt", "conflict", "contested"})
-_QUIET_STAGES = frozenset({"waiting", "ready", "unjudged", "held", "dropped", "removed"})
+_QUIET_STAGES = frozenset({"waiting", "ready", "unjudged", "held", "dropped", "removed", "unknown"})
 
 
 class QueueFacts(Struct, frozen=True, kw_only=True):
-    """What the queue's last snapshot says about a task."""
+    """What the queue says about a task."""
 
     state: str = ""
-    """Empty if no snapshot has the task, or if the log has overtaken it."""
+    """Empty if no queue has the task, or if its state there `is_unknown`."""
+    is_unknown: bool = False
+    """Whether this device lacks something that the queue needs to work out the state."""
     has_candidate: bool = False
     has_notice: bool = False
     """Whether a person must act before the task starts or lands."""
@@ -89,15 +91,14 @@ def decide_stage(facts: StageFacts) -> TaskStage:
 def _decide_finished_stage(facts: StageFacts) -> TaskStage:
     if facts.queue.has_notice:
         return "conflict"
-    # Another device may have landed the candidate since this one's snapshot.
     if facts.candidates in {"landed", "answered"}:
         return facts.candidates
     if facts.queue.would_land:
         return "accepted"
     if facts.queue.has_landed:
         return "landed"
-    if facts.candidates == "accepted" and not facts.queue.state:
-        return "accepted"
+    if facts.queue.is_unknown:
+        return "unknown"
     return "done"
 
 
@@ -120,9 +121,10 @@ def _find_awaited_decision(facts: StageFacts) -> TaskStage | None:
 
 def _decide_idle_stage(facts: StageFacts) -> TaskStage:  # noqa: PLR0911 - one return for each rule
     queue_state = facts.queue.state
-    # Claims are read from the log, because a stopped worker leaves its snapshot behind.
     if facts.is_claimed:
         return "claimed"
+    if facts.queue.is_unknown:
+        return "unknown"
     if queue_state == "failed":
         return "failed"
     if queue_state == "stopped":

@@ -29,6 +29,7 @@ from waggle.core.winners import leaderboard
 from waggle.interfaces import system
 from waggle.interfaces.commands.answers import build_task_answers, list_untrusted_devices
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.queue_state import read_queue_tasks
 from waggle.interfaces.commands.results import lookup, show
 from waggle.interfaces.commands.stage_reader import read_stage, read_stages
 from waggle.interfaces.commands.status.attention import Need
@@ -50,7 +51,6 @@ from waggle.testrunner.runs import case_store
 from waggle.testrunner.suites import baselines
 from waggle.workqueue.decisions.review_diffs import list_review_diffs
 from waggle.workqueue.decisions.selection import resolve_candidate_revision
-from waggle.workqueue.scheduling import status_cache
 
 LINE_COUNTS_CACHED_MAX = 10_000
 LINES_BYTES_MAX = 200_000
@@ -133,9 +133,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     test_matrix = result_matrix.arrange_matrix(columns)
     diff = _build_side_by_side(context, request, task, [rows[n] for n in chosen])
     tooltip_rows = TITLES_MAX // max(len(test_matrix.columns), 1)
-    queue_status = (
-        None if names_hidden else status_cache.find_task(context.space.store_dir, task.id)
-    )
+    queue_status = None if names_hidden else read_queue_tasks(context.space).get(task.id)
     ranked = [] if names_hidden else [place.candidate for place in outcome.places]
     cards = build_briefing_cards(context.space, task, ranked)
     return PageView(

@@ -78,7 +78,9 @@ _WHOLE_CHANGE = MergeConflict((".",))
 class MergeCache:
     """A cache of the differences, trees and merges of one repository, none of which can change."""
 
-    def __init__(self, repository: Repository) -> None:
+    def __init__(self, repository: Repository, *, is_read_only: bool = False) -> None:
+        """Create an empty cache. If it `is_read_only`, commits get ids but are not stored."""
+        self._is_read_only = is_read_only
         self.objects = Objects(repository.common_dir)
         self.store_dir = repository.store_dir
         self.trees = TreeReader(self.objects)
@@ -94,6 +96,8 @@ class MergeCache:
         self, repository: Repository, onto: str, new_commits: Sequence[NewCommit]
     ) -> list[WrittenCommit]:
         """Do what `write_commits` does, but skip the commits that the previous call wrote."""
+        if self._is_read_only:
+            return _pack_commits(self.objects, Pack(zlib.Z_NO_COMPRESSION), onto, new_commits)
         last_onto, last_commits, last_written = self._last_chain
         written: list[WrittenCommit] = []
         # Only the ref guarantees that `git gc` has kept the earlier commits.
@@ -487,6 +491,19 @@ def write_commits(
     and `git gc` keeps them until the next call, so point a ref at any that must be kept.
     """
     objects, pack = Objects(repository.common_dir), Pack()
+    written = _pack_commits(objects, pack, onto, new_commits)
+    if written and objects.refs.get(LAST_WRITTEN_REF) != written[-1].commit:
+        objects.import_pack(bytes(pack))
+        objects.refs.set_ref(LAST_WRITTEN_REF, written[-1].commit)
+        with suppress(WaggleError):  # another process is repacking; a later call will do it
+            consolidate_small_packs(objects.git)
+    return written
+
+
+def _pack_commits(
+    objects: Objects, pack: Pack, onto: str, new_commits: Sequence[NewCommit]
+) -> list[WrittenCommit]:
+    """Add `new_commits` to `pack`, as a chain on top of `onto`."""
     root = TreeBuilder(objects, read_tree_id(objects, onto))
     written, parent = list[WrittenCommit](), onto
     for new_commit in new_commits:
@@ -497,11 +514,6 @@ def write_commits(
         tree = root.write(pack)
         parent = pack.add("commit", _serialize_commit(new_commit, tree, parent))
         written.append(WrittenCommit(parent, tree))
-    if written and objects.refs.get(LAST_WRITTEN_REF) != parent:
-        objects.import_pack(bytes(pack))
-        objects.refs.set_ref(LAST_WRITTEN_REF, parent)
-        with suppress(WaggleError):  # another process is repacking; a later call will do it
-            consolidate_small_packs(objects.git)
     return written
 
 

@@ -16,22 +16,23 @@ from waggle.core.winners.operator_decisions import require_well_formed
 from waggle.workqueue.decisions.answers import find_answer_to_approve, require_answer
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.records.branch import ResultReoffered
-from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.queue_findings import require_current_text
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
+    from waggle.workqueue.scheduling.status_cache import CachedTask
 
 
 def select_candidates_to_approve(
     space: LocalSpace,
     requested: Iterable[tuple[Task, str | None]],
+    queued: Mapping[str, CachedTask],
     rebuild_snapshot: Callable[[str], Snapshot],
 ) -> tuple[dict[str, str], dict[str, Snapshot]]:
     """Return the candidate to approve for each task, and the snapshots of those in a queue.
 
     `requested` pairs each task with a candidate, or with None for the one in review.
-    `rebuild_snapshot` is called at most once for each target.
+    `queued` has their current states. `rebuild_snapshot` is called at most once for each target.
     """
     chosen: dict[str, str] = {}
     snapshots = {}
@@ -39,7 +40,7 @@ def select_candidates_to_approve(
     for task, named in requested:
         candidate = named
         ballot = leaderboard.load_ballot(space, task.id, with_track_records=False)
-        cached = status_cache.find_task(space.store_dir, task.id)
+        cached = queued.get(task.id)
         is_held = cached is not None and cached.state == "waiting"
         if task.body.wants_answer:
             candidate = candidate or find_answer_to_approve(space, task)

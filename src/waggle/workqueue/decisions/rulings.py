@@ -10,15 +10,14 @@ from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.tasks import Task, read_task_fields
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.decisions.selection import find_leading_candidate
-from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.status_cache import CachedTask
 
 
-def find_candidate_to_reject(space: LocalSpace, task: Task) -> str:
+def find_candidate_to_reject(space: LocalSpace, task: Task, queue_task: CachedTask | None) -> str:
     """Return the candidate of `task` that `status` shows; raise `not_found`."""
     if task.body.wants_answer:
         in_review = AnswerReader(space).read_decision(task).in_review
         return (in_review or find_leading_candidate(space, task)).id
-    queue_task = status_cache.find_task(space.store_dir, task.id)
     return (queue_task.result if queue_task else None) or find_leading_candidate(space, task).id
 
 

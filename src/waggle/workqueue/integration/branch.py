@@ -25,6 +25,7 @@ from typing import TypedDict
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.removed_commits import RemovedCommitError
 from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import format_test_names, format_truncated_list
 from waggle.isolation.merge.authorship import TRAILER_INDENT
@@ -66,6 +67,8 @@ class Branch(Struct, frozen=True, kw_only=True):
     """The candidates that the target contains."""
     excluded: Mapping[str, str] = {}
     """Accepted candidates that could not be merged, with the reasons."""
+    unreadable: frozenset[str] = frozenset()
+    """Those of them that this clone failed to read, and that another one may be able to merge."""
     rebase_depths: Mapping[str, int] = {}
     """For each task with an excluded candidate: how many commits the base of a rebase needs."""
     due_reviews: Mapping[str, str] = {}
@@ -112,6 +115,7 @@ class _BranchBuilder:
         self.commits: list[BranchCommit] = []
         self.candidate_by_task: dict[str, str] = {}
         self.excluded: dict[str, str] = {}
+        self.unreadable: set[str] = set()
         self.rebase_depths: dict[str, int] = {}
         self.due_reviews: dict[str, str] = {}
         self.conflicts: dict[str, tuple[str, ...]] = {}
@@ -163,6 +167,7 @@ class _BranchBuilder:
             candidate_by_task=dict(self.candidate_by_task),
             landed=frozenset(self.on_target) - set(self.reverted),
             excluded=dict(self.excluded),
+            unreadable=frozenset(self.unreadable),
             rebase_depths=rebase_depths,
             due_reviews=dict(self.due_reviews),
             reverted=tuple(self.reverted),
@@ -208,6 +213,8 @@ class _BranchBuilder:
                 changes = tree.merge(candidate.base, candidate.commit)
             except WaggleError as error:  # one damaged candidate must not stop the queue
                 reason = f"it cannot be merged: {error.message}"
+                if not isinstance(error, RemovedCommitError):
+                    self.unreadable.add(candidate.id)
             else:
                 if not isinstance(changes, MergeConflict):
                     return changes

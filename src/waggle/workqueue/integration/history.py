@@ -36,11 +36,16 @@ class History(Struct, frozen=True, kw_only=True):
 
 
 def read_history(
-    repository: Repository, target: Target, queue: QueueState, environ: Mapping[str, str]
+    repository: Repository,
+    target: Target,
+    queue: QueueState,
+    environ: Mapping[str, str],
+    *,
+    may_fetch: bool = True,
 ) -> History:
     """Return the history of `target` that can contain a candidate of `queue`.
 
-    Deepen a shallow clone as far as that takes, or raise `environment`.
+    If it `may_fetch`, deepen a shallow clone as far as that takes. Otherwise raise `environment`.
     """
     if not queue.candidates:
         return History()
@@ -55,6 +60,12 @@ def read_history(
         if not cut_off:
             history.positions.setdefault(target.commit, 0)
             return history
+        if not may_fetch:
+            raise WaggleError(
+                "environment",
+                f"this clone is too shallow to show what has landed on {target.name}",
+                "Run `waggle next`, which deepens it.",
+            )
         if target.remote:
             option = f"--deepen={depth}"
             remote_branches.fetch_branch(repository, target.remote, target.name, environ, option)

@@ -69,10 +69,15 @@ def fetch_target_branch(
 
 def read_primary_target(repository: Repository) -> Target | None:
     """Return this clone's primary target as it was last fetched, or None if it has no commit."""
+    saved = load_settings(repository.store_dir) or WorkSettings()
+    return read_fetched_target(repository, saved.onto)
+
+
+def read_fetched_target(repository: Repository, name: str) -> Target | None:
+    """Return the branch `name`, or the default one, as it was last fetched, if it has a commit."""
     git = open_common_git(repository)
     remote = choose_remote(git)
-    saved = load_settings(repository.store_dir) or WorkSettings()
-    name = saved.onto or find_default_branch(repository, remote)
+    name = name or find_default_branch(repository, remote)
     tracking_ref, local_ref = f"refs/remotes/{remote}/{name}", f"refs/heads/{name}"
     if remote and (commit := git.find_commit(tracking_ref)):
         return Target(name=name, remote=remote, ref=tracking_ref, commit=commit)

@@ -6,6 +6,7 @@ else the first that a worker recorded. Each reader uses only the entries of devi
 
 from __future__ import annotations
 
+import sqlite3
 from collections.abc import Collection, Mapping, Sequence
 from typing import ClassVar
 
@@ -125,3 +126,11 @@ def read_targets(view: ViewSnapshot, tasks: Collection[str] | None = None) -> Ta
         if is_move or task not in targets.by_task:
             targets.by_task[task] = targets.follow_renames(onto, at)
     return targets
+
+
+def has_queue_entries(db: sqlite3.Connection) -> bool:
+    """Return whether any device's queue has recorded a target. A person's move does not count."""
+    query = (
+        "SELECT 1 FROM target_seen UNION ALL SELECT 1 FROM target_task WHERE NOT is_move LIMIT 1"
+    )
+    return db.execute(query).fetchone() is not None

@@ -17,6 +17,10 @@ review_turns       which agent is asked next for a review, and when
 task_states        marks tasks as done or reopens them
 task_outcomes      whether a task is done, has stopped for good, or is unfinished
 status_cache       the last snapshot, stored for commands that must be fast
+snapshot_basis     what a snapshot was built from, and whether it is still current
+current_status     gives readers the stored status if it is current, and else a new one
+offline_status     derives that without a fetch and without a write
+lost_landings      which landings a target is known to have lost
 decision_log       explains a worker's decisions in the debug log
 attempt_planner    chooses the agent for a task's next attempt
 other_work         tells that agent about other tasks, and why it has to rebase

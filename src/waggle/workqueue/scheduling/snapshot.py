@@ -9,7 +9,9 @@ from sys import intern
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.task_lists import add_all_dependents
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.worktree import commits
 from waggle.workqueue.integration import refs
@@ -19,12 +21,22 @@ from waggle.workqueue.integration.landing_rules import build_checked_branches
 from waggle.workqueue.integration.loader import add_test_results
 from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, QueueState
 from waggle.workqueue.integration.target import Target
-from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.integration.task_targets import format_onto_option, map_tasks_to_landings
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, compute_task_states
-from waggle.workqueue.scheduling.target_queue import FetchedTarget, RemoteCheck, TargetQueueLoader
+from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis, read_basis
+from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
+from waggle.workqueue.scheduling.target_queue import (
+    FetchedTarget,
+    RemoteCheck,
+    TargetQueue,
+    TargetQueueLoader,
+)
 from waggle.workqueue.scheduling.working_set import WorkingSet, find_settled_tasks
+
+STATUS_LIFE_MS_MAX = 24 * 3600 * 1000
+"""A status is rebuilt after this long, because reports of flaky tests expire."""
 
 
 class Snapshot(Struct, frozen=True, kw_only=True):
@@ -53,6 +65,8 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     """The state of each finished task that was not loaded, and that all other fields lack."""
     remote_checks: frozenset[RemoteCheck] = frozenset()
     """What in it holds only if the target was fetched after that had reached the log."""
+    basis: SnapshotBasis | None = None
+    """What it was built from, unless it is read-only."""
 
     def list_states(self) -> dict[str, str]:
         """Return the state of every task of this target, including the settled ones."""
@@ -162,12 +176,27 @@ def take_snapshot(  # noqa: PLR0913 - the options are keywords
     it `is_complete`, the snapshot has only the working set of tasks, and those of `including`.
     A target that is already `fetched` is not fetched again.
     """
-    repository = space.repository
+    basis = None if is_read_only else read_basis(space)
     working_set = WorkingSet(space, onto, is_complete=is_complete)
     working_set.include_tasks(including)
     loader = TargetQueueLoader(
         space, merge_cache, environ, is_read_only, working_set.previous, fetched
     )
+    snapshot, loaded = derive_snapshot(loader, working_set, onto, tests)
+    if basis is not None:
+        selector = snapshot.target.selector
+        refs.update_queue_refs(space.repository, selector, snapshot.tip, snapshot.review_tips[-1])
+        status = build_status(space, snapshot, loaded, working_set, basis)
+        status_cache.save_status(space.store_dir, status, selector)
+        snapshot = replace(snapshot, basis=status.basis)
+    return snapshot
+
+
+def derive_snapshot(
+    loader: TargetQueueLoader, working_set: WorkingSet, onto: str, tests: Sequence[str]
+) -> tuple[Snapshot, TargetQueue]:
+    """Return the snapshot of the branch `onto`, and the queue that `loader` has read for it."""
+    space, merge_cache, repository = loader.space, loader.merge_cache, loader.space.repository
     loaded = loader.load_queue(onto, tests, working_set.tasks)
     renamed_from = loaded.target.renamed_from  # only the first fetch notices a rename
     while working_set.widen(loaded):
@@ -206,13 +235,9 @@ def take_snapshot(  # noqa: PLR0913 - the options are keywords
         snapshot = replace(snapshot, local=build_without(from_forge))
     if in_doubt := snapshot.list_doubts():
         snapshot = replace(snapshot, unattended=build_without(from_forge.union(in_doubt)))
-    if not is_read_only:
-        tips = snapshot.tip, snapshot.review_tips[-1]
-        refs.update_queue_refs(repository, target_branch.selector, *tips)
-        _save_status_cache(space, snapshot, loaded.searched, working_set)
     # A worker holds several snapshots at a time, which share these strings.
     settled = {intern(task): intern(item.state) for task, item in working_set.settled.items()}
-    return replace(snapshot, settled=settled, remote_checks=loaded.remote_checks)
+    return replace(snapshot, settled=settled, remote_checks=loaded.remote_checks), loaded
 
 
 def _build_snapshot(
@@ -255,15 +280,19 @@ def _build_snapshot(
     )
 
 
-def _save_status_cache(
-    space: LocalSpace, snapshot: Snapshot, searched: tuple[str, ...], working_set: WorkingSet
-) -> None:
+# --- the status that is stored for readers --------------------------------------------------------
+
+
+def build_status(
+    space: LocalSpace,
+    snapshot: Snapshot,
+    loaded: TargetQueue,
+    working_set: WorkingSet,
+    basis: SnapshotBasis,
+) -> CachedStatus:
+    """Return the status of `snapshot`. `basis` was read before anything else."""
     branch = snapshot.branch
-    notices = snapshot.list_notices()
-    decided = {task for task, item in snapshot.queue.answers.items() if item.chosen or item.hold}
-    settled = find_settled_tasks(space, snapshot.queue, branch, searched)
-    landed = Counter(snapshot.queue.candidates[item].task for item in branch.landed)
-    status = status_cache.CachedStatus(
+    return CachedStatus(
         at_ms=space.runtime.now_ms(),
         onto=snapshot.target.name,
         base=snapshot.target.commit,
@@ -278,26 +307,92 @@ def _save_status_cache(
         tested_on=snapshot.queue.passed_on.get(snapshot.trees[-1], ()),
         needs_local_test=snapshot.trees[-1] in snapshot.queue.unconfirmed,
         flaky_tests=snapshot.queue.flaky_tests,
-        searched=searched,
+        searched=loaded.searched,
         ref=snapshot.target.ref,
         is_stale=snapshot.target.is_stale,
         cursor=working_set.cursor,
         premises=working_set.premises,
-        tasks=working_set.settled
-        | {
-            task: status_cache.CachedTask(
-                state=scheduled.state,
-                why=scheduled.reason,
-                result=scheduled.candidate,
-                waits_for=scheduled.waits_for,
-                notice=notices.get(task, ""),
-                progress=scheduled.progress,
-                is_from_decision=task in decided,
-                is_settled=task in settled,
-                landed=landed[task],
-                ready_ms=scheduled.ready_ms,
-            )
-            for task, scheduled in snapshot.tasks.items()
-        },
+        basis=_narrow_basis(basis, snapshot),
+        awaits_fetch=bool(loaded.unfetched),
+        other_targets=_list_other_targets(space, snapshot),
+        tasks=working_set.settled | _build_tasks(space, snapshot, loaded),
     )
-    status_cache.save_status(space.store_dir, status, snapshot.target.selector)
+
+
+def _build_tasks(
+    space: LocalSpace, snapshot: Snapshot, loaded: TargetQueue
+) -> dict[str, CachedTask]:
+    queue, branch = snapshot.queue, snapshot.branch
+    notices = snapshot.list_notices()
+    unknown = _explain_unknown_states(space, snapshot)
+    decided = {task for task, item in queue.answers.items() if item.chosen or item.hold}
+    settled = find_settled_tasks(space, queue, branch, loaded.searched)
+    landed = Counter(queue.candidates[item].task for item in branch.landed)
+    return {
+        task: CachedTask(
+            state=scheduled.state,
+            why=scheduled.reason,
+            result=scheduled.candidate,
+            waits_for=scheduled.waits_for,
+            notice=notices.get(task, ""),
+            progress=scheduled.progress,
+            is_from_decision=task in decided,
+            is_settled=task in settled,
+            landed=landed[task],
+            ready_ms=scheduled.ready_ms,
+            unknown=unknown.get(task, ""),
+        )
+        for task, scheduled in snapshot.tasks.items()
+    }
+
+
+def _explain_unknown_states(space: LocalSpace, snapshot: Snapshot) -> dict[str, str]:
+    """Return why tasks may have another state on a device that has all candidates, by task."""
+    queue, branch = snapshot.queue, snapshot.review_branch
+    # Once a worker has had a candidate redone, the log shows what became of its task.
+    redone = {attempt.rebases for attempt in queue.attempts}
+    reasons = {}
+    for candidate in sorted(branch.unreadable - redone):
+        task = queue.candidates[candidate].task
+        if task in branch.candidate_by_task:
+            continue
+        reason = (
+            f"the files of candidate {shorten_id(candidate)} have not arrived or cannot be read. "
+            "Run `waggle sync` on the device that made it, and then here"
+        )
+        reasons[task] = reason
+        for dependent in add_all_dependents(space.view.db, [task]):
+            if dependent in snapshot.tasks and snapshot.tasks[dependent].waits_for:
+                reasons.setdefault(dependent, reason)
+    return reasons
+
+
+def _narrow_basis(basis: SnapshotBasis, snapshot: Snapshot) -> SnapshotBasis:
+    """Return `basis` with only the deadlines and the objects that matter to `snapshot`."""
+    branch = snapshot.review_branch
+    deadlines = [basis.at_ms + STATUS_LIFE_MS_MAX]
+    for task in snapshot.tasks.values():
+        deadlines.append(task.ready_ms)
+        if task.round:
+            deadlines.append(task.round.deadline_ms)
+    if branch.unreadable:  # the cause may be a full disk, which nothing reports the end of
+        deadlines.append(basis.expires_ms)
+    lacks_prompt = any(decision.lacks_prompt for decision in snapshot.queue.answers.values())
+    may_lack_objects = (
+        branch.excluded or branch.blocked_reason or lacks_prompt or snapshot.list_notices()
+    )
+    return replace(
+        basis,
+        objects_token=basis.objects_token if may_lack_objects else None,
+        expires_ms=min(deadline for deadline in deadlines if deadline > basis.at_ms),
+    )
+
+
+def _list_other_targets(space: LocalSpace, snapshot: Snapshot) -> tuple[str, ...]:
+    tasks = snapshot.queue.tasks.values()
+    others = [task for task in tasks if task.is_for_other_target and not task.dropped]
+    if not others:
+        return ()
+    landings = map_tasks_to_landings(space)
+    unlanded = (task for task in others if not (task.done_manually or landings.get(task.id)))
+    return tuple(sorted({task.onto for task in unlanded}))

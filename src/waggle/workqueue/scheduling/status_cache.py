@@ -1,6 +1,6 @@
-"""A cache of the last snapshot, for commands that do not rebuild the branch themselves.
+"""The stored result of the last snapshot, so that `status` need not rebuild the branches.
 
-Rebuilding the branch needs git, so `status` reads this file to answer immediately. It describes
+It may be behind. Whatever shows a state therefore reads it through current_status.py. It describes
 this clone only, so no ranking and no chosen answer may depend on it.
 """
 
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -18,8 +19,13 @@ from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.journal.wakeup import is_lock_held
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.workqueue.integration.target_files import get_target_file, list_further_targets
+from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis
 
 _CACHE_FILE = "branch.json"
+_READER_FILE = "states.json"
+"""What a reader has derived since. It has neither moved the branches nor recorded any landing, so
+a worker must not continue from it.
+"""
 
 
 class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True):
@@ -41,6 +47,8 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True
     """How many of its candidates the target contains."""
     ready_ms: int = 0
     """The time before which the queue does not start it."""
+    unknown: str = ""
+    """Why `state` may differ from that on other devices, such as files that have not arrived."""
 
 
 class CachedStatus(Struct, frozen=True, kw_only=True):
@@ -77,6 +85,12 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     """The last batch of entries that the snapshot is known to include."""
     premises: str = ""
     """A hash of what else the settled tasks depend on."""
+    basis: SnapshotBasis | None = None
+    """What else it was built from. None from earlier versions."""
+    awaits_fetch: bool = False
+    """Whether it withholds tasks only because the target was not fetched after they landed."""
+    other_targets: tuple[str, ...] = ()
+    """The other branches that tasks have yet to land on."""
 
 
 def select_races_outside_queue(
@@ -96,6 +110,19 @@ def select_races_outside_queue(
 def save_status(store_dir: str, status: CachedStatus, selector: str = "") -> None:
     """Store `status` until the next refresh of the target with this `selector`."""
     write_cache_file(get_target_file(store_dir, selector, _CACHE_FILE), msgspec.json.encode(status))
+    with suppress(OSError):  # usually there is none
+        os.remove(get_target_file(store_dir, selector, _READER_FILE))
+
+
+def save_reader_status(store_dir: str, status: CachedStatus, selector: str) -> None:
+    """Store the `status` that a reader has derived, for the next reader."""
+    path = get_target_file(store_dir, selector, _READER_FILE)
+    write_cache_file(path, msgspec.json.encode(status))
+
+
+def load_reader_status(store_dir: str, selector: str) -> CachedStatus | None:
+    """Return what a reader has derived since the last snapshot of a target, if anything."""
+    return read_cache_file(get_target_file(store_dir, selector, _READER_FILE), CachedStatus)
 
 
 def load_status(store_dir: str, selector: str = "") -> CachedStatus | None:
@@ -141,12 +168,14 @@ def read_change_token(store_dir: str, selector: str = "") -> int:
         return 0
 
 
-def describe_other_candidate_on_branch(store_dir: str, task: str, leader: str) -> str:
+def describe_other_candidate_on_branch(
+    statuses: Iterable[CachedStatus], task: str, leader: str
+) -> str:
     """Return a note if this clone's branch has another candidate of `task` than `leader`, or "".
 
     Only git can tell that a candidate conflicts, so a ranking does not know that another stands in.
     """
-    status = next((item for item in list_statuses(store_dir) if task in item.tasks), None)
+    status = next((item for item in statuses if task in item.tasks), None)
     if status is None:
         return ""
     merged = status.tasks[task].result

@@ -30,7 +30,7 @@ from waggle.workqueue.integration.target import (
 from waggle.workqueue.integration.task_targets import format_onto_option, load_targets
 from waggle.workqueue.records.branch import RECORDING_AGENT, LandingRecord
 from waggle.workqueue.records.targets import Targets
-from waggle.workqueue.scheduling import landings, status_cache
+from waggle.workqueue.scheduling import landings, lost_landings, status_cache
 from waggle.workqueue.scheduling.landings import TargetLandings
 
 _NO_OUTCOME_REASON = "a landing was started, its outcome is unknown, and the branch lacks it"
@@ -63,6 +63,8 @@ class TargetQueue(Struct, frozen=True, kw_only=True):
     searched: tuple[str, ...]
     """The candidates whose change none of its commits introduces."""
     remote_checks: frozenset[RemoteCheck] = frozenset()
+    unfetched: frozenset[str] = frozenset()
+    """The candidates that have landed, perhaps after the target was last fetched."""
 
 
 class TargetQueueLoader(Struct, frozen=True):
@@ -76,6 +78,8 @@ class TargetQueueLoader(Struct, frozen=True):
     """A cached status that the caller has already read."""
     fetched: FetchedTarget | None = None
     """If given, no remote is contacted, and the result says what should be asked of it."""
+    is_final: bool = False
+    """Whether no fetch will follow `fetched`, so that what this clone has must answer instead."""
 
     def load_queue(
         self, onto: str, tests: Sequence[str], only: Collection[str] | None
@@ -95,7 +99,7 @@ class TargetQueueLoader(Struct, frozen=True):
         by_task = observed.targets | derived
         tasks = _place_tasks(space, queue, target, by_task)
         on_target = []
-        absent = set[str]()
+        absent: dict[str, LandingRecord] = {}
         in_doubt = dict.fromkeys(observed.unreadable, LandingDoubt(_UNREADABLE_REASON))
         for item, landing in observed.by_candidate.items():
             task = tasks.get(queue.candidates[item].task)
@@ -110,10 +114,10 @@ class TargetQueueLoader(Struct, frozen=True):
                     if not candidate.rejected:
                         in_doubt[item] = LandingDoubt(_NO_OUTCOME_REASON, landing.record.at)
                     continue
-                absent.add(item)
-                checks.add(_build_landing_check(landing.record))
-                if not candidate.rejected:
-                    tasks[task.id] = self._withhold_absent(task, item, landing.record, target)
+                absent[item] = landing.record
+        checks.update(map(_build_landing_check, absent.values()))
+        unfetched = self._filter_unfetched_landings(absent, target)
+        tasks |= self._withhold_absent_tasks(tasks, queue, absent, unfetched, target)
         named_order = {item: index for index, item in enumerate(history.landed_at)}
         on_target.sort(
             key=lambda item: (observed.by_candidate[item].position, named_order.get(item, 0))
@@ -124,7 +128,29 @@ class TargetQueueLoader(Struct, frozen=True):
             on_target=on_target,
             searched=observed.searched,
             remote_checks=frozenset(checks),
+            unfetched=frozenset(item for item in unfetched if not queue.candidates[item].rejected),
         )
+
+    def _filter_unfetched_landings(
+        self, absent: Mapping[str, LandingRecord], target: Target
+    ) -> set[str]:
+        """Return the candidates that `target` may lack only because it is behind its remote."""
+        if target.remote is None:
+            return set()
+        records = {item: record for item, record in absent.items() if not record.is_local}
+        unfetched = set(records)
+        if self.is_final:
+            return unfetched - lost_landings.filter_lost(self.space.repository, target, records)
+        if target.is_stale:
+            return unfetched
+        lost = {
+            item: record
+            for item, record in records.items()
+            if self.fetched is None or _build_landing_check(record) in self.fetched.checked
+        }
+        if not self.is_read_only:
+            lost_landings.record_lost(self.space.store_dir, target, lost.values())
+        return unfetched - lost.keys()
 
     def _observe_branch(
         self, queue: QueueState, onto: str, checks: set[RemoteCheck]
@@ -138,7 +164,7 @@ class TargetQueueLoader(Struct, frozen=True):
         targets = load_targets(space, tasks)
         if targets.by_task and self._discover_renames(target, targets, checks):
             targets = load_targets(space, tasks)
-        history = read_history(repository, target, queue, self.environ)
+        history = read_history(repository, target, queue, self.environ, may_fetch=not self.is_final)
         previous = self.previous
         if previous is None or previous.onto != target.name:
             previous = status_cache.find_status(space.store_dir, target.name)
@@ -179,6 +205,8 @@ class TargetQueueLoader(Struct, frozen=True):
         if not candidates:
             return {}
         derived = dict.fromkeys((candidate.task for candidate in candidates), "")
+        if self.is_final:  # go by the branches that are here, as after a failed fetch
+            target = replace(target, is_stale=True)
         if self.fetched is not None and target.remote is not None and not target.is_stale:
             checks.update(
                 RemoteCheck(f"target of {task}", needs_discovery=True) for task in derived
@@ -201,8 +229,34 @@ class TargetQueueLoader(Struct, frozen=True):
             self._record(entries)
         return derived | {entry.task: entry.onto for entry in entries}
 
+    def _withhold_absent_tasks(
+        self,
+        tasks: Mapping[str, QueuedTask],
+        queue: QueueState,
+        absent: Mapping[str, LandingRecord],
+        unfetched: Collection[str],
+        target: Target,
+    ) -> dict[str, QueuedTask]:
+        """Return those of `tasks` that wait for a landed candidate that is `absent`."""
+        withheld = {}
+        for item, record in absent.items():
+            candidate, is_unfetched = queue.candidates[item], item in unfetched
+            # A reader leaves such a change on the branch, where the tasks after it need it.
+            if candidate.rejected or (self.is_final and is_unfetched):
+                continue
+            withheld[candidate.task] = self._withhold_absent(
+                tasks[candidate.task], item, record, target, is_unfetched=is_unfetched
+            )
+        return withheld
+
     def _withhold_absent(
-        self, task: QueuedTask, candidate: str, record: LandingRecord, target: Target
+        self,
+        task: QueuedTask,
+        candidate: str,
+        record: LandingRecord,
+        target: Target,
+        *,
+        is_unfetched: bool,
     ) -> QueuedTask:
         """Return `task` as it waits for its landed `candidate`, which `target` lacks."""
         name = shorten_id(candidate)
@@ -216,11 +270,7 @@ class TargetQueueLoader(Struct, frozen=True):
         if target.is_stale:
             reason = f"{name} has landed, but {target.name} could not be fetched"
             return _withhold(task, reason, needs_person=False)
-        if (
-            target.remote
-            and self.fetched
-            and _build_landing_check(record) not in self.fetched.checked
-        ):
+        if is_unfetched:
             reason = f"{name} has landed, but {target.name} has not been fetched since"
             return _withhold(task, reason, needs_person=False)
         return _withhold(

@@ -47,8 +47,18 @@ _FINISHED_QUESTION = CachedTask(state="done", is_from_decision=True, is_settled=
 class WorkingSet:
     """Divides the tasks into those that are still settled and those to load."""
 
-    def __init__(self, space: LocalSpace, onto: str = "", *, is_complete: bool = False) -> None:
-        """Start from the last snapshot of the branch `onto`, or with all tasks if `is_complete`."""
+    def __init__(
+        self,
+        space: LocalSpace,
+        onto: str = "",
+        *,
+        is_complete: bool = False,
+        previous: CachedStatus | None = None,
+    ) -> None:
+        """Start from the last snapshot of the branch `onto`, or with all tasks if `is_complete`.
+
+        A reader passes the status that it has derived since as `previous`.
+        """
         self._space = space
         self._db = db = space.refresh_view()
         self.cursor = get_mention_cursor(db)
@@ -62,7 +72,7 @@ class WorkingSet:
         self._unseen: set[str] = set()
         """The finished questions that are settled although no snapshot has loaded them."""
         if not is_complete:
-            self.previous = status_cache.find_status(space.store_dir, onto)
+            self.previous = previous or status_cache.find_status(space.store_dir, onto)
             self._settle_tasks()
 
     def _settle_tasks(self) -> None:

@@ -30,6 +30,7 @@ from waggle.core.winners.operator_decisions import (
 from waggle.core.winners.representatives import find_landed_candidate
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation
+from waggle.interfaces.commands.queue_state import read_queue_tasks
 from waggle.interfaces.commands.results import last_shown, lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
 from waggle.interfaces.commands.status_refresh import rebuild_queue_snapshot, refresh_snapshot
@@ -209,7 +210,8 @@ def approve(
     key = context.load_operator_key()
     requested = [context.resolve_task_or_candidate(name) for name in result]
     rebuild = partial(rebuild_queue_snapshot, context, tasks=[task.id for task, _ in requested])
-    chosen, snapshots = select_candidates_to_approve(context.space, requested, rebuild)
+    queued = read_queue_tasks(context.space)
+    chosen, snapshots = select_candidates_to_approve(context.space, requested, queued, rebuild)
     bodies = [
         sign_ruling(context.space, key, task, candidate, reason)
         for task, candidate in chosen.items()
@@ -313,7 +315,7 @@ def reject(
             "usage", "no candidate was specified", "Run `waggle choose` to see the candidates."
         )
     rejected = dict.fromkeys(
-        candidate or find_candidate_to_reject(space, task)
+        candidate or find_candidate_to_reject(space, task, read_queue_tasks(space).get(task.id))
         for task, candidate in map(context.resolve_task_or_candidate, results)
     )
     bodies = [sign_rejection(space, key, candidate, reason) for candidate in rejected]

@@ -42,11 +42,11 @@ from waggle.interfaces.commands.operation import (
     operation,
     opt,
 )
+from waggle.interfaces.commands.queue_state import read_queue_statuses
 from waggle.interfaces.commands.results import last_shown, output
 from waggle.interfaces.commands.shared_attempts import fetch_attempts
 from waggle.interfaces.commands.stage_reader import read_stage
 from waggle.interfaces.commands.status_refresh import refresh_snapshot
-from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -161,11 +161,12 @@ def choose(
 
 def _describe_local_branch(context: Context, task: Task, winner: BallotCandidate) -> list[str]:
     """Return a note if this clone has merged another candidate than `winner`."""
-    if context.in_race or not is_package_present("workqueue"):
+    statuses = [] if context.in_race else read_queue_statuses(context.space)
+    if not statuses:
         return []
     from waggle.workqueue.scheduling.status_cache import describe_other_candidate_on_branch
 
-    note = describe_other_candidate_on_branch(context.space.store_dir, task.id, winner.id)
+    note = describe_other_candidate_on_branch(statuses, task.id, winner.id)
     return [note] if note else []
 
 

@@ -43,10 +43,10 @@ from waggle.interfaces.commands.operation import (
     operation,
     opt,
 )
+from waggle.interfaces.commands.queue_state import read_queue_tasks
 from waggle.interfaces.commands.results import output
 from waggle.interfaces.commands.results.review_diff import format_review_diff
 from waggle.interfaces.commands.stage_reader import read_stage
-from waggle.interfaces.commands.status_refresh import find_cached_task
 from waggle.interfaces.commands.task_stage import TaskStage, append_stage
 from waggle.interfaces.commands.verdict_text import format_finding
 from waggle.interfaces.registry import is_package_present
@@ -325,7 +325,7 @@ def _add_reviews(
     from waggle.workqueue.decisions.review_diffs import list_review_diffs
     from waggle.workqueue.scheduling.queue_findings import load_finding
 
-    queue_task = find_cached_task(context, task.id)
+    queue_task = read_queue_tasks(context.space).get(task.id)
     in_review = list_review_diffs(context.space, context.repository, selected, queue_task)
     review_reason = ""
     if in_review and queue_task and queue_task.state == "review":

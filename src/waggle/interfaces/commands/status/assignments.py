@@ -9,7 +9,7 @@ from waggle.base.utils.text import format_count, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_tasks import list_current_reports
 from waggle.core.state.task_lists import list_unstarted_assigned_tasks
-from waggle.workqueue.scheduling import status_cache
+from waggle.interfaces.commands.queue_state import read_queue_tasks
 
 ASSIGNMENTS_SHOWN_MAX = 3
 _STATES_THAT_NEED_A_PERSON = frozenset({"review", "needs_input", "failed", "stopped"})
@@ -32,7 +32,7 @@ def list_assignments(space: LocalSpace) -> tuple[Assignment, ...]:
         return ()
     reported_elsewhere = {
         task
-        for task, cached in status_cache.load_tasks(space.store_dir).items()
+        for task, cached in read_queue_tasks(space).items()
         if cached.notice or cached.state in _STATES_THAT_NEED_A_PERSON
     }
     effect_reports = list_current_reports(space.read_snapshot())

@@ -13,8 +13,8 @@ from waggle.interfaces.commands.offered_answers import (
     OfferedAnswer,
     list_offered_answers,
 )
+from waggle.interfaces.commands.queue_state import read_queue_tasks
 from waggle.interfaces.commands.status.token_budget import Section
-from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.status_cache import CachedTask
 
 TASKS_SEARCHED_MAX = 100
@@ -33,7 +33,7 @@ def build_delegated_section(context: Context, lines_max: int) -> Section:
     """Return the progress that others have made on the caller's tasks, newest first."""
     db = context.space.refresh_view()
     added = task_lists.list_recently_added_by(db, context.writer, TASKS_SEARCHED_MAX)
-    cached_tasks = status_cache.load_tasks(context.space.store_dir) if added else {}
+    cached_tasks = read_queue_tasks(context.space) if added else {}
     lines = []
     for task in added:
         if outcome := _describe_outcome(context, task, cached_tasks.get(task.id)):

@@ -109,7 +109,6 @@ from waggle.interfaces.commands.status.overview import (
     list_unvoted_candidates,
 )
 from waggle.interfaces.commands.status.race_questions import list_tasks_awaiting_answer
-from waggle.interfaces.commands.status_refresh import refresh_rewritten_targets
 from waggle.interfaces.commands.task_stage import TaskStage, append_stage
 from waggle.interfaces.commands.verdict_text import format_choices, format_finding
 from waggle.interfaces.commands.worker.summary import (
@@ -348,7 +347,6 @@ def _format_races(result: StatusShape, *, needs_person: bool) -> Iterator[str]:
 def status(context: Context) -> StatusShape:
     """Show progress and what needs your attention."""
     sync_shared_files(context)
-    refresh_rewritten_targets(context)
     space, db = context.space, context.space.refresh_view()
     head = space.journal.get_head(space.name)[0]
     refs = _list_refs_set_aside(space)

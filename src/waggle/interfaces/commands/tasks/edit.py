@@ -48,7 +48,7 @@ from waggle.interfaces.commands.operation import (
     opt,
 )
 from waggle.interfaces.commands.stage_reader import read_stages
-from waggle.interfaces.commands.status_refresh import find_cached_task, refresh_snapshot
+from waggle.interfaces.commands.status_refresh import refresh_snapshot
 from waggle.interfaces.commands.tasks import output
 from waggle.interfaces.commands.tasks.add import (
     ATTEMPTS_HELP,
@@ -435,9 +435,6 @@ def task_done(
     # Release the claim in the same transaction, so that a crash cannot leave only half done.
     outcome = _append_task_edit(context, body, output.build_claim_release(context, task))
     task_locks.release_task(context.space, task, context.writer, done_entry=outcome.entry)
-    cached = None if context.in_race else find_cached_task(context, task)
-    if cached and cached.state == "needs_input":  # or `status` would go on asking for this
-        refresh_snapshot(context, task)
     return outcome
 
 

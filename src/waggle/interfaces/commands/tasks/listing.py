@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
@@ -29,7 +29,7 @@ from waggle.interfaces.commands.offered_answers import (
     list_offered_answers,
 )
 from waggle.interfaces.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
-from waggle.interfaces.commands.status_refresh import find_cached_task
+from waggle.interfaces.commands.queue_state import explain_unknown_states, read_queues
 from waggle.interfaces.commands.tasks import output
 from waggle.interfaces.commands.tasks.free_places import adjust_for_places, explain_missing_place
 from waggle.interfaces.commands.tasks.given_answers import (
@@ -42,6 +42,9 @@ from waggle.interfaces.commands.verdict_text import (
     format_verdict_lines,
 )
 from waggle.interfaces.registry import is_package_present
+
+if TYPE_CHECKING:
+    from waggle.workqueue.scheduling.status_cache import CachedTask
 
 LabelOpt = Annotated[tuple[str, ...], opt("only tasks with this label", "LABEL")]
 
@@ -195,9 +198,9 @@ class TaskDetail(Model, frozen=True, kw_only=True):
     given_answers: tuple[DependencyAnswer, ...] = ()
     """The answers of the task's dependencies."""
     queue_state: str | None = None
-    """Its state in the last queue snapshot, such as `review` or `needs_input`."""
+    """Its state in the queue, such as `review` or `needs_input`."""
     queue_reason: str = ""
-    """The reason for that state, or its agent's question."""
+    """The reason for that state, its agent's question, or why the state is unknown."""
     best_candidate: str | None = None
     """The candidate that the queue uses, or else the one that ranks first."""
     verdict: Verdict | None = None
@@ -205,7 +208,7 @@ class TaskDetail(Model, frozen=True, kw_only=True):
     approved: bool = False
     """Whether the operator approved that candidate."""
     progress: str = ""
-    """How many of its attempts had ended in the last queue snapshot, if it waits for several."""
+    """How many of its attempts have ended, if it waits for several."""
     answers: TaskAnswers | None = None
     """The texts and the votes on them, if the task asks for an answer."""
     last_sync: LastSync | None = None
@@ -223,7 +226,7 @@ def _format_progress(result: TaskDetail) -> Iterator[str]:
         )
         return
     has_reason = result.queue_state in {"review", "failed", "stopped"}
-    if has_reason and stage in {"in review", "failed", "stopped"}:
+    if stage == "unknown" or (has_reason and stage in {"in review", "failed", "stopped"}):
         yield from format_heading_with_reason(stage, result.queue_reason)
     elif result.progress:
         yield result.progress
@@ -294,18 +297,13 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     db, resolved_task = context.space.refresh_view(), context.resolve_task(task)
     fields = tasks.read_task_fields(db, resolved_task.id)
     active_claims = claims.list_active_claims(db, resolved_task.id, context.runtime.now_ms())
-    queue_task = None if context.in_race else find_cached_task(context, resolved_task.id)
+    queue_task, queue_reason = _read_queue_state(context, resolved_task.id)
     preferred = get_task_state_candidate(fields)
     answers = None
     if resolved_task.body.wants_answer and not context.in_race:
         # These are slow to import, and unused by lists.
         from waggle.interfaces.commands.answers import build_task_answers
 
-        if queue_task:
-            from waggle.interfaces.commands.answer_status import update_cached_tasks
-
-            cached = {resolved_task.id: queue_task}
-            queue_task = update_cached_tasks(context.space, cached, resolved_task)[resolved_task.id]
         answers = build_task_answers(
             context.space, resolved_task, render_command=context.render_command
         )
@@ -338,7 +336,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
             db, resolved_task.body.title, (resolved_task.at, resolved_task.id)
         ),
         queue_state=queue_task.state if queue_task else None,
-        queue_reason=queue_task.why if queue_task else "",
+        queue_reason=queue_reason,
         best_candidate=best.id if best else None,
         verdict=best.verdict if best else None,
         approved=bool(best and best.is_chosen_by_operator and best.rejected is None),
@@ -346,6 +344,17 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         progress=queue_task.progress if queue_task else "",
         last_sync=find_last_sync(context),
     )
+
+
+def _read_queue_state(context: Context, task: str) -> tuple[CachedTask | None, str]:
+    """Return the queue's state of `task` and its reason, or None and why that is unknown."""
+    if context.in_race:
+        return None, ""
+    queues = read_queues(context.space)
+    if unknown := explain_unknown_states(context.space, queues, [task]):
+        return None, unknown[task]
+    cached = queues.merge_tasks().get(task)
+    return cached, cached.why if cached else ""
 
 
 def _find_best_candidate(

@@ -1,6 +1,6 @@
 """The summary of a queue run: what failed, what is waiting and what would land.
 
-It is built from the cached status of the last refresh, so `status` does not need to run git.
+It is built from the primary target's status, which `queue_state` keeps current.
 """
 
 from __future__ import annotations
@@ -28,7 +28,6 @@ from waggle.core.log.format.device_labels import format_device, label_agent
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.state import claims
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
@@ -37,7 +36,6 @@ from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.verdicts import Verdict, read_verdicts
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands import verdict_text
-from waggle.interfaces.commands.answer_status import update_cached_tasks
 from waggle.interfaces.commands.briefing_lines import get_output_columns
 from waggle.interfaces.commands.change_rows import (
     ChangeRow,
@@ -53,6 +51,7 @@ from waggle.interfaces.commands.offered_answers import (
     get_waiting_label,
     list_offered_answers,
 )
+from waggle.interfaces.commands.queue_state import read_queues
 from waggle.interfaces.commands.stage_reader import read_queue_stages
 from waggle.interfaces.commands.task_stage import count_stages
 from waggle.interfaces.commands.worker.unreviewed import (
@@ -60,7 +59,6 @@ from waggle.interfaces.commands.worker.unreviewed import (
     format_unreviewed_changes,
     list_unreviewed_changes,
 )
-from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.queue_findings import load_finding
 from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
@@ -167,18 +165,13 @@ Morning = QueueSummary  # the released name
 
 
 def build_queue_summary(context: Context) -> QueueSummary | None:
-    """Return the queue's summary, or None if no worker has ever run on this device."""
-    cached = _load_primary_status(context.space)
+    """Return the queue's summary, or None if no device has used the queue or it is unknown."""
+    cached = read_queues(context.space).statuses.get("")
     if cached is None or not cached.tasks:
         return None
     view = context.space.read_snapshot()
     now_ms = context.runtime.now_ms()
-    claimed = claims.group_active_claims_by_task(view.db, now_ms)
-    # A worker that was stopped has released its tasks since it cached their states.
-    states = {
-        task_id: "ready" if item.state == "running" and task_id not in claimed else item.state
-        for task_id, item in cached.tasks.items()
-    }
+    states = {task_id: item.state for task_id, item in cached.tasks.items()}
     # Tasks that have landed are only counted, and in time they are nearly all of them.
     to_land = frozenset(cached.results)
     shown = {
@@ -253,20 +246,6 @@ def _sum_recent_costs(db: sqlite3.Connection, now_ms: int) -> int | None:
     prices = runs.list_run_prices(db, now_ms - DAY_MS)
     prices += [query.cost_microusd for query in queries if query.cost_microusd is not None]
     return sum(prices) if prices else None
-
-
-def _load_primary_status(space: LocalSpace) -> CachedStatus | None:
-    """Return the primary target's cached status, without the tasks that others have taken since."""
-    cached = status_cache.load_status(space.store_dir)
-    if cached is None:
-        return None
-    unfinished = [task for task, item in cached.tasks.items() if item.state != "done"]
-    targets = load_targets(space, unfinished).by_task
-    current = update_cached_tasks(space, cached.tasks)
-    tasks = {
-        task: current[task] for task in cached.tasks if targets.get(task, "") in {cached.onto, ""}
-    }
-    return msgspec.structs.replace(cached, tasks=tasks)
 
 
 def _build_waiting_task_models(
