@@ -24,9 +24,9 @@ EventName: TypeAlias = Literal[
     "asking", "check", "checking", "checkpoint", "closed", "demo", "doing", "effect", "ended",
     "finals", "forge", "goal", "going_on", "gone", "heard", "here", "landed", "listening", "open",
     "notice", "output", "page", "planned", "planning", "policy", "queued", "rehearsal", "remote",
-    "report_ignored", "reviewed", "reviewing", "routine", "serving", "set_up", "started",
-    "stopped", "synced", "target", "tested", "testing", "tests", "took_over", "trouble",
-    "unfinished", "unfit", "waiting", "warning",
+    "report_ignored", "reviewed", "reviewing", "routine", "serving", "set_up", "sign_in",
+    "started", "stopped", "synced", "target", "tested", "testing", "tests", "took_over",
+    "trouble", "unfinished", "unfit", "waiting", "warning",
 ]  # fmt: skip
 
 
@@ -60,7 +60,7 @@ class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
     log: str | None = None
     """The path of the full output on this device."""
     url: str | None = None
-    """Where `waggle try` serves the candidate."""
+    """Where `waggle try` serves the candidate, or the link with which a browser signs in."""
     wants_answer: bool = False
     """Whether the event belongs to a race on a question."""
     is_shared_only: bool = False

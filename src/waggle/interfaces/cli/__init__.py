@@ -7,6 +7,7 @@ completion     shell completion
 chdir          `-C DIR` and WAGGLE_REPO
 verbose        the debug log of `--verbose`
 pager          colors and pages diffs
+qr_code        QR codes for the terminal
 effect_runner  the detached process that runs the command of `waggle once`
 live_table     the live progress table of a race
 """

@@ -309,6 +309,12 @@ def _print_daemon_or_queue_event(event: Event, write: Callable[[str], None] = pr
     if event.event == "page":
         write(event.message or "")
         return
+    if event.event == "sign_in" and event.url:
+        from waggle.interfaces.cli.qr_code import format_qr_code  # imported lazily: rarely needed
+
+        code = format_qr_code(event.url, color=sys.stdout.isatty())
+        write("\n".join([event.message or "", *code, event.url]))
+        return
     label = _get_run_outcome_label(event) if event.event == "ended" else event.event
     label = _EVENT_LABELS.get(label, label)
     # The test output below a failure's first line is meant for the next agent.

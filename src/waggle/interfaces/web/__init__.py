@@ -3,9 +3,15 @@
   serve           `waggle web`: the server and its URL
   demo            the same server on a sample project with a running race
   app             routes
-  auth            access control
+  auth            access control for the local URL
+  public_auth     access control for the public origin
+  public_origin   validates the public URL
+  sign_ins        the cookies and links that are valid at the public origin
+  sign_in_page    the pages for a browser that is not signed in
+  passphrase_gate checks passphrases, and limits wrong ones
   site            state shared by all requests: open spaces, templates, running actions
   pages           turns command results into template values
+  item_page       one item that needs a person, to which a notification links
   activity_chart  when each agent worked
   compare_page    compares a task's candidates
   race_headline   who won a race, or why nobody has
@@ -22,6 +28,8 @@
   race_page       race progress and transcripts
   timeline_chart  the SVG timeline of a race
   forms           runs forms as commands
+  form_body       reads a submitted form
+  shown           binds a form to what its page showed
   live_updates    updates pages while they are open
 
 A page is a function that takes a context and a `PageRequest` and returns a `PageView`: a template

@@ -7,7 +7,6 @@ import traceback
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
-from urllib.parse import parse_qs
 
 from starlette.applications import Starlette
 from starlette.concurrency import run_in_threadpool
@@ -22,6 +21,7 @@ from waggle.interfaces.commands.named_output import use_cached_names
 from waggle.interfaces.web import (
     chain_page,
     compare_page,
+    form_body,
     live_updates,
     log_page,
     pages,
@@ -29,10 +29,15 @@ from waggle.interfaces.web import (
     running_page,
 )
 from waggle.interfaces.web.auth import AuthMiddleware
+from waggle.interfaces.web.public_auth import PublicAuthMiddleware
 from waggle.interfaces.web.site import WEB_DIR, PageRequest, PageView, Site
 
 if TYPE_CHECKING:
     from starlette.requests import Request
+    from starlette.types import ASGIApp, Receive, Scope, Send
+
+    from waggle.interfaces.web.passphrase_gate import PassphraseGate
+    from waggle.interfaces.web.sign_ins import SignIns
 
 Page: TypeAlias = Callable[[Context, PageRequest], PageView]
 PAGES: dict[str, Page] = {
@@ -49,7 +54,7 @@ PAGES: dict[str, Page] = {
     "/facts": pages.build_facts_page,
     "/log": log_page.build_log_page,
 }
-FORM_BYTES_MAX = 1 << 20
+FORM_BYTES_MAX = form_body.FORM_BYTES_MAX  # the released name
 _HTTP_STATUS_BY_CODE = {
     "not_found": 404,
     "ambiguous": 404,
@@ -61,6 +66,34 @@ _HTTP_STATUS_BY_CODE = {
 
 def create_app(site: Site) -> Starlette:
     """Return the ASGI application, wrapped in the access-control middleware."""
+    return _create_guarded_app(site, Middleware(AuthMiddleware, secret=site.secret))
+
+
+def create_public_app(
+    site: Site, origin: str, sign_ins: SignIns, gate: PassphraseGate
+) -> Starlette:
+    """Return the ASGI application for the listener to which the proxy of `origin` forwards."""
+    middleware = Middleware(
+        PublicAuthMiddleware, site=site, origin=origin, sign_ins=sign_ins, gate=gate
+    )
+    app = _create_guarded_app(site, middleware)
+    app.router.redirect_slashes = False  # it would redirect to the address behind the proxy
+    return app
+
+
+def route_by_listener(local_app: ASGIApp, local_port: int, public_app: ASGIApp) -> ASGIApp:
+    """Return an application that gives `local_app` only the requests that reach `local_port`."""
+
+    async def route_request(scope: Scope, receive: Receive, send: Send) -> None:
+        # This is the address of the socket, which no header can change.
+        _, port = scope.get("server") or (None, None)
+        app = local_app if port == local_port else public_app
+        await app(scope, receive, send)
+
+    return route_request
+
+
+def _create_guarded_app(site: Site, access_control: Middleware) -> Starlette:
     static = StaticFiles(directory=os.path.join(WEB_DIR, "static"))
     routes = [
         *(
@@ -71,8 +104,7 @@ def create_app(site: Site) -> Starlette:
         Route("/live", live_updates.stream_events, methods=["GET"]),
         Mount("/static", static),
     ]
-    auth_middleware = Middleware(AuthMiddleware, secret=site.secret)
-    app = Starlette(routes=routes, middleware=[auth_middleware])
+    app = Starlette(routes=routes, middleware=[access_control])
     app.state.site = site
     return app
 
@@ -82,6 +114,7 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
         # Read the actions before the data. Otherwise an action that ends in between would be shown
         # as finished on a page that lacks its result, and that page would not reload.
         actions = site.actions.list_running_and_recent(request.query_params.get("action", ""))
+        render_page = partial(site.render_page, is_public="public_origin" in request.scope)
         with site.open_context() as context, use_cached_names(context):
             page_request = PageRequest(
                 path=request.path_params,
@@ -90,10 +123,10 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
             )
             try:
                 view = page(context, page_request)
-                return HTMLResponse(site.render_page(context, view, actions), view.status)
+                return HTMLResponse(render_page(context, view, actions), view.status)
             except Exception as error:  # noqa: BLE001 - report a bug like any other error
                 view = _build_error_view(error)
-            return HTMLResponse(site.render_page(context, view, actions), view.status)
+            return HTMLResponse(render_page(context, view, actions), view.status)
 
     return handle_request
 
@@ -114,25 +147,27 @@ def _build_error_view(error: Exception) -> PageView:
 async def _submit_form_and_redirect(request: Request) -> Response:
     """Run a form's command, then redirect to the page that submitted it."""
     site: Site = request.app.state.site
-    data = b""
-    async for chunk in request.stream():
-        data += chunk
-        if len(data) > FORM_BYTES_MAX:
-            return Response("The form is too large. Nothing was done.", 413)
-    fields = parse_qs(data.decode(errors="replace"), keep_blank_values=True)
+    public_origin: str | None = request.scope.get("public_origin")
+    body = await form_body.read_body(request)
+    if body is None:
+        return Response(form_body.TOO_LARGE_MESSAGE, 413)
+    fields = form_body.parse_fields(body)
     try:
         action = await run_in_threadpool(
             site.actions.submit_form, request.path_params["name"], fields
         )
     except Exception as error:  # noqa: BLE001 - as above
         status = 400 if isinstance(error, WaggleError) else 500
-        return HTMLResponse(await run_in_threadpool(_render_error_page, site, error), status)
-    back = (fields.get("back") or ["/"])[0]
-    path = back if back.startswith("/") and not back.startswith("//") else "/"
+        is_public = public_origin is not None
+        html = await run_in_threadpool(_render_error_page, site, error, is_public=is_public)
+        return HTMLResponse(html, status)
+    path = form_body.get_back_path(fields)
     separator = "&" if "?" in path else "?"
-    return RedirectResponse(f"{site.root}{path}{separator}action={action.key}", 303)
+    root = public_origin or site.root
+    return RedirectResponse(f"{root}{path}{separator}action={action.key}", 303)
 
 
-def _render_error_page(site: Site, error: Exception) -> str:
+def _render_error_page(site: Site, error: Exception, *, is_public: bool) -> str:
+    view = _build_error_view(error)
     with site.open_context() as context:
-        return site.render_page(context, _build_error_view(error), site.actions.running)
+        return site.render_page(context, view, site.actions.running, is_public=is_public)

@@ -1,7 +1,8 @@
-"""Access control: a request needs the secret URL, a loopback host and the same origin.
+"""Local access control: a request needs the secret URL, a loopback host and the same origin.
 
 The secret in the URL is new at each start. A cookie would be unsafe, because browsers send the
-cookies of 127.0.0.1 to every port and therefore to any development server.
+cookies of 127.0.0.1 to every port and therefore to any development server. For the public
+origin, see public_auth.py.
 """
 
 from __future__ import annotations
@@ -37,6 +38,32 @@ SECURITY_HEADERS = {
     "Cross-Origin-Opener-Policy": "same-origin",
     "Cache-Control": "no-store",
 }
+READ_METHODS = frozenset({"GET", "HEAD"})
+CROSS_ORIGIN_MESSAGE = "Cross-origin request rejected. Nothing was done."
+
+
+def is_loopback_host(host: str) -> bool:
+    """Return whether `host`, the value of a `Host` header, names this machine."""
+    return _LOOPBACK.fullmatch(host) is not None
+
+
+def is_from_origin(headers: Headers, origin: str) -> bool:
+    """Return whether the browser's `headers` say that a page of `origin` sent the request."""
+    is_same_origin = headers.get("sec-fetch-site", "same-origin") == "same-origin"
+    return is_same_origin and headers.get("origin") == origin
+
+
+def add_security_headers(send: Send) -> Send:
+    """Return a `send` that adds those of SECURITY_HEADERS that a response does not set itself."""
+
+    async def send_with_security_headers(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            headers = MutableHeaders(scope=message)
+            for name, value in SECURITY_HEADERS.items():
+                headers.setdefault(name, value)
+        await send(message)
+
+    return send_with_security_headers
 
 
 class AuthMiddleware:
@@ -51,12 +78,7 @@ class AuthMiddleware:
         if scope["type"] == "lifespan":
             await self._app(scope, receive, send)
             return
-
-        async def send_with_security_headers(message: Message) -> None:
-            if message["type"] == "http.response.start":
-                MutableHeaders(scope=message).update(SECURITY_HEADERS)
-            await send(message)
-
+        send_with_security_headers = add_security_headers(send)
         rejection = self._find_rejection(scope)
         if rejection is not None:
             status, reason = rejection
@@ -76,14 +98,13 @@ class AuthMiddleware:
         """Return the HTTP status and reason for rejecting a request, or None to allow it."""
         headers = Headers(scope=scope)
         host = headers.get("host", "")
-        if scope["type"] != "http" or not _LOOPBACK.fullmatch(host):
+        if scope["type"] != "http" or not is_loopback_host(host):
             return 400, "The web UI is available only on 127.0.0.1."
         parts = scope["path"].split("/", 2)
         if len(parts) < 3 or not compare_digest(parts[1].encode(), self._secret):
             return 404, "Use the full URL that `waggle web` printed at startup."
-        if scope["method"] in {"GET", "HEAD"}:
+        if scope["method"] in READ_METHODS:
             return None
-        is_same_origin = headers.get("origin") == f"http://{host}"
-        if not is_same_origin or headers.get("sec-fetch-site", "same-origin") != "same-origin":
-            return 403, "Cross-origin request rejected. Nothing was done."
+        if not is_from_origin(headers, f"http://{host}"):
+            return 403, CROSS_ORIGIN_MESSAGE
         return None

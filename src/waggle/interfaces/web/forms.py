@@ -27,6 +27,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.named_output import format_result
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
+from waggle.interfaces.web.shown import bind_to_shown
 
 if TYPE_CHECKING:
     from waggle.core.events import Event
@@ -133,6 +134,7 @@ class ActionRunner:
 
         def run_command(context: Context) -> Sequence[str]:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)
+            bind_to_shown(context, name, fields)
             result = context.execute(operation, _inline_schema(request))
             rows = tuple(format_result(context, operation, result))
             if passphrase:
@@ -162,6 +164,8 @@ class ActionRunner:
         notices: list[str] = []
 
         def record_progress(event: Event) -> None:
+            if event.event == "page":  # a link to this web UI, which contains the local secret
+                return
             if event.event == "notice":
                 notices.append(event.message or "")
             action.progress = " ".join(filter(None, (event.agent, event.message or event.event)))
@@ -220,7 +224,7 @@ class ActionRunner:
         return supply_passphrase
 
 
-_RESERVED_FIELDS = frozenset({"key", "passphrase", "back"})
+_RESERVED_FIELDS = frozenset({"key", "passphrase", "back", "shown"})
 """Form fields that are not command arguments."""
 _LIST_FIELDS = frozenset({"vote_on"})
 """Form fields that have one value of a repeatable option on each line."""

@@ -46,14 +46,17 @@ async def stream_events(request: Request) -> StreamingResponse:
     """Send a page its live values whenever they change."""
     site: Site = request.app.state.site
     race_task = request.query_params.get("race", "")
+    # A sign-in can expire or be revoked while its stream is open.
+    is_still_admitted = request.scope.get("is_still_admitted", lambda: True)
 
     async def generate_events() -> AsyncIterator[bytes]:
         last = b""
         yield b"retry: 1000\n\n"
         while not site.is_stopping() and not await request.is_disconnected():
-            current = msgspec.json.encode(
-                await run_in_threadpool(_collect_live_values, site, race_task)
-            )
+            values = await run_in_threadpool(_collect_live_values, site, race_task)
+            if not await run_in_threadpool(is_still_admitted):
+                return
+            current = site.hide_secret(msgspec.json.encode(values).decode()).encode()
             yield b": \n\n" if current == last else b"data: %s\n\n" % current
             last = current
             await asyncio.sleep(POLL_INTERVAL_S)

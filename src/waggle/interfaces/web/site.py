@@ -48,12 +48,14 @@ from waggle.interfaces.commands.status.attention import (
     list_effects_in_doubt,
 )
 from waggle.interfaces.commands.task_stage import get_stage_tone
+from waggle.interfaces.web import shown
 from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
 from waggle.interfaces.web.race_headline import fails_other_tests
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
+    from waggle.agents.records.agent_questions import AgentQuestion
     from waggle.core.log.format.chain import Head
 
 LEDGER_POLL_MS = 60_000
@@ -106,7 +108,12 @@ class Site:
         self._lock = threading.Lock()
         self._in_doubt_effects: tuple[Need, ...] = ()
         self._ledger_polled_ms = 0
-        self._templates = jinja2.Environment(
+        # Imported macros see only globals, so each origin needs an environment of its own.
+        self._templates = self._create_templates(is_public=False)
+        self._public_templates = self._create_templates(is_public=True)
+
+    def _create_templates(self, *, is_public: bool) -> jinja2.Environment:
+        templates = jinja2.Environment(
             loader=jinja2.FileSystemLoader(os.path.join(WEB_DIR, "templates")),
             autoescape=True,
             undefined=jinja2.StrictUndefined,
@@ -114,7 +121,7 @@ class Site:
             trim_blocks=True,
             lstrip_blocks=True,
         )
-        self._templates.filters.update(
+        templates.filters.update(
             short=shorten_id,
             dollars=format_dollars,
             device=format_device,
@@ -124,10 +131,17 @@ class Site:
             truncate_at_word=truncate_at_word,
             riskiest_first=briefing_text.sort_riskiest_first,
         )
-        self._templates.globals.update(
-            root=self.root, project=self.name, fresh_key=self._generate_idempotency_key
+        templates.globals.update(
+            root="" if is_public else self.root,
+            is_public=is_public,
+            project=self.name,
+            fresh_key=self._generate_idempotency_key,
+            digest_subject=shown.digest_subject,
+            digest_landing=shown.digest_landing,
+            digest_item=shown.digest_item,
+            list_answerable_questions=self._list_answerable_questions,
         )
-        self._templates.globals.update(
+        templates.globals.update(
             verdict_label=verdict_text.format_label,
             verdict_reason=verdict_text.format_reason,
             verdict_caveat=verdict_text.format_unverified_warning,
@@ -138,7 +152,7 @@ class Site:
             pull_request_labels=list_state_labels,
             describe_denied_hosts=describe_denied_hosts,
             browser_warning=BROWSER_WARNING,
-            needs_passphrase=lambda: needs_passphrase(context.environ),
+            needs_passphrase=lambda: is_public or needs_passphrase(self._context.environ),
             format_agreement=finding_text.format_agreement,
             format_failure=finding_text.format_failure,
             group_failures_by_candidate=finding_text.group_failures_by_candidate,
@@ -152,6 +166,7 @@ class Site:
             format_test_summary=format_test_summary,
             fails_other_tests=self._fails_other_tests,
         )
+        return templates
 
     def close(self) -> None:
         """Stop the running actions and close the space."""
@@ -166,6 +181,14 @@ class Site:
         with self.space.stored() as local_space:
             ballot = read_ballot(local_space.read_snapshot(), task, with_track_records=False)
         return any(item.id == candidate and fails_other_tests(item) for item in ballot.candidates)
+
+    def _list_answerable_questions(self, task: str) -> list[AgentQuestion]:
+        with self.space.stored() as local_space:
+            return shown.list_answerable_questions(local_space, task)
+
+    def hide_secret(self, text: str) -> str:
+        """Return `text` without the local secret, which a task or a transcript may quote."""
+        return text.replace(self.secret, "SECRET")
 
     def _generate_idempotency_key(self) -> str:
         """Return a new idempotency key, so that a form that is submitted twice runs once."""
@@ -218,9 +241,14 @@ class Site:
             self._in_doubt_effects = list_effects_in_doubt(context)
 
     def render_page(
-        self, context: Context, view: PageView, actions: Sequence[FormAction] = ()
+        self,
+        context: Context,
+        view: PageView,
+        actions: Sequence[FormAction] = (),
+        *,
+        is_public: bool = False,
     ) -> str:
-        """Render `view` as HTML, with the status of `actions` above it."""
+        """Render `view` as HTML for one of the origins, with the status of `actions` above it."""
         attention = self.get_attention_items(context)
         values = {
             "title": view.title,
@@ -229,12 +257,16 @@ class Site:
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "actions": [action for action in actions if action.name != "try"],
             "trials": [action for action in actions if action.name == "try"],
-            "can_try": lambda: _has_try_table(context),
+            # An application that `try` starts can be opened only on this machine.
+            "can_try": lambda: not is_public and _has_try_table(context),
             "live": view.live,
             "outdated": describe_outdated_data(context),
             "forge_links": read_forge_links(context.space),
             **view.values,
         }
+        if is_public:
+            template = self._public_templates.get_template(view.template)
+            return self.hide_secret(template.render(values))
         return self._templates.get_template(view.template).render(values)
 
 

@@ -10,6 +10,7 @@ offers to set one.
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
@@ -96,6 +97,34 @@ def has_passphrase(environ: Mapping[str, str]) -> bool:
     return _load_unencrypted_key(_require_key_path(environ)) is None
 
 
+def require_passphrase(environ: Mapping[str, str], outcome: str) -> None:
+    """Raise `not_allowed` if the key has no passphrase, with a message that starts with `outcome`.
+
+    Raise `not_found` if there is no key, and `damaged` if it is not valid.
+    """
+    if has_passphrase(environ):
+        return
+    path = get_key_path(environ)
+    if read_file(path).startswith(b"-----BEGIN"):
+        next_step = f"Set one with `ssh-keygen -p -f {shlex.quote(path)}`, and try again."
+    else:  # ssh-keygen cannot read the format of older versions
+        next_step = "Run `waggle web` in a terminal, which offers to set one, and try again."
+    raise WaggleError(
+        "not_allowed",
+        f"{outcome}: the operator key has no passphrase, which a public URL requires",
+        next_step,
+    )
+
+
+def is_correct_passphrase(environ: Mapping[str, str], passphrase: str) -> bool:
+    """Return whether `passphrase` decrypts the key. None does if the key is not encrypted."""
+    data = read_file(_require_key_path(environ))
+    # Some versions of `cryptography` ignore a passphrase that the key does not need.
+    if _decrypt_key(data, None) is not None:
+        return False
+    return _decrypt_key(data, passphrase) is not None
+
+
 def load_authorized_key(
     environ: Mapping[str, str], operators: Collection[str], prompt: PassphrasePrompt | None = None
 ) -> Ed25519PrivateKey:
@@ -169,11 +198,20 @@ def _load_unencrypted_key(path: str) -> Ed25519PrivateKey | None:
     return key
 
 
-def _unlock_key(path: str, prompt: PassphrasePrompt | None) -> Ed25519PrivateKey:
-    """Prompt for the passphrase and return the decrypted key."""
+def _decrypt_key(data: bytes, passphrase: str | None) -> Ed25519PrivateKey | None:
+    """Return the key in `data`, or None if `passphrase` does not unlock it."""
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
     from cryptography.hazmat.primitives.serialization import load_ssh_private_key
 
+    try:
+        key = load_ssh_private_key(data, None if passphrase is None else passphrase.encode())
+    except (TypeError, ValueError):  # an empty or wrong passphrase
+        return None
+    return key if isinstance(key, Ed25519PrivateKey) else None
+
+
+def _unlock_key(path: str, prompt: PassphrasePrompt | None) -> Ed25519PrivateKey:
+    """Prompt for the passphrase and return the decrypted key."""
     if prompt is None:
         raise WaggleError(
             "not_allowed",
@@ -182,11 +220,8 @@ def _unlock_key(path: str, prompt: PassphrasePrompt | None) -> Ed25519PrivateKey
         )
     data = read_file(path)
     for _ in range(PASSPHRASE_ATTEMPTS):
-        try:
-            key = load_ssh_private_key(data, prompt("Passphrase for the operator key: ").encode())
-        except (TypeError, ValueError):  # an empty or wrong passphrase
-            continue
-        if isinstance(key, Ed25519PrivateKey):
+        key = _decrypt_key(data, prompt("Passphrase for the operator key: "))
+        if key is not None:
             return key
     raise WaggleError(
         "not_allowed",

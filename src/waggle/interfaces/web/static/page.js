@@ -195,7 +195,17 @@ function applyUpdate(update) {
   document.getElementById("news").hidden = `${update.mark} ${update.needed}` === `${mark} ${needed}`;
   document.dispatchEvent(new CustomEvent("numbers", { detail: update }));
 }
+// A phone loses its connection often, and its sign-in outlasts the server, so it keeps trying.
+const RECONNECT_MS = 3000;
+let reconnectTimer;
+async function reconnect() {
+  source.close();
+  const response = await fetch("/static/icon.svg", { method: "HEAD" }).catch(() => null);
+  if (response?.status === 401) live.textContent = "signed out";
+  else reconnectTimer = setTimeout(subscribe, RECONNECT_MS);
+}
 function subscribe() {
+  clearTimeout(reconnectTimer);
   source?.close();
   source = document.hidden ? null : new EventSource(document.body.dataset.live);
   if (!source) return;
@@ -203,6 +213,7 @@ function subscribe() {
   source.onerror = () => {
     live.classList.remove("on");
     live.textContent = "offline";
+    if ("public" in document.body.dataset) return reconnect();
     if (++failures < 5) return;
     source.close(); // Never send the secret URL to the next process on this port.
     live.textContent = "server stopped: run `waggle web` again";

@@ -1,0 +1,100 @@
+"""Binds a form to what its page showed, so that it does nothing once that has changed.
+
+Most forms name something that cannot change, such as a candidate or a request. The others name a
+task, a branch or a key, and have a `shown` field with a digest of what the page showed for it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from waggle.agents.races.open_questions import select_answerable_questions
+from waggle.base.errors import NotFoundError, WaggleError
+from waggle.core.ledger import requests
+from waggle.core.state.tasks import find_task
+from waggle.interfaces.commands.landing.land import describe_landing
+from waggle.interfaces.commands.status.attention import Need, list_effects_in_doubt
+
+if TYPE_CHECKING:
+    from waggle.agents.records.agent_questions import AgentQuestion
+    from waggle.core.log.space import LocalSpace
+    from waggle.interfaces.commands.context import Context
+
+_SUBJECTS = {
+    "answer": "the agent's question",
+    "effects approve": "this request",
+    "effects resolve": "this effect",
+    "land": "the merge queue",
+    "question": "the tie-break question",
+}
+
+
+def digest_subject(subject: Iterable[str]) -> str:
+    """Return the `shown` field for a `subject`, as a command passes it to `require_shown`."""
+    return hashlib.sha256(msgspec.json.encode(list(subject))).hexdigest()
+
+
+def digest_landing(candidates: Iterable[str], reverts: object) -> str:
+    """Return the `shown` field for landing `candidates`, and a commit that `reverts` others."""
+    return digest_subject(describe_landing(candidates, reverts=bool(reverts)))
+
+
+def digest_item(item: Need) -> str:
+    """Return the `shown` field for an `item` that is a tie-break question or an effect in doubt."""
+    return digest_subject(_describe_item(item))
+
+
+def _describe_item(item: Need) -> list[str]:
+    if item.kind == "question":
+        return [item.asks, *(answer.value for answer in item.values)]
+    return [item.of, item.why]
+
+
+def list_answerable_questions(space: LocalSpace, task: str) -> list[AgentQuestion]:
+    """Return the questions to which `waggle answer` would reply for `task`."""
+    try:
+        return select_answerable_questions(space, find_task(space.refresh_view(), task), None)
+    except WaggleError:  # the command explains why there are none
+        return []
+
+
+def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[str]]) -> None:
+    """Make `command` raise `busy` in `context` unless it acts on what the form's page showed."""
+    shown = fields.get("shown", [""])[0]
+
+    def require_shown(subject: Sequence[str]) -> None:
+        if shown and digest_subject(subject) != shown:
+            raise _build_changed_error(command)
+
+    context.require_shown = require_shown
+    if command == "effects resolve" and shown:
+        if shown not in map(digest_item, list_effects_in_doubt(context)):
+            raise _build_changed_error(command, ", or its ledger cannot be reached")
+    elif command == "effects approve":
+        _require_undecided_request(context, fields.get("request", [""])[0])
+
+
+def _require_undecided_request(context: Context, name: str) -> None:
+    """Raise `busy` unless the request `name` still waits. One for another text has another id."""
+    try:
+        request = requests.find_open_request(context.space, name)
+    except NotFoundError as error:
+        raise _build_changed_error("effects approve", ": it was replaced or has ended") from error
+    # A later decision overrides an earlier one, so an old page could undo a denial.
+    is_approved = requests.is_approved(context.space, request.id)
+    if is_approved is not None:
+        decision = "approved" if is_approved else "denied"
+        raise _build_changed_error("effects approve", f": it was already {decision}")
+
+
+def _build_changed_error(command: str, detail: str = "") -> WaggleError:
+    subject = _SUBJECTS.get(command, "this item")
+    return WaggleError(
+        "busy",
+        f"nothing was done: {subject} has changed since the page showed it{detail}",
+        "Reload the page, and read what it shows now before you decide.",
+    )
