@@ -11,7 +11,7 @@ from waggle import Space
 from waggle.core.log.format.line import encode_body
 from waggle.core.log.journal.journal import PendingLine
 
-from .promises import FORGED_TEXT, Memory, read_accepted
+from .promises import FORGED_TEXT, Memory, read_accepted, read_shown_tasks
 from .world import Device, World
 
 DAY_S = 86_400
@@ -67,9 +67,15 @@ def pass_days(world: World, _user: str, rng: Random) -> None:
 
 
 def delete_caches(world: World, user: str, space: Space, _rng: Random) -> None:
-    for name in ("branch.json", "shown.json", "refreshed.json"):
+    before = read_shown_tasks(space)
+    for name in ("branch.json", "states.json", "shown.json", "refreshed.json"):
         (world.root / user / ".git/waggle" / name).unlink(missing_ok=True)
     space.rebuild()
+    after = read_shown_tasks(space)
+    changed = [
+        (before.get(task), shown) for task, shown in after.items() if before.get(task) != shown
+    ]
+    world.oracle.require("caches-change-nothing", not changed, str(changed))
 
 
 def back_up_clone(world: World, user: str, _rng: Random) -> None:

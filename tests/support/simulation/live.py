@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import closing
+from itertools import permutations
 from random import Random
 
 from waggle import Space
@@ -24,6 +25,13 @@ from .world import World
 def send_entries(world: World, user: str, space: Space, rng: Random) -> None:
     """Hand another device this one's entries as the daemon does, without their attachments."""
     _send_entries_to(world, space, pick_other(world, user, rng).name)
+
+
+def send_between_all(world: World) -> None:
+    """Do as `send_entries` from every device to every other."""
+    for sender, receiver in permutations(world.devices, 2):
+        with world.use(sender) as space:
+            _send_entries_to(world, space, receiver)
 
 
 def _send_entries_to(world: World, space: Space, receiver: str) -> None:

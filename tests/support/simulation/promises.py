@@ -64,6 +64,15 @@ def read_accepted(space: Space) -> dict[str, int]:
         return local.count_accepted_and_unaccepted()[0]
 
 
+def read_shown_tasks(space: Space) -> dict[str, tuple]:
+    """Return the stage, the title and the outcome that `space` shows of each task, by id."""
+    shown = {}
+    for task in space.task.list(all=True).tasks:
+        outcome = read_answer(space, task.id)[0] if task.answer else task.state
+        shown[task.id] = task.stage, task.title, outcome
+    return shown
+
+
 def read_answer(space: Space, task: str) -> tuple[str | None, str]:
     """Return the chosen answer of the question `task`, and any report of a conflict."""
     with suppress(NotFoundError):

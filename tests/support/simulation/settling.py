@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, field
 
 from waggle import Space
 
-from . import actors, faults
+from . import actors, faults, live
 from .chains import STEPS, Chain, read_chain
-from .promises import FINISHED, read_accepted, read_answer
+from .promises import FINISHED, read_accepted, read_answer, read_shown_tasks
 from .trust import list_trusted, list_trusted_operators
 from .world import World
 
@@ -23,34 +22,22 @@ PAUSE_S = 2400
 
 def meet(world: World, *_) -> None:
     """Sync all devices, and check that those with the same entries and trust show the same."""
+    if world.has_live_sync:
+        # No device has refreshed its queue, and one that lacks files must say that it does.
+        live.send_between_all(world)
+        differences = _list_differences(world, may_be_unknown=True)
+        world.oracle.require("agree-live", not differences, "; ".join(differences))
     faults.sync_everyone(world)
     is_connected = all(device.is_online for device in world.devices.values())
     if world.has_live_sync and not is_connected:
         return  # the same entries may have arrived with their files here, and without them there
     differences = _list_differences(world)
-    # What only the queue works out is as of a clone's last `work` or `next`. A refresh needs the
-    # remote's target, and is done only on demand, so that the histories still have old snapshots.
-    if differences.stages and is_connected:
-        world.oracle.count("a stage needs a refresh")
-        for name in world.devices:
-            with world.use(name) as space:
-                space.next()
-        stages = _list_differences(world).stages
-        world.oracle.require("agree-on-stages", not stages, "; ".join(stages))
-    world.oracle.require("agree", not differences.facts, "; ".join(differences.facts))
+    world.oracle.require("agree", not differences, "; ".join(differences))
 
 
-@dataclass
-class _Differences:
-    """What devices with the same entries and trust show differently."""
-
-    facts: list[str] = field(default_factory=list)
-    """Those in what follows from the log alone."""
-    stages: list[str] = field(default_factory=list)
-
-
-def _list_differences(world: World) -> _Differences:
-    differences = _Differences()
+def _list_differences(world: World, *, may_be_unknown: bool = False) -> list[str]:
+    """Return what devices with the same entries, trust and target show differently."""
+    differences = []
     views = {}
     for name, device in world.devices.items():
         with world.use(name) as space:
@@ -58,33 +45,25 @@ def _list_differences(world: World) -> _Differences:
             if not trusted.issuperset(device.replicas):
                 continue  # it trusts a part of its former log, as no other device does
             operators = list_trusted_operators(space).union(device.replicas)
-            premises = (frozenset(read_accepted(space).items()), trusted, operators)
+            # A target that is merely behind makes no difference, unlike one that was rewound.
+            target = _read_target(space) if world.oracle.rollbacks else None
+            premises = (frozenset(read_accepted(space).items()), trusted, operators, target)
             if premises in views:
                 world.oracle.count("two devices are compared")
-            tasks = space.task.list(all=True).tasks
-            facts = {task.id: _read_logged_facts(space, task) for task in tasks}
-            stages = {task.id: task.stage for task in tasks}
-            first, first_facts, first_stages = views.setdefault(premises, (name, facts, stages))
-            differences.facts += _compare_views(first, first_facts, name, facts)
-            differences.stages += _compare_views(first, first_stages, name, stages)
+            shown = read_shown_tasks(space)
+            first, first_shown = views.setdefault(premises, (name, shown))
+            for task in sorted(first_shown.keys() | shown.keys()):
+                one, other = first_shown.get(task, ()), shown.get(task, ())
+                if may_be_unknown and "unknown" in (*one[:1], *other[:1]):
+                    world.oracle.count("a stage is unknown")
+                elif one != other:
+                    differences.append(f"{task[:8]}: {first} shows {one}, {name} {other}")
     return differences
 
 
-def _compare_views(first: str, first_view: dict, second: str, second_view: dict) -> list[str]:
-    return [
-        f"{task[:8]}: {first} shows {first_view.get(task)}, {second} {second_view.get(task)}"
-        for task in sorted(first_view.keys() | second_view.keys())
-        if first_view.get(task) != second_view.get(task)
-    ]
-
-
-def _read_logged_facts(space: Space, task) -> tuple:
-    """Return what `space` must show of `task` even if its snapshot of the queue is old."""
-    if not task.answer:
-        return task.state, task.title
-    # Only the queue works out that the attempts are used up.
-    stage = "ready" if task.stage == "failed" else task.stage
-    return stage, task.title, read_answer(space, task.id)[0]
+def _read_target(space: Space) -> str | None:
+    with space.stored() as local:
+        return local.objects.refs.get("refs/remotes/origin/main")
 
 
 def settle(world: World, *, has_workers: bool) -> None:
