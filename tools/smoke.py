@@ -26,6 +26,7 @@ import httpx
 import waggle
 from waggle.core.log.journal import config, operator_key
 from waggle.forge.http_transport import HttpTransport
+from waggle.interfaces.cli.qr_code import format_qr_code
 from waggle.isolation.sandbox.network import hosts
 from waggle.isolation.sandbox.network.connector import Connector
 from waggle.isolation.sandbox.network.server import ProxyServer
@@ -165,7 +166,8 @@ def check_mcp() -> None:
 
 
 def check_web(task: str) -> None:
-    """Use uvicorn, starlette, jinja2 and pygments, and httpx as forge drivers do."""
+    """Use uvicorn, starlette, jinja2, pygments and segno, and httpx as forge drivers do."""
+    require_text("█", format_qr_code("https://waggle.invalid", color=False)[0])
     opener = build_opener(ProxyHandler({}))
     with start_waggle("web", until="http://") as output:
         url = next(word for word in output.split() if word.startswith("http://"))

@@ -37,7 +37,7 @@ TokenKind: TypeAlias = Literal["link", "cookie"]
 TokenState: TypeAlias = Literal["valid", "missing", "expired", "revoked", "used"]
 
 
-class Token(Struct, frozen=True, kw_only=True):
+class SignInToken(Struct, frozen=True, kw_only=True):
     """What is stored about a link or a cookie."""
 
     kind: TokenKind
@@ -52,7 +52,7 @@ def hash_token(origin: str, secret: str) -> str:
 
 
 def find_token_state(
-    tokens: Iterable[Token], kind: TokenKind, digest: str, now_ms: int
+    tokens: Iterable[SignInToken], kind: TokenKind, digest: str, now_ms: int
 ) -> TokenState:
     """Return the state at `now_ms` of the token of this `kind` that has `digest`."""
     for token in tokens:
@@ -106,17 +106,21 @@ class SignIns:
             tokens[:] = _end_tokens(tokens, {token.digest for token in valid}, "revoked")
         return sum(token.kind == "cookie" for token in valid)
 
-    def _add_token(self, tokens: list[Token], kind: TokenKind, origin: str, valid_ms: int) -> str:
+    def _add_token(
+        self, tokens: list[SignInToken], kind: TokenKind, origin: str, valid_ms: int
+    ) -> str:
         secret = secrets.token_urlsafe(TOKEN_BYTES)
         expires_ms = self._now_ms() + valid_ms
-        tokens.append(Token(kind=kind, digest=hash_token(origin, secret), expires_ms=expires_ms))
+        tokens.append(
+            SignInToken(kind=kind, digest=hash_token(origin, secret), expires_ms=expires_ms)
+        )
         return secret
 
-    def _read(self) -> list[Token]:
-        return read_cache_file(self._path, list[Token]) or []  # a damaged file admits nobody
+    def _read(self) -> list[SignInToken]:
+        return read_cache_file(self._path, list[SignInToken]) or []  # a damaged file admits nobody
 
     @contextmanager
-    def _edit(self) -> Iterator[list[Token]]:
+    def _edit(self) -> Iterator[list[SignInToken]]:
         """Yield the tokens that are still remembered, and save the list afterwards."""
         with hold_lock(self._store_dir, _LOCK):
             oldest_ms = self._now_ms() - REMEMBERED_MS
@@ -126,6 +130,6 @@ class SignIns:
 
 
 def _end_tokens(
-    tokens: Iterable[Token], digests: set[str], reason: Literal["revoked", "used"]
-) -> list[Token]:
+    tokens: Iterable[SignInToken], digests: set[str], reason: Literal["revoked", "used"]
+) -> list[SignInToken]:
     return [replace(token, ended=reason) if token.digest in digests else token for token in tokens]

@@ -11,7 +11,12 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.files import read_file, translate_write_errors, write_private_file
+from waggle.base.utils.files import (
+    read_file,
+    remove_if_present,
+    translate_write_errors,
+    write_private_file,
+)
 from waggle.base.utils.sqlite import hold_lock
 
 _LOCK = "page"
@@ -66,5 +71,5 @@ def save_public_url(store_dir: str, origin: str) -> None:
 
 def forget_public_url(store_dir: str) -> None:
     """Remove the recorded origin, if there is one."""
-    with translate_write_errors(store_dir), suppress(FileNotFoundError):
-        os.remove(os.path.join(store_dir, _PUBLIC_URL_FILE))
+    with translate_write_errors(store_dir):
+        remove_if_present(os.path.join(store_dir, _PUBLIC_URL_FILE))
