@@ -37,16 +37,37 @@ def read_stage(space: LocalSpace, task: str) -> TaskStage:
     return read_stages(space, list_tasks_by_id(space.refresh_view(), [task]))[task]
 
 
-def read_new_task_stage(space: LocalSpace, task: Task) -> TaskStage:
-    """Return the stage of the `task` that was just added, if possible without the queue.
+def read_stage_after_write(space: LocalSpace, task: Task) -> TaskStage:
+    """Return the stage of `task`, without the queue if that has nothing to add to the log.
 
-    Every new task puts the queue's cache behind, and scripts add thousands.
+    The write has put the queue's cache behind, and a rebuild takes longer the more tasks there are.
     """
-    db = space.refresh_view()
-    may_be_held = task.body.parent or task.body.pins_base
-    if may_be_held or any(candidates.exist_for_task(db, item) for item in task.body.depends):
-        return read_stage(space, task.id)
-    return _StageReader(space, [task], Queues()).read_stages()[task.id]
+    queues = read_queues(space) if _may_depend_on_queue(space, task) else Queues()
+    return _StageReader(space, [task], queues).read_stages()[task.id]
+
+
+def _may_depend_on_queue(space: LocalSpace, task: Task) -> bool:
+    """Return False only if no rule of the queue can hold, fail or finish `task`."""
+    view = space.read_snapshot()
+    if task.body.parent or task.body.pins_base or view.has_entries("forge"):
+        return True
+    if candidates.list_landable(view, [task.id, *task.body.depends]):
+        return True
+    if view.has_entries("goals"):
+        from waggle.workqueue.records.task_sets import filter_set_members
+
+        if task.body.wants_answer or task.body.depends or filter_set_members(view, [task.id]):
+            return True
+    if view.has_entries("steering"):
+        from waggle.agents.records.steering import list_stops
+
+        if list_stops(view, task.id):
+            return True
+    if not view.has_entries("runs"):
+        return False
+    from waggle.agents.records.runs import filter_worker_tasks
+
+    return bool(filter_worker_tasks(view.db, [task.id]))
 
 
 def read_queue_stages(space: LocalSpace, states: Mapping[str, str]) -> dict[str, TaskStage]:
@@ -73,8 +94,10 @@ def _list_candidates_to_land(queues: Queues) -> set[str]:
 
 
 def _describe_queued_task(cached: CachedTask, to_land: Container[str | None]) -> QueueFacts:
+    # Only the device that offers an effect knows that it does, until it has reported on the task.
+    is_left_to_effect = cached.is_for_effect and not (cached.waits_for or cached.notice)
     return QueueFacts(
-        state=cached.state,
+        state="ready" if is_left_to_effect and cached.state == "waiting" else cached.state,
         has_candidate=cached.result is not None,
         has_notice=bool(cached.notice),
         would_land=cached.result in to_land,

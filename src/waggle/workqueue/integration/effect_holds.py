@@ -26,5 +26,5 @@ def hold_effect_tasks(space: LocalSpace, tasks: Mapping[str, QueuedTask]) -> dic
         holders = {get_writer_name(claim.by) for claim in claims}
         if task.assignee in offered_here or build_agent_name(task.assignee) in holders:
             reason = f"it is for the effect {task.assignee}; see `waggle effects`"
-            held[task.id] = replace(task, hold=reason)
+            held[task.id] = replace(task, hold=reason, is_for_effect=not task.hold)
     return held

@@ -115,6 +115,8 @@ class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
     """Its chosen answer, or "". A task that has one is `done_manually`."""
     given_answers: frozenset[str] = frozenset()
     """The chosen answers of its dependencies."""
+    is_for_effect: bool = False
+    """Whether it has a `hold` only because it is assigned to an effect."""
     onto: str = ""
     """Its target, or "". This field and those below are set for the queue of one target."""
     is_for_other_target: bool = False

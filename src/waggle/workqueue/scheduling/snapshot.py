@@ -340,6 +340,7 @@ def _build_tasks(
             is_settled=task in settled,
             landed=landed[task],
             ready_ms=scheduled.ready_ms,
+            is_for_effect=queue.tasks[task].is_for_effect,
             unknown=unknown.get(task, ""),
         )
         for task, scheduled in snapshot.tasks.items()

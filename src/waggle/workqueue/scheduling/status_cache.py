@@ -47,6 +47,8 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True
     """How many of its candidates the target contains."""
     ready_ms: int = 0
     """The time before which the queue does not start it."""
+    is_for_effect: bool = False
+    """Whether agents leave it to an effect."""
     unknown: str = ""
     """Why `state` may differ from that on other devices, such as files that have not arrived."""
 

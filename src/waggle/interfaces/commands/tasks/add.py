@@ -30,7 +30,7 @@ from waggle.interfaces.commands.operation import (
     opt,
 )
 from waggle.interfaces.commands.shared_attempts import send_task
-from waggle.interfaces.commands.stage_reader import read_new_task_stage, read_stage
+from waggle.interfaces.commands.stage_reader import read_stage_after_write
 from waggle.interfaces.commands.tasks import output, terms
 
 WorkOpt = Annotated[
@@ -265,8 +265,5 @@ def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
     similar_tasks = find_similar_tasks(
         context.space.refresh_view(), task.body.title, (task.at, task.id)
     )
-    if written.fresh:
-        stage = read_new_task_stage(context.space, task)
-    else:
-        stage = read_stage(context.space, task.id)
+    stage = read_stage_after_write(context.space, task)
     return TaskAdded(task=output.build_task_model(task, 0, stage), similar=similar_tasks)

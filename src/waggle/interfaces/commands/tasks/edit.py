@@ -190,9 +190,19 @@ def _append_task_edit(
     context: Context,
     body: TaskEdit | TaskBound | TaskRemove | TargetMove,
     *extra_bodies: Body | None,
-    content: Mapping[str, bytes] | None = None,
 ) -> TaskWritten:
     """Append an edit and any accompanying entries, and return the task's new state."""
+    entry, task_id = _write_task_edit(context, body, *extra_bodies)
+    return _describe_written_task(context, entry, task_id)
+
+
+def _write_task_edit(
+    context: Context,
+    body: TaskEdit | TaskBound | TaskRemove | TargetMove,
+    *extra_bodies: Body | None,
+    content: Mapping[str, bytes] | None = None,
+) -> tuple[str, str]:
+    """Append an edit and any accompanying entries, and return the ids of the edit and its task."""
     context.space.refuse_if_invited("edit, finish or remove tasks by hand")
     if isinstance(body, TaskEdit):
         is_order = bool(body.assignee) and not context.in_race
@@ -203,10 +213,14 @@ def _append_task_edit(
     changes_queue = not kinds.isdisjoint({"target.move", TaskRemove.KIND})
     if changes_queue and not is_race_agent(context.environ):
         refresh_snapshot(context, body.task)
+    return written.id, body.task
+
+
+def _describe_written_task(context: Context, entry: str, task_id: str) -> TaskWritten:
     db = context.space.refresh_view()
-    task = find_task(db, body.task)
+    task = find_task(db, task_id)
     return TaskWritten(
-        entry=written.id,
+        entry=entry,
         task=output.build_task_row(context, task),
         conflicts=output.list_conflicting_fields(read_task_fields(db, task.id)),
         cycle=cycles.find_cycle_through(db, task.id),
@@ -363,20 +377,19 @@ def _append_text_edit(
     if context.earlier_write_with_same_key and (body.title or body.prompt or body.note):
         before = ""  # the first call has changed the text already
     body = keep_results(space, task, body, prompt) if keep else body
-    outcome = _append_task_edit(
+    entry, _ = _write_task_edit(
         context, body, *settings, content=prompts.build_prompt_attachment(prompt)
     )
     task = context.resolve_task(task.id)
     if is_race_agent(context.environ):  # it does not see the whole queue
-        return outcome
+        return _describe_written_task(context, entry, task.id)
     if keep:
         text_edits.refresh_task_states(context, task.id)
         effect = "its runs and candidates count for this text"
     else:
         changed = [] if before == hash_task_text(space, task) else [task]
         effect = "".join(text_edits.explain_text_changes(context, changed))
-    row = output.build_task_row(context, context.resolve_task(task.id))
-    return replace(outcome, task=row, effect=effect)
+    return replace(_describe_written_task(context, entry, task.id), effect=effect)
 
 
 @operation(

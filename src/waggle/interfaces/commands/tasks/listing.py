@@ -314,7 +314,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         offered = list_offered_answers(context.space, resolved_task.id, queue_task.why)
     return TaskDetail(
         offered_answers=offered,
-        task=output.build_task_row(context, resolved_task),
+        task=output.build_task_rows(context, [resolved_task])[0],
         prompt=resolved_task.prompt,
         note=str(fields["note"].latest_head.decoded_value),
         result=get_task_state_candidate(fields),

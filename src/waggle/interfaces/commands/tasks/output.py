@@ -41,7 +41,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
-from waggle.interfaces.commands.stage_reader import read_stages
+from waggle.interfaces.commands.stage_reader import read_stage_after_write, read_stages
 from waggle.interfaces.commands.task_stage import FINISHED_STAGES, TaskStage
 
 MAX_BLOCKERS_SHOWN = 5
@@ -185,15 +185,20 @@ def build_claim_release(context: Context, task: str) -> TaskRelease | None:
 
 def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[TaskRow]:
     """Return the rows that lists show for tasks. Each row takes a few queries."""
+    listed_tasks = list(listed_tasks)
+    return _build_rows(context, listed_tasks, read_stages(context.space, listed_tasks))
+
+
+def _build_rows(
+    context: Context, listed_tasks: Sequence[Task], stages: Mapping[str, TaskStage]
+) -> list[TaskRow]:
     db, now_ms, writer = context.space.refresh_view(), context.runtime.now_ms(), context.writer
     links = read_forge_links(context.space)
-    listed_tasks = list(listed_tasks)
     targets = _read_targets(context, listed_tasks)
     rows = [
         _query_task_row(db, now_ms, writer, task, context.render_command, links.get(task.id))
         for task in listed_tasks
     ]
-    stages = read_stages(context.space, listed_tasks)
     goal_states = _read_goal_states(context, listed_tasks)
     completed = []
     for task, row in zip(listed_tasks, rows, strict=True):
@@ -236,7 +241,9 @@ def _read_targets(context: Context, listed_tasks: Sequence[Task]) -> Mapping[str
 
 
 def build_task_row(context: Context, task: Task) -> TaskRow:
-    return build_task_rows(context, (task,))[0]
+    """Return the row of the `task` that a command has just written to."""
+    stages = {task.id: read_stage_after_write(context.space, task)}
+    return _build_rows(context, [task], stages)[0]
 
 
 def _query_task_row(
