@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import email
 import email.policy
+import socket
 import ssl
 import threading
 from collections.abc import Iterator
@@ -63,13 +64,15 @@ def mail_server(tmp_path: Path) -> Iterator[MailServer]:
         )
 
     async def serve(stop: asyncio.Event) -> None:
+        listener = await loop.create_server(create_session, sock=bound)
         await stop.wait()
         listener.close()
         sessions = asyncio.all_tasks() - {asyncio.current_task()}
         await asyncio.gather(*sessions, return_exceptions=True)  # their clients have exited
 
-    listener = loop.run_until_complete(loop.create_server(create_session, "127.0.0.1", 0))
-    mail.port = listener.sockets[0].getsockname()[1]
+    # The loop runs only in its own thread, because Playwright may have one running in this one.
+    bound = socket.create_server(("127.0.0.1", 0))
+    mail.port = bound.getsockname()[1]
     stop = asyncio.Event()
     thread = threading.Thread(target=loop.run_until_complete, args=(serve(stop),))
     thread.start()

@@ -1,0 +1,109 @@
+"""A form does nothing if what its page showed has changed since."""
+
+from __future__ import annotations
+
+import json
+import sys
+
+from tests.support.race.tied_candidates import BASE, FIRST, LAST, TESTS, build_writer_script
+from tests.support.race.workspace import wait_until
+from tests.support.web.fixtures import WebProject
+from tests.support.web.public import PublicClient, find_form, list_forms, start_signed_in
+
+from waggle.workqueue.decisions.tie_breaks import QUESTION_FILE
+
+CHANGED = "has changed since the page showed it"
+
+
+def read_form(client: PublicClient, command: str, path: str = "/") -> dict[str, str]:
+    return find_form(client.get(path).text, command)
+
+
+def test_land_covers_only_the_candidates_that_were_shown(web_project: WebProject) -> None:
+    script = "import os; open(os.environ['WAGGLE_PROMPT'].split()[1], 'w')"
+    writer = web_project.write_agent("writer", script)
+
+    def finish_task(name: str) -> None:
+        web_project.json("task", "add", f"write {name}")
+        assert web_project.waggle("work", "--agent", writer, "--test", "true").status == 0
+
+    before = web_project.git("rev-parse", "main")
+    finish_task("ant.txt")
+    client = start_signed_in(web_project)
+    stale = [read_form(client, "land", path) for path in ("/", "/next")]
+    finish_task("bee.txt")
+    for fields in stale:
+        assert CHANGED in client.submit_form(web_project, "land", fields)
+    assert web_project.git("rev-parse", "main") == before
+    assert "main moved" in client.submit_form(web_project, "land", read_form(client, "land"))
+
+    candidate = web_project.json("choose")["winner"]["id"]
+    client.submit_form(web_project, "reject", {"results": candidate, "reason": "no"})
+    reverting = read_form(client, "land", "/next")
+    assert reverting["shown"] == read_form(client, "land")["shown"]
+    assert "reverted" in client.submit_form(web_project, "land", reverting)
+
+
+def test_answer_does_not_go_to_a_later_question(web_project: WebProject) -> None:
+    script = """\
+import os
+print("QUESTION:", "Which rate?" if "euros" in os.environ["WAGGLE_PROMPT"] else "Which currency?")
+"""
+    work = ("work", "--agent", web_project.write_agent("asker", script), "--test", "true")
+    web_project.json("task", "add", "price the order")
+    web_project.waggle(*work)
+    client = start_signed_in(web_project)
+    first = {**read_form(client, "answer"), "text": "euros"}
+    assert "Answered 1 question" in client.submit_form(web_project, "answer", first)
+    web_project.waggle(*work)
+    assert "Which rate?" in client.get("/").text
+    assert CHANGED in client.submit_form(web_project, "answer", first)
+    assert len(web_project.entries("run.answer")) == 1
+
+
+def test_tie_break_number_means_the_value_that_was_shown(web_project: WebProject) -> None:
+    web_project.commit({"shares.py": BASE, "tests/test_shares.py": TESTS, "conftest.py": ""})
+    agents = [
+        f"--agent={web_project.write_agent(name, build_writer_script(body))}"
+        for name, body in {"first": FIRST, "last": LAST}.items()
+    ]
+    task = web_project.race(*agents, "--test", f"{sys.executable} -m pytest -q").result["task"]
+    web_project.json("question")
+    client = start_signed_in(web_project)
+    html = client.get("/").text + client.get(f"/task/{task}").text
+    forms = [fields for name, fields in list_forms(html) if name == "question"]
+    assert len({fields["shown"] for fields in forms}) == 1
+
+    (path,) = (web_project.repo_root / ".git/waggle").rglob(QUESTION_FILE)
+    asked = path.read_text()
+    reordered = json.loads(asked)
+    reordered["question"]["sides"].reverse()
+    path.write_text(json.dumps(reordered))
+    assert CHANGED in client.submit_form(web_project, "question", forms[0])
+    assert web_project.entries("question.answer") == []
+    path.write_text(asked)
+    assert client.submit_form(web_project, "question", forms[0]).startswith("done")
+
+
+def test_old_page_does_not_undo_a_denial(web_project: WebProject) -> None:
+    web_project.json("ask", "deploy", "--key", "deploy-1")
+    client = start_signed_in(web_project)
+    approval = read_form(client, "effects approve")
+    denial = {**approval, "refuse": "true"}
+    assert "is refused" in client.submit_form(web_project, "effects approve", denial)
+    assert "already denied" in client.submit_form(web_project, "effects approve", approval)
+    gone = {**approval, "request": "0" * 64}
+    assert CHANGED in client.submit_form(web_project, "effects approve", gone)
+
+
+def test_resolution_does_not_apply_to_a_later_attempt(web_project: WebProject) -> None:
+    web_project.json("ledger", "init")
+    once = ("once", "send", "--", "sh", "-c", "kill -9 $$")
+    web_project.run_in_subprocess(*once)
+    client = start_signed_in(web_project)
+    wait_until(lambda: "It did not happen" in client.get("/").text, "the ledger has been read")
+    fields = next(form for _, form in list_forms(client.get("/").text) if "not_done" in form)
+    assert "is now open" in client.submit_form(web_project, "effects resolve", fields)
+    web_project.run_in_subprocess(*once)
+    assert CHANGED in client.submit_form(web_project, "effects resolve", fields)
+    assert [effect["state"] for effect in web_project.json("effects")["effects"]] == ["in doubt"]
