@@ -36,6 +36,8 @@ NEW_NAMES = {
     "commands.device.checks": "interfaces.diagnostics",
     "commands.proposed_tests": "base.shared_types",
     "commands.results.answer_decisions": "workqueue.decisions.answers",
+    "commands.status.attention": "interfaces.commands.attention.items",
+    "commands.status.race_questions": "interfaces.commands.attention.race_reader",
     "compat": "interfaces.compat",
     "decisions": "workqueue.decisions",
     "decisions.last_shown": "interfaces.commands.results.last_shown",

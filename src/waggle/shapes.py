@@ -74,6 +74,8 @@ from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.core.votes.votes import Vote
 from waggle.core.winners.reopened import ReopenedTask
 from waggle.interfaces.commands.answer_text import AnswerShape, TaskAnswers, VoteShape
+from waggle.interfaces.commands.attention.items import AttentionItem, PossibleAnswer
+from waggle.interfaces.commands.attention.next_actors import NextActor
 from waggle.interfaces.commands.chain_status import ChainSummary
 from waggle.interfaces.commands.context import Durable
 from waggle.interfaces.commands.device.bug import BugReport
@@ -157,6 +159,7 @@ from waggle.interfaces.commands.members.trust import (
     TrustDecisionShape,
 )
 from waggle.interfaces.commands.offered_answers import OfferedAnswer
+from waggle.interfaces.commands.paused_agents import ClientBackoff, Resting
 from waggle.interfaces.commands.queue_notices import QueueNotice
 from waggle.interfaces.commands.race.clean import Cleaned, LeftShape, RaceLeftovers
 from waggle.interfaces.commands.race.message import SentMessage
@@ -223,13 +226,7 @@ from waggle.interfaces.commands.worker.cost import CostOf, CostRow, Costs
 from waggle.interfaces.commands.worker.pause import Paused
 from waggle.interfaces.commands.worker.plan import Planned, ProposedShape
 from waggle.interfaces.commands.worker.remark import RevisionResult, SentBack
-from waggle.interfaces.commands.worker.summary import (
-    ClientBackoff,
-    Morning,
-    QueueSummary,
-    Resting,
-    WaitingTask,
-)
+from waggle.interfaces.commands.worker.summary import Morning, QueueSummary, WaitingTask
 from waggle.interfaces.commands.worker.unreviewed import UnreviewedChange
 from waggle.interfaces.commands.worker.work import QueueRunResult, Worked
 from waggle.interfaces.diagnostics.findings import Diagnosis
@@ -286,6 +283,7 @@ __all__ = [
     "AskedFor",
     "Assignment",
     "AttachedCommits",
+    "AttentionItem",
     "Audit",
     "BadLine",
     "BallotRequest",
@@ -436,6 +434,7 @@ __all__ = [
     "MessageReceipt",
     "Morning",
     "Needed",
+    "NextActor",
     "NotFitting",
     "NotRead",
     "NoticeSent",
@@ -453,6 +452,7 @@ __all__ = [
     "Planned",
     "PlannedChange",
     "PoolShape",
+    "PossibleAnswer",
     "Prime",
     "Problem",
     "ProposedServices",

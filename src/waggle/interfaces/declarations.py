@@ -100,7 +100,7 @@ FOLDS = (
         "goal.check goal.report goal.round",
         "workqueue.records.goals:GOAL_FOLD",
     ),
-    ("notices", 1, "f1d60733", "notice.sent", "workqueue.records.notices:NOTICE_FOLD"),
+    ("notices", 2, "7dda6970", "notice.sent", "workqueue.records.notices:NOTICE_FOLD"),
     (
         "routines",
         1,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.support.attention import send_notifications
 from tests.support.queue.answering import answer_question
 from tests.support.queue.project_life import WORKER, ProjectLife
 
@@ -27,10 +28,7 @@ from waggle.workqueue.goals.results import find_commit_to_check, find_harness_co
 from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
 from waggle.workqueue.integration.goal_chains import list_goals
 from waggle.workqueue.integration.surplus_sets import build_removal
-from waggle.workqueue.monitoring.standing_notices import list_unsent_notices
 from waggle.workqueue.records.goals import GoalCheck, list_checks
-from waggle.workqueue.records.notices import NoticeSent
-from waggle.workqueue.routines.schedules import Schedules
 from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX
 from waggle.workqueue.taskfile.set_import import read_set_steps
 
@@ -119,10 +117,9 @@ def test_follow_ups_become_one_round_of_plain_tasks_and_the_rounds_are_limited(p
     status = pursuit.answer(NO)
     assert (status.state, status.limit, status.round) == ("stopped", "rounds", 2)
     assert "Write pears" in status.missing[0]
-    ((subject, notice),) = list_unsent_notices(pursuit.space, Schedules()).items()
-    assert (notice.event, notice.limit) == ("goal", "rounds")
-    pursuit.append(NoticeSent(subject=subject))
-    assert list_unsent_notices(pursuit.space, Schedules()) == {}
+    (notice,) = send_notifications(pursuit.space)
+    assert (notice.event, notice.state, notice.limit) == ("goal", "stopped", "rounds")
+    assert send_notifications(pursuit.space) == []
 
 
 def test_the_question_waits_for_every_task_and_is_told_which_one_failed(pursuit):

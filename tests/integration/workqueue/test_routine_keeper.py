@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.support.attention import send_notifications
 from tests.support.queue.answering import answer_question
 from tests.support.queue.project_life import ProjectLife
 
@@ -10,8 +11,6 @@ from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.core.state.pauses import WorkPause
 from waggle.core.state.task_lists import list_tasks
 from waggle.interfaces.commands.routine_status import format_routines, list_routine_statuses
-from waggle.workqueue.monitoring.standing_notices import list_unsent_notices
-from waggle.workqueue.records.notices import NoticeSent
 from waggle.workqueue.routines.keeper import RoutineKeeper
 from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX
 
@@ -69,11 +68,8 @@ class Routine(ProjectLife):
         return [period.state for period in reversed(status.periods)]
 
     def send_notices(self):
-        schedules = self.keeper.load_schedules(self.refresh().target)
-        notices = list_unsent_notices(self.space, schedules)
-        for subject in notices:
-            self.append(NoticeSent(subject=subject))
-        return [notice.message for notice in notices.values()]
+        self.refresh()
+        return [notice.message for notice in send_notifications(self.space)]
 
 
 @pytest.fixture

@@ -141,10 +141,21 @@ def list_sampled_endpoints(db: sqlite3.Connection, task: str) -> list[str]:
 
 def list_outages(db: sqlite3.Connection, since_ms: int) -> list[AgentOutage]:
     """Return the outages that were reported after `since_ms` or last beyond it, oldest first."""
+    return _select_outages(db, "at >= ? OR until >= ?", make_timestamp(max(0, since_ms)), since_ms)
+
+
+def list_unended_outages(db: sqlite3.Connection) -> list[AgentOutage]:
+    """Return the outages whose agent has not been available for a later query, oldest first."""
+    later = """SELECT 1 FROM ask_end later WHERE later.at > ask_end.at AND later.outage = ''
+      AND later.replica = ask_end.replica AND later.command = ask_end.command"""
+    return _select_outages(db, f"NOT EXISTS ({later})")
+
+
+def _select_outages(db: sqlite3.Connection, condition: str, *values: int) -> list[AgentOutage]:
     rows = db.execute(
         "SELECT replica, command, outage, at, until FROM ask_end"
-        " WHERE outage <> '' AND (at >= ? OR until >= ?) ORDER BY at, id",
-        (make_timestamp(max(0, since_ms)), since_ms),
+        f" WHERE outage <> '' AND ({condition}) ORDER BY at, id",
+        values,
     )
     return [
         AgentOutage(
@@ -156,13 +167,6 @@ def list_outages(db: sqlite3.Connection, since_ms: int) -> list[AgentOutage]:
         )
         for replica, command, kind, at, until in rows
     ]
-
-
-def has_answered_since(db: sqlite3.Connection, outage: AgentOutage) -> bool:
-    """Return whether the agent of `outage` has been available for a later query."""
-    query = "SELECT 1 FROM ask_end WHERE at >= ? AND replica = ? AND command = ? AND outage = ''"
-    since = make_timestamp(outage.at_ms + 1)
-    return db.execute(query, (since, outage.replica, outage.command)).fetchone() is not None
 
 
 def list_failed_reviews(

@@ -83,7 +83,7 @@ class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     prompt_too_long: bool = False
     """Whether it failed because of the task's size, which says nothing about its agent."""
     error_kind: Annotated[str, Meta(max_length=64)] = ""
-    """The kind of error, such as `limit`, with which an endpoint's request failed."""
+    """The kind of error, such as `limit`, that paused the agent or failed an endpoint's request."""
     task_at_fault: bool = False
     """Whether that error has come again for this task, although the endpoint serves others."""
 

@@ -107,7 +107,8 @@ class AttemptRunner(AgentRun):
         ):
             self.keep_reason = "the agent can be resumed"
             self.run_context.logins.record_pause(tree.home, summary.error.kind)
-            self._record_run_end("paused", process_end, summary.error.message)
+            error = summary.error
+            self._record_run_end("paused", process_end, error.message, request_error=error.kind)
             return
         if self.is_stopped and not self.submits_when_stopped:
             self.keep_reason = "the agent can be resumed"

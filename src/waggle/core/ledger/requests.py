@@ -49,6 +49,7 @@ from waggle.core.state.effects import (
     iter_unexpired_requests,
     list_unverified_decisions,
 )
+from waggle.core.state.effects import find_rejection_reason as find_refusal_of_request
 from waggle.core.state.start_gate import find_start_block
 
 if TYPE_CHECKING:
@@ -122,6 +123,19 @@ def list_offered_names(space: LocalSpace) -> list[str]:
         return list(load_task_offers(space))
     except WaggleError:
         return []
+
+
+def needs_approval(space: LocalSpace, request: RecordedRequest) -> bool:
+    """Return whether `request` waits for an operator, as far as this device can tell."""
+    if is_approved(space, request.id) is not None:
+        return False
+    if find_refusal_of_request(space.refresh_view(), request):
+        return False
+    try:
+        offer = load_offered_effects(space.store_dir).get(request.body.offer)
+    except WaggleError:  # `up` reports an invalid file
+        offer = None
+    return offer is None or offer.approve
 
 
 def require_no_values(name: str, offer: OfferedEffect) -> None:

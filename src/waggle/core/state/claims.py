@@ -226,6 +226,12 @@ def read_winning_claims(db: sqlite3.Connection, now_ms: int) -> dict[str, Claim]
     }
 
 
+def read_working_claims(db: sqlite3.Connection, now_ms: int) -> dict[str, Claim]:
+    """Return what `find_working_claim` returns for each task that has such a claim."""
+    working = _select_claims(db, f"{_WORKING} ORDER BY at, by, id", now_ms)
+    return {claim.task: claim for claim in reversed(working)}
+
+
 def group_active_claims_by_task(db: sqlite3.Connection, now_ms: int) -> dict[str, list[Claim]]:
     """Return the active claims of every claimed task, the winner first."""
     active = _select_claims(db, f"{_ACTIVE} ORDER BY at, by, id", now_ms)

@@ -288,6 +288,12 @@ def list_logged_attempts(db: sqlite3.Connection, effect: str) -> list[LoggedAtte
     return sorted(attempts.values(), key=lambda item: (item.at_ms, item.run, item.runner))
 
 
+def list_doubted_effects(db: sqlite3.Connection) -> list[str]:
+    """Return the effects of which some attempt has ended in doubt."""
+    query = "SELECT DISTINCT effect FROM effect_end WHERE json_extract(body, '$.state') = ?"
+    return [effect for (effect,) in db.execute(f"{query} ORDER BY effect", ("in doubt",))]
+
+
 def find_first_done_outcome(db: sqlite3.Connection, effect: str) -> tuple[str, EffectEnd] | None:
     """Return the oldest `done` outcome of an effect, with the replica that reported it."""
     for attempt in list_logged_attempts(db, effect):

@@ -23,6 +23,8 @@ class StartBlock(Struct, frozen=True):
     """The cause, and what ends it."""
     is_pause: bool = False
     """Whether the operator asked for it. Otherwise this device lacks some entries."""
+    since_ms: int = 0
+    """When the pause began."""
 
 
 def find_start_block(space: LocalSpace) -> StartBlock | None:
@@ -34,7 +36,8 @@ def find_start_block(space: LocalSpace) -> StartBlock | None:
     if pause is None:
         return None
     reason = sanitize_line(pause.reason) or "no reason given"
-    return StartBlock(f"work is paused: {reason}; `waggle resume` ends the pause", is_pause=True)
+    text = f"work is paused: {reason}; `waggle resume` ends the pause"
+    return StartBlock(text, is_pause=True, since_ms=pause.made)
 
 
 def explain_held_entries(space: LocalSpace) -> str:

@@ -259,6 +259,20 @@ def list_blockers(db: sqlite3.Connection, task: str) -> list[str]:
     return [task_id for (task_id,) in rows]
 
 
+def map_open_tasks_to_blockers(db: sqlite3.Connection) -> dict[str, tuple[str, ...]]:
+    """Return every open task with its dependencies that are not done, by priority and age."""
+    rows = db.execute(f"SELECT id FROM task WHERE visible = 1 AND state = 'open' {_ORDER}")
+    blockers: dict[str, tuple[str, ...]] = {task: () for (task,) in rows}
+    rows = db.execute(
+        f"""SELECT task, needs FROM task_dep WHERE task IN
+          (SELECT id FROM task INDEXED BY task_blocked WHERE {BLOCKED})
+        AND NOT EXISTS (SELECT 1 FROM task WHERE id = needs AND visible AND state = 'done')"""
+    )
+    for task, needed in rows:
+        blockers[task] += (needed,)
+    return blockers
+
+
 def list_blocked_task_ids(db: sqlite3.Connection, limit: int) -> list[str]:
     """Return up to `limit` open tasks that are waiting for others, by priority and age."""
     query = f"SELECT id FROM task INDEXED BY task_blocked WHERE {BLOCKED} {_ORDER} LIMIT ?"

@@ -254,6 +254,15 @@ def get_latest_time(db: sqlite3.Connection, task: str, replicas: Iterable[str]) 
     return int(db.execute(query, (task, encode_json_array(replicas))).fetchone()[0] or 0)
 
 
+def list_publication_times(
+    db: sqlite3.Connection, tasks: Iterable[str]
+) -> list[tuple[str, int, str]]:
+    """Return the task, the timestamp and the device of each candidate of `tasks`."""
+    query = f"""SELECT task, at, r.text FROM candidate c {build_name_join_sql("r", "c.replica")}
+      WHERE task IN (SELECT value FROM json_each(?))"""
+    return db.execute(query, (encode_json_array(tasks),)).fetchall()
+
+
 def read_text_hashes(db: sqlite3.Connection, task: str) -> dict[str, str]:
     """Return the text hash of each of a task's candidates that has one, oldest first."""
     query = (

@@ -774,10 +774,14 @@ class MethodGroup:
         *,
         port: int = ...,
         demo: bool = ...,
+        public_url: str | None = ...,
+        sign_in: bool = ...,
+        sign_out_all: bool = ...,
+        forget_public_url: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> WebUiStopped:
-        """Open the web UI. The web UI shows what needs your attention and lets you review, approve and land candidates."""
+        """Open the web UI. The web UI shows what needs your attention and lets you review, approve and land candidates. With `--public-url`, a phone can use it through your own TLS proxy. The phone signs in once with a QR code, and every change needs your passphrase. The local URL then has another port."""
     def prime(
         self,
         *,

@@ -43,6 +43,10 @@ class EffectTask(Model, frozen=True, kw_only=True):
     """The texts that an approval of `request` covers."""
     warning: str = ""
     """What to know before approving, such as a change of unreviewed prose. `why` has it too."""
+    since_ms: int = 0
+    """`since`, in milliseconds since the epoch."""
+    needs: tuple[str, ...] = ()
+    """The tasks that it depends on, directly or not, while it is waiting."""
 
 
 class _Standing(Struct, frozen=True):
@@ -72,9 +76,15 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
             since=format_epoch_ms(timestamp_to_millis(report.at)),
             answers=standing.answers,
             warning=standing.warning,
+            since_ms=timestamp_to_millis(report.at),
+            needs=_list_needed_tasks(space, task) if standing.state == "waiting" else (),
         )
         rows.append(row)
     return tuple(sorted(rows, key=lambda row: row.state == "waiting"))
+
+
+def _list_needed_tasks(space: LocalSpace, task: Task) -> tuple[str, ...]:
+    return tuple(sorted(effect_tasks.list_all_dependencies(space.refresh_view(), [task])))
 
 
 def _explain_later_progress(space: LocalSpace, task: Task, report: RecordedReport) -> str:

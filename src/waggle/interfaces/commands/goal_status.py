@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from waggle.base.utils.text import format_count, sanitize_line, shorten_id, shorten_prose
 from waggle.core.log.space import LocalSpace
@@ -39,10 +39,17 @@ def index_goals_by_question(space: LocalSpace) -> dict[str, GoalStatus]:
     return indexed
 
 
-def format_goals(goals: Sequence[GoalStatus]) -> Iterator[str]:
+def format_goals(
+    goals: Sequence[GoalStatus], waits: Mapping[str, str] | None = None
+) -> Iterator[str]:
+    """Yield `goals`. `waits` says, by task, what those wait for on which nobody is working."""
     for goal in goals[:ROWS_MAX]:
         title = shorten_prose(goal.title, TITLE_CHARS_MAX)
-        yield f"goal     {describe_stage(goal)}: {title} ({describe_task_count(goal)})"
+        wait = (waits or {}).get(goal.task)
+        stage = describe_stage(goal, is_waiting=bool(wait))
+        yield f"goal     {stage}: {title} ({describe_task_count(goal)})"
+        if wait:
+            yield f"  {wait}"
         if goal.state == "met":
             continue
         if goal.reason:
@@ -56,9 +63,10 @@ def format_goals(goals: Sequence[GoalStatus]) -> Iterator[str]:
         yield f"… {len(goals) - ROWS_MAX} more goals: `waggle status --json`"
 
 
-def describe_stage(goal: GoalStatus) -> str:
+def describe_stage(goal: GoalStatus, *, is_waiting: bool = False) -> str:
     """Return a phrase such as `met in round 2 of 3`."""
-    return f"{goal.state} in round {goal.round} of {goal.rounds_max}"
+    state = "waiting" if is_waiting else goal.state
+    return f"{state} in round {goal.round} of {goal.rounds_max}"
 
 
 def describe_task_count(goal: GoalStatus) -> str:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from waggle.base.utils.clock import make_timestamp
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
@@ -21,12 +23,13 @@ from waggle.core.state.edit_rules import format_depends_command
 from waggle.core.state.effect_tasks import list_current_reports
 from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.state.task_lists import list_open_assigned_tasks
-from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.interfaces.commands.answer_status import update_cached_tasks
 from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.records.branch import list_replicas_with_older_rules
-from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.status_cache import CachedTask
 
 NOTICES_SHOWN_MAX = 10
 OLDER_DEVICE_REPORT_MS = 30 * 24 * 3600 * 1000
@@ -45,6 +48,8 @@ class QueueNotice(Model, frozen=True, kw_only=True):
     """Whether it has an answer, so that `why` reports a conflict and not a hold."""
     cycle: tuple[str, ...] = ()
     """The tasks that wait for each other, starting with this one, if that is the reason."""
+    answer: str | None = None
+    """For a question on hold, the answer that awaits approval or else its first one."""
 
 
 def build_notices(space: LocalSpace, reasons: Mapping[str, str]) -> tuple[QueueNotice, ...]:
@@ -53,15 +58,19 @@ def build_notices(space: LocalSpace, reasons: Mapping[str, str]) -> tuple[QueueN
     reader = AnswerReader(space)
     cycles = tuple(_build_cycle_notice(db, cycle) for cycle in find_cycles(db))
     return cycles + tuple(
-        QueueNotice(
-            task=task.id,
-            title=task.body.title,
-            why=reasons[task.id],
-            done=reader.read_decision(task).chosen is not None,
-        )
+        _build_notice(task, reasons[task.id], reader.read_decision(task))
         for task in list_tasks_by_id(db, reasons)
         if task.visible and task.state != "dropped"
     )
+
+
+def _build_notice(task: Task, why: str, decision: AnswerDecision) -> QueueNotice:
+    notice = QueueNotice(task=task.id, title=task.body.title, why=why)
+    if decision.chosen:
+        return replace(notice, done=True)
+    if decision.answers:
+        return replace(notice, answer=(decision.in_review or decision.answers[0]).id)
+    return notice
 
 
 def _build_cycle_notice(db: sqlite3.Connection, cycle: Sequence[str]) -> QueueNotice:
@@ -80,9 +89,11 @@ def _build_cycle_notice(db: sqlite3.Connection, cycle: Sequence[str]) -> QueueNo
     return QueueNotice(task=task.id, title=task.body.title, why=why, cycle=ordered)
 
 
-def load_cached_notices(space: LocalSpace) -> tuple[QueueNotice, ...]:
-    """Return the notices of every target's last snapshot, and the current ones of answers."""
-    tasks = update_cached_tasks(space, status_cache.load_tasks(space.store_dir))
+def list_queue_notices(
+    space: LocalSpace, queued: Mapping[str, CachedTask]
+) -> tuple[QueueNotice, ...]:
+    """Return the notices of the `queued` tasks, and those that the log has without a queue."""
+    tasks = update_cached_tasks(space, queued)
     reasons = {task: item.notice for task, item in tasks.items() if item.notice}
     return build_notices(space, _explain_unreported_effects(space) | reasons)
 

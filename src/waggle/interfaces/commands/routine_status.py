@@ -54,6 +54,8 @@ class RoutineStatus(Model, frozen=True, kw_only=True):
     """When its next period begins, in its zone."""
     periods: tuple[PeriodStatus, ...] = ()
     """Its latest periods, newest first."""
+    last_done_ms: int = 0
+    """When the latest period began that has succeeded, or 0 if none has."""
 
 
 def list_routine_statuses(space: LocalSpace) -> tuple[RoutineStatus, ...]:
@@ -97,8 +99,10 @@ def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineSta
     since_ms = history.find_start_ms(current, schedule)
     periods = history.list_periods(view, schedule, since_ms or now_ms, now_ms, PERIODS_MAX)
     next_ms = timing.find_next_ms(now_ms)
+    last_done = history.find_last_done_period(view, schedule.name)
     return RoutineStatus(
         name=schedule.name,
+        last_done_ms=last_done.start_ms if last_done else 0,
         cron=timing.cron,
         timezone=timing.zone.key,
         is_started=since_ms is not None,

@@ -22,6 +22,7 @@ from waggle.interfaces.web import (
     chain_page,
     compare_page,
     form_body,
+    item_page,
     live_updates,
     log_page,
     pages,
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
 Page: TypeAlias = Callable[[Context, PageRequest], PageView]
 PAGES: dict[str, Page] = {
     "/": pages.build_overview_page,
+    "/item/{item}": item_page.build_item_page,
     "/next": pages.build_merge_queue_page,
     "/tasks": pages.build_task_board_page,
     "/task/{task}": partial(running_page.add_running_agents, compare_page.build_task_page),
@@ -119,7 +121,7 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
             page_request = PageRequest(
                 path=request.path_params,
                 query=request.query_params,
-                needs=site.get_attention_items(context),
+                attention=site.get_attention(context),
             )
             try:
                 view = page(context, page_request)

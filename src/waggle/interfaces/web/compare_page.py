@@ -28,11 +28,11 @@ from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
 from waggle.interfaces import system
 from waggle.interfaces.commands.answers import build_task_answers, list_untrusted_devices
+from waggle.interfaces.commands.attention.items import AttentionItem
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.queue_state import read_queue_tasks
 from waggle.interfaces.commands.results import lookup, show
 from waggle.interfaces.commands.stage_reader import read_stage, read_stages
-from waggle.interfaces.commands.status.attention import Need
 from waggle.interfaces.commands.tasks.listing import task_show
 from waggle.interfaces.web import diff_view, result_matrix
 from waggle.interfaces.web.answer_count import read_answer_count
@@ -114,12 +114,12 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     """Build a task's page: a comparison of its candidates, or its details if it has none."""
     task = context.resolve_task(request.path["task"])
     outcome = leaderboard.rank_candidates(context.space, task.id)
-    agent_question = _find_need(request, task, "input")
+    agent_question = _find_item(request, task, "question")
     names_hidden = request.get_query_param("names") == "no"
     if task.body.wants_answer and names_hidden:
         return _build_blind_answers_page(context, task)
     if task.body.wants_answer or not outcome.places:
-        return _build_details_page(context, task, outcome, agent_question)
+        return _build_details_page(context, request, task, outcome)
     groups = _group_identical_candidates(outcome)
     if names_hidden:
         groups.sort(key=lambda group: _compute_shuffle_key(task.id, group[0].candidate.result))
@@ -161,7 +161,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "compared": diff,
             "anchor_id": request.get_query_param("at"),
             "anchor": _parse_comment_anchor(request, diff),
-            "question": None if names_hidden else _find_need(request, task, "question"),
+            "question": None if names_hidden else _find_item(request, task, "tie-break"),
             "agent_question": None if names_hidden else agent_question,
             "stage": None if names_hidden else read_stage(context.space, task.id),
             "diffs": {
@@ -437,9 +437,10 @@ def _anonymize_row(row: CandidateRow, n: int) -> CandidateRow:
 # --- questions and applied changes ---------------------------------------------------------------
 
 
-def _find_need(request: PageRequest, task: Task, kind: str) -> Need | None:
+def _find_item(request: PageRequest, task: Task, kind: str) -> AttentionItem | None:
     return next(
-        (item for item in request.needs.waits if (item.kind, item.task) == (kind, task.id)), None
+        (item for item in request.attention.items if (item.kind, item.task) == (kind, task.id)),
+        None,
     )
 
 
@@ -551,7 +552,7 @@ def _build_blind_answers_page(context: Context, task: Task) -> PageView:
 
 
 def _build_details_page(
-    context: Context, task: Task, outcome: Outcome, question: Need | None
+    context: Context, request: PageRequest, task: Task, outcome: Outcome
 ) -> PageView:
     attempts = [
         FailedAttempt(
@@ -579,11 +580,11 @@ def _build_details_page(
             "terms": read_terms(task.body),
             "is_step": bool(task.body.step),
             "count": count,
-            "goal": find_goal_page(context.space, task),
+            "goal": find_goal_page(context.space, task, request.attention),
             "titles": {item.id: item.body.title for item in dependencies},
             "stages": read_stages(context.space, dependencies),
             "attempts": attempts,
-            "agent_question": question,
+            "agent_question": _find_item(request, task, "question"),
             "has_runs": bool(attempts),
         },
     )

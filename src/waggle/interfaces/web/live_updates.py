@@ -27,13 +27,13 @@ POLL_INTERVAL_S = 1.0
 
 def _collect_live_values(site: Site, race_task: str) -> dict[str, object]:
     with site.open_context() as context:
-        attention = site.get_attention_items(context)
+        attention = site.get_attention(context)
         running = site.actions.running
         return {
             **(race_page.collect_live_values(context, race_task) if race_task else {}),
             **running_page.collect_live_values(context),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
-            "needed": len(attention.wrong) + len(attention.waits),
+            "needed": len(attention.items),
             "outdated": describe_outdated_data(context),
             "trials": site.actions.compute_trials_version(),
             "actions": {

@@ -21,6 +21,7 @@ from waggle.core.votes.candidates import RECENT_CANDIDATES
 from waggle.core.votes.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.answer_status import list_latest_answers
+from waggle.interfaces.commands.attention.items import AttentionItem
 from waggle.interfaces.commands.chain_status import ChainSummary, list_chains
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.facts.facts import fact_conflicts
@@ -29,28 +30,24 @@ from waggle.interfaces.commands.forge_links import LinkedTask, list_active_linke
 from waggle.interfaces.commands.landing.land import next_
 from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfinished_tasks
 from waggle.interfaces.commands.members.trust import describe_name, members
-from waggle.interfaces.commands.status.attention import Need, Needs
+from waggle.interfaces.commands.queue_state import read_queue_tasks
 from waggle.interfaces.commands.task_stage import FINISHED_STAGES, IN_PROGRESS_STAGES, STAGES
 from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
-from waggle.interfaces.commands.worker.summary import DAY_MS, QueueSummary, build_queue_summary
+from waggle.interfaces.commands.worker.summary import DAY_MS, QueueSummary
 from waggle.interfaces.web.activity_chart import summarize_activity
+from waggle.interfaces.web.item_page import is_queued_review, read_review_diffs
 from waggle.interfaces.web.running_page import describe_running_tasks
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.standing_cards import (
-    count_troubled_cards,
     list_goal_cards,
     list_routine_cards,
 )
-from waggle.workqueue.decisions.review_diffs import read_review_diff
 from waggle.workqueue.integration.work_settings import load_settings
-from waggle.workqueue.scheduling import status_cache
 
 CARDS_MAX = 100
 """The maximum number of tasks shown for each state. The rest are only counted."""
 CARD_NOTE_CHARS_MAX = 100
 ROWS_MAX = 200
-DIFFS_MAX = 50
-"""The overview shows the test diffs of this many candidates in review."""
 ANSWERED_MAX = 5
 """The overview shows the answers to this many tasks."""
 REPLACEMENTS_MAX = 100
@@ -59,7 +56,8 @@ REPLACEMENTS_MAX = 100
 
 def build_overview_page(context: Context, request: PageRequest) -> PageView:
     """Build the overview: problems, pending decisions, work in progress and finished tasks."""
-    summary = build_queue_summary(context)
+    attention = request.attention
+    items, summary = attention.items, attention.facts.queue
     now_ms = context.runtime.now_ms()
     last_visit_ms = _swap_last_visit_time(context, now_ms)
     ended = runs.list_runs_ended_since(context.space.refresh_view(), now_ms - DAY_MS)
@@ -70,41 +68,33 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
     groups = _group_tasks_by_state(context, request)
     to_land = {task.task for task in summary.results} if summary else set()
     recent_tasks = {item.task for item in recent_runs} - to_land
-    in_review = summary.for_you if summary else []
-    held = summary.held if summary and in_review else []
-    listed = {task.task: task.title for task in (*in_review, *held)}
+    reviews = list(filter(is_queued_review, items))
+    listed = {item.task: item.title for item in reviews}
+    if summary and reviews:
+        listed.update((task.task, task.title) for task in summary.held)
     pull_requests = [
         task
         for task in list_active_linked_tasks(context.space)
         if task.pull_request and task.pull_request.state == "open"
     ]
-    goals, routines = list_goal_cards(context.space), list_routine_cards(context.space)
-    troubled = count_troubled_cards(goals, routines)
     return PageView(
         template="overview.html",
         title="Overview",
         nav="overview",
         values={
-            "headline": _format_headline(request.needs, summary, pull_requests, troubled),
+            "headline": _format_headline(items, summary, pull_requests),
             "pull_requests": [task for task in pull_requests if task.task not in to_land],
-            "needs": request.needs,
+            "problems": [item for item in items if item.is_problem],
+            "pending": [item for item in items if not (item.is_problem or is_queued_review(item))],
+            "reviews": reviews,
+            "items_max": ROWS_MAX,
+            "next_actors": attention.next_actors,
             "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),
             "chains": list_chains(context.space),
-            "goals": goals,
-            "routines": routines,
-            "pending": [
-                need
-                for need in request.needs.waits
-                if need.kind != "review" or need.task not in listed
-            ],
+            "goals": list_goal_cards(attention),
+            "routines": list_routine_cards(attention),
             "summary": summary,
-            "diffs": {
-                task.result: read_review_diff(
-                    context.space, context.repository, task.result, task.verdict
-                )
-                for task in in_review[:DIFFS_MAX]
-                if task.result
-            },
+            "diffs": read_review_diffs(context, reviews),
             "titles": listed,
             "stages": {card.task: stage for stage, cards in groups.items() for card in cards},
             "in_progress": _select_cards(
@@ -150,27 +140,23 @@ def _swap_last_visit_time(context: Context, now_ms: int) -> int:
 
 
 def _format_headline(
-    attention: Needs,
+    items: Sequence[AttentionItem],
     summary: QueueSummary | None,
     pull_requests: Sequence[LinkedTask],
-    other_problems: int = 0,
 ) -> str:
     """Return the most important status: problems or decisions, what would land, or all clear.
 
     The headline never contains text written by agents.
     """
     sentences = []
-    if count := len(attention.wrong) + other_problems:
+    if count := sum(item.is_problem for item in items):
         sentences.append(f"{count} problem{'s need' if count != 1 else ' needs'} attention.")
-    elif summary and (summary.for_you or summary.questions):
-        sentences.append(_summarize_pending_decisions(summary))
+    elif items:
+        sentences.append(_summarize_pending_decisions(items))
     if summary and summary.to_land > summary.via_pull_requests:
         sentences.append(_summarize_landing(summary))
     if sentences:
         return " ".join(sentences)
-    if attention.waits:
-        count = len(attention.waits)
-        return f"{count} item{'s need' if count != 1 else ' needs'} your attention."
     count = len({task.pull_request.number for task in pull_requests if task.pull_request})
     open_pulls = f"{count} pull request{'s are' if count != 1 else ' is'} open."
     return open_pulls if count else "Nothing needs your attention."
@@ -189,13 +175,19 @@ def _summarize_landing(summary: QueueSummary) -> str:
     return f"{changes} ready to land{', tested together' if count > 1 else ''}."
 
 
-def _summarize_pending_decisions(summary: QueueSummary) -> str:
-    """Summarize the pending reviews, questions and answers."""
-    answered = sum(bool(task.offered_answers) for task in summary.questions)
+def _summarize_pending_decisions(items: Sequence[AttentionItem]) -> str:
+    """Summarize the pending reviews, questions and answers, and count the other items."""
+    reviews = sum(map(is_queued_review, items))
+    questions = [item for item in items if item.kind == "question" and not item.is_race]
+    others = len(items) - reviews - len(questions)
+    if others == len(items):
+        return f"{others} item{'s need' if others != 1 else ' needs'} your attention."
+    answered = sum(bool(item.offered_answers) for item in questions)
     counts = (
-        (len(summary.for_you), "change", "to review"),
-        (len(summary.questions) - answered, "question", "to answer"),
+        (reviews, "change", "to review"),
+        (len(questions) - answered, "question", "to answer"),
         (answered, "answer", "to accept"),
+        (others, "other item", "to decide"),
     )
     return f"{', '.join(f'{format_count(n, noun)} {label}' for n, noun, label in counts if n)}."
 
@@ -219,25 +211,25 @@ def _group_tasks_by_state(
     return cards
 
 
-def _describe_need(need: Need) -> str:
-    """Return the note for a card whose task waits for the answer or the action in `need`."""
-    if need.kind == "on hold":
-        return truncate_at_word(need.why, CARD_NOTE_CHARS_MAX)
-    if need.kind != "input":
+def _describe_item(item: AttentionItem) -> str:
+    """Return the note for a card whose task waits for the answer or the action in `item`."""
+    if item.kind in {"on hold", "answer"}:
+        return truncate_at_word(item.summary, CARD_NOTE_CHARS_MAX)
+    if item.kind != "question":
         return ""
-    if need.offered_answers:
-        return f"answered: {need.offered_answers[0].text}"
-    return need.why
+    if item.offered_answers:
+        return f"answered: {item.offered_answers[0].text}"
+    return item.cause
 
 
 def _iter_task_states(
     context: Context, request: PageRequest
 ) -> Iterator[tuple[str, str, str, str]]:
     """Yield the stage, id, title and status note of each task."""
-    cached_tasks = status_cache.load_tasks(context.space.store_dir)
-    rows = _list_task_rows(context, request.needs)
+    cached_tasks = read_queue_tasks(context.space)
+    rows = _list_task_rows(context, request.attention.items)
     titles = {row.id: row.title for row in rows}
-    notes = {need.task: _describe_need(need) for need in request.needs.waits}
+    notes = {item.task: _describe_item(item) for item in request.attention.items}
     running = describe_running_tasks(list_running_agents(context.space))
     for row in rows:
         if row.removed or row.stage is None:
@@ -253,11 +245,11 @@ def _iter_task_states(
         yield row.stage, row.id, row.title, note
 
 
-def _list_task_rows(context: Context, needs: Needs) -> list[TaskRow]:
-    """Return the tasks to list. A chain has thousands of steps, so only those in `needs` are."""
+def _list_task_rows(context: Context, items: Sequence[AttentionItem]) -> list[TaskRow]:
+    """Return the tasks to list. A chain has thousands of steps, so only those in `items` are."""
     db = context.space.refresh_view()
     tasks = task_lists.list_tasks(db, 5 * CARDS_MAX, removed=True, steps=False)
-    waiting = {need.task for need in needs.waits if need.task}
+    waiting = {item.task for item in items if item.task}
     tasks += [task for task in task_lists.list_tasks(db, -1, ids=waiting) if task.body.step]
     return build_task_rows(context, tasks)
 

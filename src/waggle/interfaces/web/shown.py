@@ -16,8 +16,10 @@ from waggle.agents.races.open_questions import select_answerable_questions
 from waggle.base.errors import NotFoundError, WaggleError
 from waggle.core.ledger import requests
 from waggle.core.state.tasks import find_task
+from waggle.interfaces.commands.attention.items import AttentionItem
+from waggle.interfaces.commands.attention.reader import read_attention
+from waggle.interfaces.commands.effect_doubts import reread_ledger
 from waggle.interfaces.commands.landing.land import describe_landing
-from waggle.interfaces.commands.status.attention import Need, list_effects_in_doubt
 
 if TYPE_CHECKING:
     from waggle.agents.records.agent_questions import AgentQuestion
@@ -43,15 +45,16 @@ def digest_landing(candidates: Iterable[str], reverts: object) -> str:
     return digest_subject(describe_landing(candidates, reverts=bool(reverts)))
 
 
-def digest_item(item: Need) -> str:
+def digest_item(item: AttentionItem) -> str:
     """Return the `shown` field for an `item` that is a tie-break question or an effect in doubt."""
     return digest_subject(_describe_item(item))
 
 
-def _describe_item(item: Need) -> list[str]:
-    if item.kind == "question":
-        return [item.asks, *(answer.value for answer in item.values)]
-    return [item.of, item.why]
+def _describe_item(item: AttentionItem) -> list[str]:
+    if item.kind == "tie-break":
+        return [item.call, *(option.value or "" for option in item.options)]
+    # A task's effect keeps its id when another attempt ends in doubt.
+    return [item.id, item.cause, str(item.since_ms)]
 
 
 def list_answerable_questions(space: LocalSpace, task: str) -> list[AgentQuestion]:
@@ -72,8 +75,9 @@ def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[
 
     context.require_shown = require_shown
     if command == "effects resolve" and shown:
-        if shown not in map(digest_item, list_effects_in_doubt(context)):
-            raise _build_changed_error(command, ", or its ledger cannot be reached")
+        reread_ledger(context.space)
+        if shown not in map(digest_item, read_attention(context).items):
+            raise _build_changed_error(command)
     elif command == "effects approve":
         _require_undecided_request(context, fields.get("request", [""])[0])
 

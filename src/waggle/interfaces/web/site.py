@@ -18,6 +18,7 @@ from waggle.base.utils.text import (
     escape_invisible,
     format_count,
     format_dollars,
+    format_local_time,
     format_test_name,
     shorten_id,
     truncate_at_word,
@@ -36,17 +37,13 @@ from waggle.interfaces import system
 from waggle.interfaces.api.space import Space
 from waggle.interfaces.commands import verdict_text
 from waggle.interfaces.commands.answer_text import format_untrusted_devices
+from waggle.interfaces.commands.attention.reader import Attention, read_attention
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.effect_doubts import list_doubts, reread_ledger
 from waggle.interfaces.commands.forge_links import list_state_labels, read_forge_links
 from waggle.interfaces.commands.last_sync import describe_last_sync, find_last_sync
 from waggle.interfaces.commands.named_output import use_current_names
 from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
-from waggle.interfaces.commands.status.attention import (
-    Need,
-    Needs,
-    collect_attention_items,
-    list_effects_in_doubt,
-)
 from waggle.interfaces.commands.task_stage import get_stage_tone
 from waggle.interfaces.web import shown
 from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
@@ -68,7 +65,7 @@ class PageRequest(Struct, frozen=True, kw_only=True):
 
     path: Mapping[str, str]
     query: Mapping[str, str]
-    needs: Needs
+    attention: Attention
 
     def get_query_param(self, name: str) -> str:
         """Return a query parameter, or "" if it is absent."""
@@ -104,9 +101,8 @@ class Site:
         self.actions = ActionRunner(self.open_context)
         self.is_stopping: Callable[[], bool] = lambda: False
         self.name = os.path.basename(context.repository.work_tree or context.repository.git_dir)
-        self._attention_cache: tuple[object, Needs] | None = None
+        self._attention_cache: tuple[object, Attention] | None = None
         self._lock = threading.Lock()
-        self._in_doubt_effects: tuple[Need, ...] = ()
         self._ledger_polled_ms = 0
         # Imported macros see only globals, so each origin needs an environment of its own.
         self._templates = self._create_templates(is_public=False)
@@ -124,6 +120,7 @@ class Site:
         templates.filters.update(
             short=shorten_id,
             dollars=format_dollars,
+            local_time=format_local_time,
             device=format_device,
             with_device_name=label_agent,
             with_device_names=label_sentence,
@@ -215,30 +212,28 @@ class Site:
             with use_current_names(context):
                 yield context
 
-    def get_attention_items(self, context: Context) -> Needs:
+    def get_attention(self, context: Context) -> Attention:
         """Return what needs the operator's attention, cached until a change or for 5 seconds."""
         context.space.refresh_view()
         status_version = status_cache.read_change_token(context.space.store_dir)
         cache_key = (
             dict(context.space.view.get_accepted_heads()),
             status_version,
+            list_doubts(context.space),
             system.now_ms() // 5000,
         )
         with self._lock:
             if system.now_ms() > self._ledger_polled_ms + LEDGER_POLL_MS:
                 self._ledger_polled_ms = system.now_ms()
-                threading.Thread(target=self._load_in_doubt_effects, daemon=True).start()
+                threading.Thread(target=self._reread_ledger, daemon=True).start()
             if self._attention_cache is None or self._attention_cache[0] != cache_key:
-                self._attention_cache = (
-                    cache_key,
-                    collect_attention_items(context, self._in_doubt_effects),
-                )
+                self._attention_cache = cache_key, read_attention(context)
             return self._attention_cache[1]
 
-    def _load_in_doubt_effects(self) -> None:
-        """Load the effects that are in doubt. Runs in a thread, as the ledger may be remote."""
+    def _reread_ledger(self) -> None:
+        """Look for effects in doubt. This runs in a thread, as the ledger may be remote."""
         with self.open_context() as context:
-            self._in_doubt_effects = list_effects_in_doubt(context)
+            reread_ledger(context.space)
 
     def render_page(
         self,
@@ -249,11 +244,11 @@ class Site:
         is_public: bool = False,
     ) -> str:
         """Render `view` as HTML for one of the origins, with the status of `actions` above it."""
-        attention = self.get_attention_items(context)
+        attention = self.get_attention(context)
         values = {
             "title": view.title,
             "nav": view.nav,
-            "needed": len(attention.wrong) + len(attention.waits),
+            "needed": len(attention.items),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "actions": [action for action in actions if action.name != "try"],
             "trials": [action for action in actions if action.name == "try"],

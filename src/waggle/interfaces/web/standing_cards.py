@@ -9,6 +9,8 @@ from msgspec import Struct
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.interfaces.commands import goal_status, routine_status
+from waggle.interfaces.commands.attention.next_actors import describe_goal_waits
+from waggle.interfaces.commands.attention.reader import Attention
 from waggle.interfaces.commands.routine_status import PeriodStatus, RoutineStatus
 from waggle.interfaces.commands.stage_reader import read_stages
 from waggle.interfaces.commands.task_stage import TaskStage
@@ -22,6 +24,13 @@ class GoalCard(Struct, frozen=True):
     status: GoalStatus
     task_count: str
     next_step: str
+    wait: str = ""
+    """Who acts next, if nobody is working on it."""
+
+    @property
+    def state(self) -> str:
+        """Its state, which is `working` only while somebody is."""
+        return "waiting" if self.wait else self.status.state
 
 
 class GoalPage(Struct, frozen=True):
@@ -40,16 +49,17 @@ class RoutineCard(Struct, frozen=True):
     notes: list[str]
 
 
-def list_goal_cards(space: LocalSpace) -> list[GoalCard]:
-    return [_build_goal_card(goal) for goal in goal_status.list_goal_statuses(space)]
+def list_goal_cards(attention: Attention) -> list[GoalCard]:
+    return [_build_goal_card(goal, attention) for goal in attention.facts.goals]
 
 
-def _build_goal_card(goal: GoalStatus) -> GoalCard:
+def _build_goal_card(goal: GoalStatus, attention: Attention) -> GoalCard:
     task_count = goal_status.describe_task_count(goal)
-    return GoalCard(goal, task_count, goal_status.describe_next_step(goal))
+    wait = describe_goal_waits([goal], attention.next_actors).get(goal.task, "")
+    return GoalCard(goal, task_count, goal_status.describe_next_step(goal), wait)
 
 
-def find_goal_page(space: LocalSpace, task: Task) -> GoalPage | None:
+def find_goal_page(space: LocalSpace, task: Task, attention: Attention) -> GoalPage | None:
     """Return the goal that `task` checks, or None if it checks none that is still listed."""
     view = space.read_snapshot()
     goal = next((goal for goal in list_goals(view) if task.id in goal.questions), None)
@@ -63,20 +73,12 @@ def find_goal_page(space: LocalSpace, task: Task) -> GoalPage | None:
         [tasks[member] for member in (*item.tasks, item.question) if member in tasks]
         for item in goal.rounds
     ]
-    return GoalPage(_build_goal_card(status), rounds, read_stages(space, list(tasks.values())))
+    card = _build_goal_card(status, attention)
+    return GoalPage(card, rounds, read_stages(space, list(tasks.values())))
 
 
-def list_routine_cards(space: LocalSpace) -> list[RoutineCard]:
+def list_routine_cards(attention: Attention) -> list[RoutineCard]:
     return [
         RoutineCard(item, routine_status.find_last_run(item), routine_status.list_notes(item))
-        for item in routine_status.list_routine_statuses(space)
+        for item in attention.facts.routines
     ]
-
-
-def count_troubled_cards(goals: Sequence[GoalCard], routines: Sequence[RoutineCard]) -> int:
-    """Return how many goals have stopped and schedules are invalid.
-
-    A routine's failed task is among the overview's problems already.
-    """
-    stopped = sum(card.status.state == "stopped" for card in goals)
-    return stopped + sum(bool(card.status.problem) for card in routines)

@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.transport import REMOTE_JOBS
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.ledger import factory, requests
 from waggle.core.ledger.effects import Effect
@@ -149,6 +150,8 @@ class EffectService:
                     self._is_round_due = True
                     return  # what was read is out of date for the other tasks
             except (WaggleError, OSError) as error:
+                if REMOTE_JOBS.is_suspended:  # this process is stopping, and has interrupted git
+                    return
                 self._record_failure(key, _describe_error(error))
                 self._report(task, EffectDecision("failed", _describe_error(error)))
 

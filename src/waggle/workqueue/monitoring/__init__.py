@@ -2,7 +2,7 @@
 
 monitor         follows the worker's events and snapshots
 metrics         its health and counters
-standing_notices  the notifications about goals and routines
+goal_news       the notification that a goal is met
 metrics_server  `/healthz` and `/metrics`
 notifier        runs the command of `--notify`
 """

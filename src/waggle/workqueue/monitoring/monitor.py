@@ -9,9 +9,6 @@ from contextlib import ExitStack, contextmanager
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import sanitize_line
 from waggle.core.events import Event
-from waggle.core.log.format.entry import Agent
-from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 from waggle.workqueue.monitoring.notifier import (
     MESSAGE_CHARS_MAX,
@@ -19,41 +16,29 @@ from waggle.workqueue.monitoring.notifier import (
     Notification,
     Notifier,
 )
-from waggle.workqueue.monitoring.standing_notices import list_unsent_notices
-from waggle.workqueue.records.notices import NoticeSent
-from waggle.workqueue.routines.schedules import Schedules
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background_sync import SyncOutcome
 
-_NOTIFIER = Agent(name=f"{WORKER_NAME_PREFIX}notices")
 INTERRUPTED_NOTIFY_WAIT_S = 2.0
 """How long a stopped worker waits for its notifications, since it will soon be killed."""
 
 
 class WorkerMonitor:
-    """Follows a worker's events and snapshots.
-
-    A worker reports only the questions and reviews of its own agents, so that a fleet sends each
-    notification once. Their text comes from the log, which has been scanned for secrets.
-    """
+    """Follows a worker's events and snapshots."""
 
     def __init__(self, metrics: WorkerMetrics, notifier: Notifier | None) -> None:
+        self.check_attention: Callable[[], None] = lambda: None
+        self.finish_notifications: Callable[[], None] = lambda: None
+        """These two are for `WorkerContext`. The interface that has the list of items sets them."""
         self._metrics = metrics
         self._notifier = notifier
         self._snapshot: Snapshot | None = None
-        self._asking_tasks: set[str] = set()
-        self._candidates: set[str] = set()
-        """This worker's candidates that have not been reported as needing a review."""
 
     def wrap_listener(self, listen: Callable[[Event], None]) -> Callable[[Event], None]:
-        """Return `listen`, wrapped to count events and remember the runs that may need a person."""
+        """Return `listen`, wrapped to count events."""
 
         def record_and_forward(event: Event) -> None:
             self._metrics.record_event(event)
-            if event.event == "ended" and event.question:
-                self._asking_tasks.add(event.task)
-            if event.event == "ended" and event.candidate:
-                self._candidates.add(event.candidate)
             listen(event)
 
         return record_and_forward
@@ -69,42 +54,9 @@ class WorkerMonitor:
         return sync_and_record_pause
 
     def observe(self, snapshot: Snapshot, running: int) -> None:
-        """Update the metrics from `snapshot`, and report what has begun to wait for a person."""
+        """Update the metrics from `snapshot`."""
         self._snapshot = snapshot
         self._metrics.record_refresh(snapshot.list_states().values(), running)
-        for item in snapshot.tasks.values() if self._notifier else ():
-            task, title = item.task, snapshot.queue.tasks[item.task].title
-            if item.state == "needs_input" and task in self._asking_tasks:
-                self._asking_tasks.remove(task)
-                message = f"{title}: the agent asks: {item.reason}"
-                self._send("question", message, task=task, title=title, text=item.reason)
-            elif item.round and item.round.hold and self._candidates & {*item.round.results}:
-                self._candidates.difference_update(item.round.results)
-                message = f"{title}: needs review: {item.round.hold}"
-                candidate = item.round.results[0]
-                self._send(
-                    "review",
-                    message,
-                    task=task,
-                    title=title,
-                    candidate=candidate,
-                    text=item.round.hold,
-                )
-            elif task in snapshot.queue.uncompared:
-                continue  # the comparison may leave nothing to review
-            elif item.state == "review" and item.candidate in self._candidates:
-                self._candidates.remove(item.candidate)
-                message = f"{title}: needs review: {item.reason}"
-                details = {"task": task, "title": title, "candidate": item.candidate}
-                self._send("review", message, text=item.reason, **details)
-
-    def send_notices(self, space: LocalSpace, schedules: Schedules) -> None:
-        """Report on goals and routines, unless the log shows that another worker has."""
-        if self._notifier is None or space.is_enrolled:
-            return
-        for subject, notification in list_unsent_notices(space, schedules).items():
-            self._notifier.send(notification)
-            space.append(Draft(body=NoticeSent(subject=subject)), _NOTIFIER)
 
     def report_end(self, status: int, error: WaggleError | None = None) -> None:
         """Report that the worker exits with `status`, because of `error` if there is one."""
@@ -112,12 +64,15 @@ class WorkerMonitor:
         counts = dict(sorted(Counter(states).items()))
         summary = ", ".join(f"{count} {state.replace('_', ' ')}" for state, count in counts.items())
         message = error.message if error else f"the worker finished: {summary or 'no tasks'}"
-        self._send("finished", message, exit=status, error=error and error.code, tasks=counts)
-
-    def _send(self, event: str, message: str, **fields: object) -> None:
+        notification = Notification(
+            event="finished",
+            message=sanitize_line(message, MESSAGE_CHARS_MAX),
+            exit=status,
+            error=error.code if error else None,
+            tasks=counts,
+        )
         if self._notifier is not None:
-            line = sanitize_line(message, MESSAGE_CHARS_MAX)
-            self._notifier.send(Notification(event=event, message=line, **fields))  # type: ignore[arg-type]
+            self._notifier.send(notification)
 
 
 @contextmanager

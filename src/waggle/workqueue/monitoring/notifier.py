@@ -22,12 +22,15 @@ NOTIFY_TIMEOUT_S = 30.0
 MESSAGE_CHARS_MAX = 1000
 _SECRET_VARIABLES = (PASSWORD_VARIABLE, "WAGGLE_OPERATOR_KEY")
 """The variables that hold or locate waggle's secrets, apart from invitations and forge tokens."""
+NotificationEvent = Literal[
+    "question", "review", "effect", "goal", "routine", "attention", "summary", "finished"
+]
 
 
 class Notification(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What the command reads on its standard input."""
 
-    event: Literal["question", "review", "finished", "goal", "routine"]
+    event: NotificationEvent
     message: str
     """A summary on one line."""
     task: str | None = None
@@ -45,6 +48,18 @@ class Notification(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """`met` or `stopped` for a goal, and `failed` for a routine."""
     limit: str | None = None
     """What has stopped a goal."""
+    item: str | None = None
+    """The id of the item that it is about. The next five fields are that item's."""
+    kind: str | None = None
+    cause: str | None = None
+    action: str | None = None
+    since_ms: int | None = None
+    blocks: int | None = None
+    is_reminder: bool = False
+    url: str | None = None
+    """The item's page, if `waggle web --public-url` has run in this clone. It has no secret."""
+    items: tuple[Notification, ...] = ()
+    """The notifications that a `summary` stands for."""
 
 
 class Notifier:
@@ -62,16 +77,30 @@ class Notifier:
         self._environ = _remove_secrets(environ)
         self._queue = queue.SimpleQueue[Notification | None]()
         self._lock = threading.Lock()
-        self._job: Job | None = None
+        self._jobs: set[Job] = set()
         self._is_abandoned = False
         self._pending = 0
         self._thread = start_daemon_thread(self._deliver_all)
 
     def send(self, notification: Notification) -> None:
-        """Queue `notification` and return immediately."""
+        """Queue `notification` for one try, and return immediately."""
         with self._lock:
             self._pending += 1
         self._queue.put(notification)
+
+    def deliver(self, notification: Notification) -> bool:
+        """Run the command for `notification`, and return whether it succeeded."""
+        job = Job(self._cwd, self._environ | _build_variables(notification), self._timeout_s)
+        with self._lock:
+            if self._is_abandoned:
+                return False
+            self._jobs.add(job)
+        problem = self._run_command(job, notification)
+        with self._lock:
+            self._jobs.remove(job)
+        if problem and not self._is_abandoned:  # `close` reports what it has stopped
+            self._warn(f"the --notify command {problem} (event: {notification.event})")
+        return not problem
 
     def close(self, wait_s: float) -> None:
         """Wait up to `wait_s` for the queued notifications, and then stop the command."""
@@ -80,25 +109,18 @@ class Notifier:
             self._thread.join(wait_s)
         finally:  # Ctrl-C must not leave the command running
             with self._lock:
-                self._is_abandoned, job, pending = True, self._job, self._pending
+                self._is_abandoned, jobs, pending = True, list(self._jobs), self._pending
+            for job in jobs:
+                job.stop()
             if pending:
-                if job is not None:
-                    job.stop()
                 lost = format_count(pending, "notification")
                 self._warn(f"the --notify command was stopped with {lost} not delivered")
 
     def _deliver_all(self) -> None:
         while notification := self._queue.get():
-            job = Job(self._cwd, self._environ | _build_variables(notification), self._timeout_s)
-            with self._lock:
-                if self._is_abandoned:
-                    return
-                self._job = job
-            problem = self._run_command(job, notification)
+            self.deliver(notification)
             with self._lock:
                 self._pending -= 1
-            if problem and not self._is_abandoned:  # `close` reports what it has stopped
-                self._warn(f"the --notify command {problem} (event: {notification.event})")
 
     def _run_command(self, job: Job, notification: Notification) -> str:
         """Run the command, and return what went wrong or ""."""
@@ -131,4 +153,5 @@ def _build_variables(notification: Notification) -> dict[str, str]:
         "WAGGLE_NOTIFY_EVENT": notification.event,
         "WAGGLE_NOTIFY_MESSAGE": sanitize_line(notification.message, MESSAGE_CHARS_MAX),
         "WAGGLE_NOTIFY_TASK": notification.task or "",
+        "WAGGLE_NOTIFY_URL": notification.url or "",
     }

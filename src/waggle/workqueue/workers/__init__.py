@@ -28,6 +28,7 @@ task_dirs           removes the directories of tasks that have ended
 delivery            judges and publishes what an agent submitted
 reviewers           whose turn it is to review, and the record of their failures
 owed_reviews        gives the reviews and comparisons that are still owed
+plans               what a worker will do by itself, for `status` and notifications
 question_retries    when a failed judge or check is tried again
 idle_refresh        skips a rebuild of the branches that would change nothing
 background_sync     syncs quietly beside a worker, a race or a landing

@@ -59,6 +59,10 @@ class QuestionRetries:
         """Return whether it is too early to try `task` again."""
         return now_ms < self._due_ms.get(task, 0)
 
+    def has_kept_failing(self, task: str) -> bool:
+        """Return whether the quick retries of `task` are used up, although slow ones may follow."""
+        return self._failures[task] > len(QUICK_RETRIES_MS)
+
     def is_any_judge_paused(self, judges: Iterable[str], now_ms: int) -> bool:
         """Return whether one of `judges` has reported a limit that still lasts, on any question."""
         return any(now_ms < self._judge_due_ms.get(judge, 0) for judge in judges)

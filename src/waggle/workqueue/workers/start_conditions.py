@@ -102,9 +102,9 @@ class StartConditions(Struct, frozen=True):
 
     def explain_skipped_tasks(self, snapshot: Snapshot) -> str:
         """Return why this worker leaves ready tasks that the user may expect it to take, or ""."""
-        return self._explain_untrusted_tasks(snapshot) or self._explain_skipped_changes(snapshot)
+        return self.explain_untrusted_tasks(snapshot) or self._explain_skipped_changes(snapshot)
 
-    def _explain_untrusted_tasks(self, snapshot: Snapshot) -> str:
+    def explain_untrusted_tasks(self, snapshot: Snapshot) -> str:
         """Return which ready tasks are refused for their origin and how to allow them, or ""."""
         ready = (item.task for item in snapshot.tasks.values() if item.state == "ready")
         untrusted = [
@@ -209,6 +209,13 @@ class StartConditions(Struct, frozen=True):
         first = min((backoffs[agent] for agent in agents), key=lambda backoff: backoff.until_ms)
         reason = sanitize_line(first.reason, NOTE_CHARS_MAX)
         return f"no agent can start before {format_local_time(first.until_ms)}: {reason}"
+
+    def find_resume_ms(self, queue_state: QueueState) -> int:
+        """Return when the first of the worker's agents can start again, or 0 if one can now."""
+        backoffs = self._find_backoffs(queue_state)
+        if any(agent not in backoffs for agent in self.options.agents):
+            return 0
+        return min((backoff.until_ms for backoff in backoffs.values()), default=0)
 
     def _find_backoffs(self, queue: QueueState) -> dict[str, AgentBackoff]:
         """Return the backoff of each of the worker's agents that has one."""

@@ -82,8 +82,6 @@ class TaskSources:
                 self._keeper.tidy_up(snapshot.target)
                 self._keeper.record_failures(snapshot.target, snapshot)
                 self._advance_goals(snapshot)
-                schedules = self._keeper.load_schedules(snapshot.target) or Schedules()
-                self._worker.context.send_notices(self._space, schedules)
 
     def clamp_to_next_period(self, snapshot: Snapshot, pause_s: float) -> float:
         """Shorten a pause so that it ends when a routine's period is due."""

@@ -90,6 +90,12 @@ class TaskStarter:
         """Return whether this worker can still take some task, or must wait for its worker."""
         return any(self._is_task_pending(snapshot, task) for task in snapshot.tasks)
 
+    def will_advance(self, snapshot: Snapshot, task: str) -> bool:
+        """Return whether this worker can be expected to get `task` further without a person."""
+        if self._running.questions.has_kept_failing(task):
+            return False
+        return task in self._running.list_tasks() or self._is_task_pending(snapshot, task)
+
     def _is_task_pending(self, snapshot: Snapshot, task: str) -> bool:
         scheduled = snapshot.tasks[task]
         if scheduled.state == "running":

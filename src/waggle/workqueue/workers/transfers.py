@@ -10,7 +10,7 @@ from waggle.base.utils.waiting import wait_at_most
 from waggle.core.log.space import LocalSpace
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.integration.target import Target
-from waggle.workqueue.integration.worker_notes import STALL_CONSEQUENCE, WorkerNote
+from waggle.workqueue.integration.worker_notes import STALL_CONSEQUENCE, WorkerNote, WorkerPlans
 from waggle.workqueue.workers.log_link import LogLink
 from waggle.workqueue.workers.news import NewsListener
 from waggle.workqueue.workers.repeated_job import RequestedRun
@@ -44,6 +44,7 @@ class Transfers:
         self._context = context
         self._wakeup = wakeup
         self._stalled_ms = 0
+        self._plans = WorkerPlans()
 
     async def start(self) -> None:
         """Start listening and syncing, and wait for the first sync if the remote responds."""
@@ -120,9 +121,16 @@ class Transfers:
             self._context.notify("remote", "no longer waiting for a remote to respond", "")
         self._publish_note()
 
+    def publish_plans(self, plans: WorkerPlans) -> None:
+        """Tell `status` and the notifications what the worker will do by itself."""
+        self._plans = plans
+        self._publish_note()
+
     def _publish_note(self) -> None:
         target = self.target.fetched.target
-        note = WorkerNote(remote=target.remote, branch=target.name, stalled_ms=self._stalled_ms)
+        note = WorkerNote(
+            remote=target.remote, branch=target.name, stalled_ms=self._stalled_ms, plans=self._plans
+        )
         self.news.publish_note(note)
 
 

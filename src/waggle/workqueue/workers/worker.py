@@ -30,6 +30,7 @@ from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.effect_rounds import EffectRounds
+from waggle.workqueue.workers.plans import PlanPublisher
 from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_obsolete_attempt
 from waggle.workqueue.workers.snapshot_source import SnapshotSource
 from waggle.workqueue.workers.start_conditions import StartConditions
@@ -88,6 +89,7 @@ class Worker:
         self._effects = EffectRounds(context, attempts.space, self.wakeup)
         self._sources = TaskSources(self)
         self._snapshots = SnapshotSource(context)
+        self._plans = PlanPublisher(self._starter, self.transfers, context.check_attention)
         self._exit_barrier = SyncBarrier(self.transfers)
         self._announced_ends = 0
         """How many attempts had ended when a sync was last brought forward for them."""
@@ -125,6 +127,7 @@ class Worker:
     async def _act_on(self, snapshot: Snapshot) -> None:
         """Start and stop what `snapshot` calls for."""
         self.running.raise_fatal_error()
+        self._plans.publish(snapshot, self.conditions, self._reported_block_reason)
         await self._remove_old_environments(snapshot)
         if self.options.land or not self._has_finished_its_tasks(snapshot):
             push_environ = self.context.environ if self.options.land else None
@@ -177,6 +180,8 @@ class Worker:
         snapshot = await self.refresh()
         if await self._companion.finish(snapshot, self.options):
             snapshot = await self.refresh()
+        self.transfers.close()  # its plans no longer hold, which the last notifications must know
+        await asyncio.to_thread(self.context.finish_notifications)
         is_pushed = await asyncio.to_thread(self.context.sign_off) or not self._starter.started
         await self._cleaner.remove_task_dirs(snapshot, self.running.list_tasks())
         await self._cleaner.wait_for_maintenance()

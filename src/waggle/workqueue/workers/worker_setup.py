@@ -17,7 +17,6 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.workqueue.effects.service import EffectContext
 from waggle.workqueue.integration.branch_tests import QueueTests
-from waggle.workqueue.routines.schedules import Schedules
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background_sync import SyncOutcome
 from waggle.workqueue.workers.task_runner import AttemptContext
@@ -125,8 +124,10 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     effects: EffectContext | None = None
     observe: Callable[[Snapshot, int], None] = lambda _snapshot, _running: None
     """Receives each snapshot with the number of running attempts. An error stops the worker."""
-    send_notices: Callable[[LocalSpace, Schedules], None] = lambda _space, _schedules: None
-    """Sends the notifications about goals and routines that no worker has sent yet."""
+    check_attention: Callable[[], None] = lambda: None
+    """Has a person notified, in the background, of anything that has begun to wait for them."""
+    finish_notifications: Callable[[], None] = lambda: None
+    """Sends the last ones and waits, so that the worker's last push has their records."""
 
 
 class WorkerSummary(Struct, frozen=True, kw_only=True):

@@ -17,26 +17,22 @@ from waggle.core.log.space import Draft
 from waggle.core.state.effects import EffectOutcome
 from waggle.core.state.facts import FactAssert
 from waggle.interfaces import system
+from waggle.interfaces.commands.attention.items import AttentionItem
+from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.status.attention import (
-    Need,
-    collect_attention_items,
-    list_effects_in_doubt,
-)
 
 __all__ = ["workspace"]
 
 
-def collect_items(workspace: Workspace) -> dict[str, Need]:
+def collect_items(workspace: Workspace) -> dict[str, AttentionItem]:
     """Return the items that need the user's attention, by kind."""
     call = Context(
         cwd=str(workspace.repo_root), environ=os.environ, runtime=system.create_runtime()
     )
     try:
-        collected = collect_attention_items(call, list_effects_in_doubt(call))
+        items = read_attention(call).items
     finally:
         call.close()
-    items = [*collected.wrong, *collected.waits]
     assert len({item.kind for item in items}) == len(items)
     return {item.kind: item for item in items}
 
@@ -59,19 +55,19 @@ def test_conflicting_facts_need_attention_until_resolved(workspace: Workspace) -
         for author, value in (("ant", "20"), ("bee", "12")):
             fact = FactAssert(entity="ferry", attribute="cars", value=value)
             space.append(Draft(body=fact), Agent(name=author))
-    need = collect_items(workspace)["fact"]
-    assert {(item.value, item.by) for item in need.values} == {("20", "ant"), ("12", "bee")}
+    need = collect_items(workspace)["fact conflict"]
+    assert {(item.value, item.by) for item in need.options} == {("20", "ant"), ("12", "bee")}
     workspace.json("fact", "add", "ferry", "cars", "12", "--supersedes", need.seen)
     assert collect_items(workspace) == {}
 
 
 def test_winner_needs_attention_until_applied(workspace: Workspace) -> None:
     task = run_fixing_race(workspace)["task"]
-    need = collect_items(workspace)["leads"]
+    need = collect_items(workspace)["winner"]
     assert need.task == task
-    winner = need.of
+    winner = need.subject
     workspace.json("vote", winner, "--down", "--reason", "too short", "--as", "bee")
-    assert "too short" in collect_items(workspace)["objection"].why
+    assert "too short" in collect_items(workspace)["objection"].cause
     workspace.json("apply", winner)
     assert collect_items(workspace) == {}
     workspace.json("apply", "--undo")
@@ -92,12 +88,12 @@ def test_tied_candidates_need_an_answer(workspace: Workspace) -> None:
     ]
     arguments = [word for item in agents for word in ("--agent", item)]
     workspace.race(*arguments, "--test", f"{sys.executable} -m pytest -q")
-    need = collect_items(workspace)["question"]
-    assert need.asks.startswith("split(")
-    assert {item.by for item in need.values} == {"ant", "bee"}
-    number = next(n for n, item in enumerate(need.values, 1) if item.by == "ant")
-    workspace.json("question", need.of, "--answer", str(number))
-    assert collect_items(workspace)["leads"].task == need.task
+    need = collect_items(workspace)["tie-break"]
+    assert need.call.startswith("split(")
+    assert {item.by for item in need.options} == {"ant", "bee"}
+    number = next(n for n, item in enumerate(need.options, 1) if item.by == "ant")
+    workspace.json("question", need.subject, "--answer", str(number))
+    assert collect_items(workspace)["winner"].task == need.task
 
 
 def test_effect_in_doubt_needs_attention_until_resolved(workspace: Workspace) -> None:
@@ -108,7 +104,7 @@ def test_effect_in_doubt_needs_attention_until_resolved(workspace: Workspace) ->
             effect = effect_dir.begin(request)
             effect_dir.mark_launched(effect)
             effect_dir.finish(effect, EffectOutcome(state="in doubt", ended_ms=1), request.by)
-    assert collect_items(workspace)["in doubt"].of == "mail"
+    assert collect_items(workspace)["in doubt"].subject == "mail"
     workspace.json("effects", "resolve", "mail", "--done")
     assert collect_items(workspace) == {}
 
@@ -118,7 +114,7 @@ def test_suspected_secret_needs_attention_until_released(workspace: Workspace) -
     key = "ghp_" + "a8Zk2Lq9Xw7Rt5Yb3Nc1Vd6Mf4Gh0Js2Kp8Q"
     workspace.expect_error("fact", "add", "github", "token", key)
     quarantined = collect_items(workspace)["secret"]
-    workspace.json("release", quarantined.of)
+    workspace.json("release", quarantined.subject)
     assert collect_items(workspace) == {}
 
 
@@ -129,7 +125,7 @@ def test_effect_task_needs_attention_until_it_is_approved(workspace: Workspace) 
     assert workspace.waggle("work").status == 0
     need = collect_items(workspace)["effect"]
     assert need.title == "go live"
-    workspace.json("effects", "approve", need.of)
+    workspace.json("effects", "approve", need.subject)
     assert collect_items(workspace) == {}
     assert workspace.waggle("work").status == 0
     assert workspace.json("effects")["done"] == 1

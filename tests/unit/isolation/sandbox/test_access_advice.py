@@ -33,7 +33,7 @@ NOT_ADVICE = {
     # These are the name of an option, or belong to another program.
     "interfaces/commands/parameters.py": ("--no-sandbox",),
     "isolation/sandbox/services/redis_relay.py": ("--port",),
-    "interfaces/web/serve.py": ("Omit --port",),
+    "interfaces/web/serve.py": ("--port",),
 }  # fmt: skip
 
 

@@ -37,6 +37,7 @@ from waggle.interfaces.commands.effect_answers import (
     format_covered_answers,
     read_coverage,
 )
+from waggle.interfaces.commands.effect_doubts import record_ledger_reading, reread_ledger
 from waggle.interfaces.commands.effect_status import (
     EffectTask,
     format_effect_tasks,
@@ -161,6 +162,8 @@ def effects(
         if error.code != "not_initialised" or not (open_requests or tasks):
             raise
         stored = {}  # Requests are log entries, so list them even before the ledger exists.
+    else:
+        record_ledger_reading(space, stored)
     rows = [
         EffectRow(
             key=key.removeprefix(PREFIX),
@@ -246,6 +249,7 @@ def resolve(
     state = resolve_effect(
         context.space, effect, context.agent, note, is_done=done, is_runner_gone=gone
     )
+    reread_ledger(context.space)
     return Resolved(key=effect, state=state)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from collections.abc import Iterator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING
 
@@ -26,8 +25,7 @@ if TYPE_CHECKING:
     from waggle.core.files.removals import Removal
 
 LINES_LISTED_MAX = 20
-STATUS_ROWS_MAX = 3
-_PATH_BYTES = 80
+KEPT_LINES_STEP = "To delete it, read the file again, and keep its last line."
 _LINE_BYTES = 60
 _NUMBERS_SHOWN_MAX = 6
 
@@ -149,44 +147,17 @@ def format_restore_step(removal: RemovedLines) -> str:
 
 
 def describe_kept_lines(kept: KeptLines) -> str:
-    """Return which lines are in conflict and how to resolve that, without the file's name."""
+    """Return which lines are in conflict and why, without the file's name."""
     numbers = format_truncated_list([str(number) for number in kept.lines], _NUMBERS_SHOWN_MAX)
     return (
         f"conflict in line {numbers}: a write lacked this text, but its writer may not have seen "
-        "it, so it was kept. To delete it, read the file again, and keep its last line."
+        "it, so it was kept"
     )
 
 
-def _select_one_removal_per_file(doubts: FileDoubts) -> list[RemovedLines]:
+def select_one_removal_per_file(doubts: FileDoubts) -> list[RemovedLines]:
     """Return each file's newest removal of most of its lines, or else its newest removal."""
     by_path: dict[str, RemovedLines] = {}
     for removal in sorted(doubts.removed, key=lambda removal: removal.reason != "most"):
         by_path.setdefault(removal.path, removal)
     return list(by_path.values())
-
-
-def format_doubts_for_status(doubts: FileDoubts) -> Iterator[str]:
-    """Yield the most urgent doubts, as rows of `status`."""
-    removals = _select_one_removal_per_file(doubts)[:STATUS_ROWS_MAX]
-    for removal in removals:
-        yield f"removed  {sanitize_line(removal.path)}: {describe_removal(removal)}"
-        yield f"  {format_restore_step(removal)}"
-    for kept in doubts.kept[:STATUS_ROWS_MAX]:
-        count = format_count(len(kept.lines), "line")
-        path = sanitize_line(kept.path)
-        yield f"conflict {path}: {count} kept that a write lacked; see `waggle files`"
-    omitted = len(doubts.removed) - len(removals) + len(doubts.kept[STATUS_ROWS_MAX:])
-    if omitted:
-        yield f"… {omitted} more in shared files: `waggle files`"
-
-
-def format_doubts_for_agent(doubts: FileDoubts) -> Sequence[str]:
-    """Return the most urgent doubts as lines in which all text from writers is quoted."""
-    lines = []
-    for removal in _select_one_removal_per_file(doubts):
-        path = quote_untrusted(removal.path, _PATH_BYTES)
-        lines.append(f"{path}: {describe_removal(removal)}; {format_restore_step(removal)}")
-    for kept in doubts.kept:
-        path = quote_untrusted(kept.path, _PATH_BYTES)
-        lines.append(f"{path}: {describe_kept_lines(kept)}")
-    return lines

@@ -47,6 +47,7 @@ from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
 from waggle.interfaces.commands.shared_files import stamps
 from waggle.interfaces.commands.shared_files.doubts import (
+    KEPT_LINES_STEP,
     FileDoubts,
     describe_kept_lines,
     describe_removal,
@@ -308,7 +309,7 @@ def _format_files(result: SharedList) -> Iterator[str]:
             f"concurrently by {devices}. Delete the wrong one."
         )
     for kept in result.doubts.kept:
-        yield f"{sanitize_line(kept.path)}  {describe_kept_lines(kept)}"
+        yield f"{sanitize_line(kept.path)}  {describe_kept_lines(kept)}. {KEPT_LINES_STEP}"
     for removal in result.doubts.removed[:MAX_ROWS_SHOWN]:
         yield f"{removal.at}  {sanitize_line(removal.path)}: {describe_removal(removal)}"
         yield f"  {format_restore_step(removal)}"

@@ -6,7 +6,5 @@ prime           the `prime` command, for agents
 token_budget    truncates `prime`'s output to a number of tokens
 assignments     lists the tasks that wait for their assignees
 delegation      what became of the tasks that an agent added
-attention       collects what needs the user's attention
-race_questions  finds unanswered questions of agents in races
 overview        recent candidates and counts
 """

@@ -23,13 +23,16 @@ from waggle.core.state.facts import FACTS
 from waggle.core.state.task_entries import has_places
 from waggle.core.state.tasks import Task
 from waggle.core.sync.replication_status import load_remote_statuses
+from waggle.interfaces.commands.attention.prime_sections import (
+    STUCK_SECTION,
+    USER_SECTION,
+    build_item_sections,
+    format_fact_value,
+)
+from waggle.interfaces.commands.attention.reader import list_fact_conflict_items, read_attention
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.members.output import AgentShape, list_agents
 from waggle.interfaces.commands.operation import Tool, encode_result, operation
-from waggle.interfaces.commands.shared_files.doubts import (
-    find_doubts_or_warn,
-    format_doubts_for_agent,
-)
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 from waggle.interfaces.commands.stage_reader import read_stages
 from waggle.interfaces.commands.status import overview
@@ -43,17 +46,16 @@ from waggle.interfaces.commands.status.token_budget import (
 )
 from waggle.interfaces.commands.task_stage import TaskStage
 from waggle.interfaces.commands.tasks.free_places import adjust_for_places
-from waggle.interfaces.commands.tasks.output import list_unfinished_dependencies
 from waggle.workqueue.scheduling.status_cache import is_worker_running
 
 LINES_MAX = 8
 """The most lines shown per section, if they fit into the budget."""
-_TITLE_BYTES, NAME_BYTES, _TERM_BYTES, _VALUE_BYTES, _NOTE_BYTES = 80, 40, 40, 60, 60
+_TITLE_BYTES, NAME_BYTES, _TERM_BYTES, _NOTE_BYTES = 80, 40, 40, 60
 """Limits in UTF-8 bytes rather than characters, because some characters cost a token per byte."""
-_MAX_VALUES_SHOWN = 2
-"""How many values of a conflicting fact are shown."""
-STUCK_SECTION = "waiting without end"
-_SECTION_HEADINGS = {STUCK_SECTION: "permanently blocked"}
+_SECTION_HEADINGS = {
+    STUCK_SECTION: "permanently blocked",
+    USER_SECTION: "waiting for the user (tell them; these decisions are not yours)",
+}
 """Headings for the text output. Programs select sections by name, so the names are fixed."""
 
 
@@ -150,28 +152,6 @@ def build_assigned_section(blocked: list[Task]) -> Section:
     )
 
 
-def build_stuck_section(context: Context) -> Section:
-    """Return the tasks whose dependencies can never finish, and where to find a remedy."""
-    db, lines = context.space.refresh_view(), []
-    for task in task_lists.list_stuck_tasks(db, LINES_MAX):
-        blocker = next(
-            other for other in list_unfinished_dependencies(db, task) if other.state != "open"
-        )
-        blocker_state = "unknown on this device" if blocker.state == "unknown" else blocker.state
-        show_command = context.render_command(f"waggle task show {shorten_id(task.id)}")
-        title = quote_untrusted(task.body.title, _TITLE_BYTES)
-        lines.append(
-            f"{shorten_id(task.id)} {title}: needs {shorten_id(blocker.id)}, {blocker_state}; see "
-            f"`{show_command}`"
-        )
-    return Section(
-        name=STUCK_SECTION,
-        lines=tuple(lines),
-        total=task_lists.count_stuck(db),
-        more="waggle task list",
-    )
-
-
 def build_unvoted_candidates_section(unvoted: list[OpenCandidate]) -> Section:
     return Section(
         name="candidates without your vote",
@@ -185,63 +165,13 @@ def build_unvoted_candidates_section(unvoted: list[OpenCandidate]) -> Section:
     )
 
 
-def build_fact_conflicts_section(db: sqlite3.Connection) -> Section:
-    lines = []
-    for register in FACTS.list_conflicts(db, LINES_MAX):
-        values = " or ".join(
-            _format_fact_value(head.value) for head in register.heads[:_MAX_VALUES_SHOWN]
-        )
-        if len(register.heads) > _MAX_VALUES_SHOWN:
-            values += f" or {len(register.heads) - _MAX_VALUES_SHOWN} more"
-        current = register.latest_head
-        lines.append(
-            f"{quote_untrusted(current.entity, _TERM_BYTES)} "
-            f"{quote_untrusted(current.attribute, _TERM_BYTES)}: {values}"
-        )
-    return Section(
-        name="facts in conflict",
-        lines=tuple(lines),
-        total=FACTS.count_conflicts(db),
-        more="waggle fact conflicts",
-    )
-
-
-def _format_fact_value(value: str | None) -> str:
-    return "retracted" if value is None else quote_untrusted(value, _VALUE_BYTES)
-
-
-def build_task_conflicts_section(db: sqlite3.Connection) -> Section:
-    tasks = task_lists.list_tasks(db, LINES_MAX, conflicts=True)
-    return Section(
-        name="tasks in conflict",
-        lines=tuple(
-            f"{shorten_id(task.id)} {quote_untrusted(task.body.title, _TITLE_BYTES)}: "
-            f"{format_count(task.conflicts, 'field')}"
-            for task in tasks
-        ),
-        total=task_lists.count_conflicts(db),
-        more="waggle task list --conflicts",
-    )
-
-
-def build_shared_files_section(context: Context) -> Section:
-    """Return the lines of shared files that a write may have removed or kept against its intent."""
-    doubts = find_doubts_or_warn(context)
-    return Section(
-        name="shared files to check",
-        lines=tuple(format_doubts_for_agent(doubts)[:LINES_MAX]),
-        total=len(doubts.removed) + len(doubts.kept),
-        more="waggle files",
-    )
-
-
 def build_facts_section(db: sqlite3.Connection) -> Section:
     """Return the newest facts that are current and not in conflict."""
     return Section(
         name="latest facts",
         lines=tuple(
             f"{quote_untrusted(fact.entity, _TERM_BYTES)} "
-            f"{quote_untrusted(fact.attribute, _TERM_BYTES)}: {_format_fact_value(fact.value)}"
+            f"{quote_untrusted(fact.attribute, _TERM_BYTES)}: {format_fact_value(fact.value)}"
             for fact in FACTS.list_recent_unconflicted_values(db, LINES_MAX)
         ),
         total=FACTS.count_registers(db) - FACTS.count_conflicts(db),
@@ -361,7 +291,7 @@ def _collect_for_race_agent(context: Context) -> PrimeParts:
     db, task = context.space.refresh_view(), context.resolve_task(None)
     sections = (
         build_race_section(db, context.space.replica, task),
-        build_fact_conflicts_section(db),
+        *build_item_sections(context, list_fact_conflict_items(context.space)),
         build_facts_section(db),
     )
     return "in a race", sections, [f"task show {shorten_id(task.id)}"]
@@ -395,17 +325,15 @@ def _collect_for_standalone_agent(context: Context) -> PrimeParts:
         elif obstacle and not is_blocked:
             ready_count -= 1
     stages = read_stages(context.space, ready)
+    hidden = unanswered | {candidate.task for candidate in unvoted}
     sections = [
         build_clock_skew_section(db),
         build_claims_section(db, context.space.replica, claims),
         build_ready_section(db, context.space.replica, ready, ready_count, stages),
         build_assigned_section(blocked),
         build_delegated_section(context, LINES_MAX),
-        build_stuck_section(context),
+        *build_item_sections(context, read_attention(context).items, hidden),
         build_unvoted_candidates_section(unvoted),
-        build_fact_conflicts_section(db),
-        build_task_conflicts_section(db),
-        build_shared_files_section(context),
         build_facts_section(db),
         build_agents_section(list(agents.values())),
     ]

@@ -11,9 +11,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from waggle.agents.races.running import RunningAgent, format_running_details, list_running_agents
-from waggle.agents.races.undecided import list_open_races
-from waggle.base.git.private_refs import get_private_ref_patterns, select_private_refs
+from waggle.agents.races.running import RunningAgent, format_running_details
 from waggle.base.utils.debug import is_debug_enabled
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
@@ -25,22 +23,17 @@ from waggle.base.utils.text import (
     shorten_prose,
 )
 from waggle.core.log.format.device_labels import format_device
-from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.facts import FACTS
 from waggle.core.state.retirement import get_retired_replicas
-from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.task_lists import Counts, count_tasks_by_state
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.sync.replication_status import (
     Part,
     compute_replication_ranges,
     load_acknowledgements,
-    load_remote_statuses,
 )
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.candidates import RECENT_CANDIDATES
-from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.answer_status import list_latest_answers
 from waggle.interfaces.commands.answer_text import (
     BRIEF,
@@ -49,46 +42,41 @@ from waggle.interfaces.commands.answer_text import (
     format_next_step,
     format_task_heading,
 )
-from waggle.interfaces.commands.briefing_lines import format_briefing
+from waggle.interfaces.commands.attention.facts import AttentionFacts
+from waggle.interfaces.commands.attention.items import AttentionItem
+from waggle.interfaces.commands.attention.next_actors import (
+    NextActor,
+    describe_goal_waits,
+    format_next_actors,
+)
+from waggle.interfaces.commands.attention.reader import read_attention
+from waggle.interfaces.commands.attention.text import format_items
 from waggle.interfaces.commands.chain_status import ChainSummary, format_chains, list_chains
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
 from waggle.interfaces.commands.effect_status import (
     EffectTask,
     format_effect_tasks,
-    list_effect_tasks,
 )
 from waggle.interfaces.commands.forge_links import (
     LinkedTask,
     format_linked_tasks,
     list_active_linked_tasks,
 )
-from waggle.interfaces.commands.goal_status import format_goals, list_goal_statuses
-from waggle.interfaces.commands.landing.untrusted import (
-    count_untrusted_candidates,
-    format_untrusted_candidates,
-)
+from waggle.interfaces.commands.goal_status import format_goals
 from waggle.interfaces.commands.last_sync import (
     LastSync,
     find_last_sync,
     format_last_sync,
     has_remote,
-    is_removed_remote,
 )
-from waggle.interfaces.commands.members.output import list_agents
 from waggle.interfaces.commands.operation import operation
 from waggle.interfaces.commands.queue_notices import (
-    UPGRADE_STEP,
     QueueNotice,
-    describe_older_devices,
-    format_notices,
     format_other_targets,
-    list_older_devices,
-    load_cached_notices,
 )
 from waggle.interfaces.commands.routine_status import (
     RoutineStatus,
     format_routines,
-    list_routine_statuses,
 )
 from waggle.interfaces.commands.shared_files import doubts
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
@@ -108,24 +96,18 @@ from waggle.interfaces.commands.status.overview import (
     count_race_tasks,
     list_unvoted_candidates,
 )
-from waggle.interfaces.commands.status.race_questions import list_tasks_awaiting_answer
-from waggle.interfaces.commands.task_stage import TaskStage, append_stage
-from waggle.interfaces.commands.verdict_text import format_choices, format_finding
+from waggle.interfaces.commands.task_stage import TaskStage
 from waggle.interfaces.commands.worker.summary import (
     TITLE_CHARS_MAX,
     QueueSummary,
     WaitingTask,
-    build_queue_summary,
     format_landing,
-    format_pending_decisions,
-    format_questions,
     format_queue_summary,
 )
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
 from waggle.workqueue.integration.worker_notes import STALL_CONSEQUENCE, find_stall_start_ms
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice, load_host_notices
-from waggle.workqueue.scheduling.queue_findings import load_finding
 
 LINES = 24
 ITEMS_PER_SCREEN = 9
@@ -243,6 +225,10 @@ class StatusShape(Model, frozen=True, kw_only=True):
     routines: tuple[RoutineStatus, ...] = ()
     stages: dict[str, TaskStage] = msgspec.field(default_factory=dict)
     """The state that every view shows for each open race, and for `race` and `answers`."""
+    attention: tuple[AttentionItem, ...] = ()
+    """Everything that needs a person: the riskiest changes first, then what blocks the most."""
+    next_actors: tuple[NextActor, ...] = ()
+    """Every unfinished task, by who acts next."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
@@ -255,25 +241,21 @@ def _format_status(result: StatusShape) -> Iterator[str]:
 
 
 def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
-    if result.blocked:
-        yield f"blocked  {result.blocked}"
+    held = len(result.work.held) if result.work else 0
+    yield from format_items(result.attention, result.stages, held)
     if result.remote_stalled_ms:
         since = format_local_time(result.remote_stalled_ms)
         yield f"stalled  a remote has been slow or silent since {since}"
         yield f"  {STALL_CONSEQUENCE}"
-    yield from format_goals(result.goals)
-    yield from format_questions(result.race_questions)
-    yield from _format_races(result, needs_person=True)
-    yield from format_pending_decisions(result.work) if result.work else ()
-    yield from format_notices(result.notices)
-    yield from doubts.format_doubts_for_status(result.files)
+    listed = {item.task for item in result.attention if item.goal or item.effect}
+    goals = [goal for goal in result.goals if goal.task not in listed]
+    yield from format_goals(goals, describe_goal_waits(goals, result.next_actors))
     for notice in result.host_notices:
         yield from format_host_notice(notice, HOST_LINES_MAX)
-    yield from format_effect_tasks(result.effects[:ROWS_MAX])
-    if len(result.effects) > ROWS_MAX:
-        yield f"… {len(result.effects) - ROWS_MAX} more effects: `waggle effects`"
-    if result.older_devices:
-        yield f"upgrade  {describe_older_devices(result.older_devices)}. {UPGRADE_STEP}"
+    effects = [effect for effect in result.effects if effect.task not in listed]
+    yield from format_effect_tasks(effects[:ROWS_MAX])
+    if len(effects) > ROWS_MAX:
+        yield f"… {len(effects) - ROWS_MAX} more effects: `waggle effects`"
     yield from _format_running(result.running)
     yield from format_assignments(result.assignments)
     changes = len(result.work.results) if result.work else 0
@@ -283,25 +265,31 @@ def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
 def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
     if result.work:
         yield from format_queue_summary(result.work)
-    yield from format_routines(result.routines)
+    yield from format_next_actors(result.next_actors)
+    yield from format_routines([routine for routine in result.routines if not routine.problem])
     yield from format_other_targets(result.other_targets)
-    yield from _format_races(result, needs_person=False)
     yield from _format_latest_answers(result)
     yield from format_chains(result.chains)
-    yield from format_untrusted_candidates(result.untrusted)
     for line in (
         *_format_pending_work(result),
         *(_format_logs(result) if is_debug_enabled() else ()),
-        *_format_remotes([item for item in result.remotes if item.trouble or is_debug_enabled()]),
+        *_format_remotes(_select_remotes_to_show(result)),
         *format_last_sync(result.last_sync),
     ):
         yield line if len(line) <= COLUMNS else f"{line[: COLUMNS - 1]}…"
 
 
+def _select_remotes_to_show(result: StatusShape) -> list[RemoteShape]:
+    if is_debug_enabled():
+        return result.remotes
+    listed = {item.subject for item in result.attention if item.kind == "sync"}
+    return [remote for remote in result.remotes if remote.trouble and remote.name not in listed]
+
+
 def _format_latest_answers(result: StatusShape) -> Iterator[str]:
     """Yield the answers to the newest task, and one line for each earlier one.
 
-    Their holds and conflicts are among the notices.
+    Their holds and conflicts are among the items.
     """
     for latest in result.answers[:1]:
         stage = result.stages.get(latest.task)
@@ -328,137 +316,114 @@ def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
         yield f'  {watch}`waggle remark {task} "TEXT"` or `waggle stop {task}`'
 
 
-def _format_races(result: StatusShape, *, needs_person: bool) -> Iterator[str]:
-    races = [race for race in result.open_races if race.finding.needs_person == needs_person]
-    for race in races[:ROWS_MAX]:
-        label = "decide" if race.finding.needs_person else "race"
-        title = shorten_prose(race.title, TITLE_CHARS_MAX)
-        heading = f"{label:<8} task {shorten_id(race.task)} {title}"
-        yield append_stage(heading, result.stages.get(race.task))
-        lines = [*format_finding(race.finding), *format_choices(race.finding, queued=False)]
-        if not race.finding.needs_person:
-            lines += format_briefing(race.briefing, brief=True)
-        yield from (f"  {line}" for line in lines)
-    if len(races) > ROWS_MAX:
-        yield f"… {len(races) - ROWS_MAX} more: `waggle status --json`"
-
-
 @operation("status", example="waggle status", show=_format_status, reads=True)
 def status(context: Context) -> StatusShape:
     """Show progress and what needs your attention."""
     sync_shared_files(context)
     space, db = context.space, context.space.refresh_view()
+    attention = read_attention(context)
+    facts = attention.facts
     head = space.journal.get_head(space.name)[0]
-    refs = _list_refs_set_aside(space)
-    remotes = _list_remotes(space, head)
+    remotes = _list_remotes(facts, head)
     acknowledged = {
         replica: min(item.seq, head)
         for replica, item in load_acknowledgements(space.store_dir, space.name).items()
     }
     admitted, held_back = space.count_accepted_and_unaccepted()
-    candidates, task_count, older = count_open_candidates_and_tasks(db)
-    writer = f"{space.journal.replica}/{context.agent.name}"
-    work = build_queue_summary(context)
-    block = find_start_block(space)
     result = StatusShape(
         replica=space.journal.replica,
         space=space.name,
         entries=head,
         unsealed=head - space.journal.get_committed_seq(space.name),
         admitted=admitted,
-        node=is_daemon_running(space.store_dir),
+        node=facts.has_daemon,
         remotes=remotes,
         replicas=dict(sorted(acknowledged.items())),
         spread=compute_replication_ranges(
             head, [item.own for item in remotes if item.takes], acknowledged.values()
         ),
         held_back=held_back,
-        tasks=count_tasks_by_state(db, context.runtime.now_ms()),
-        candidates=CandidateCount(
-            unvoted=len(list_unvoted_candidates(db, writer)),
-            open=candidates,
-            tasks=task_count,
-            older=older,
-        ),
-        fact_conflicts=FACTS.count_conflicts(db),
-        agents=dict(sorted(Counter(item.state for item in list_agents(context)).items())),
-        held=len(select_private_refs(refs, "held", space.name)),
-        unpushed=len(select_private_refs(refs, "unpushed", space.name)) if remotes else 0,
-        refused=len(
-            {name.split(",")[2] for name in select_private_refs(refs, "refused", space.name)}
-        ),
+        tasks=count_tasks_by_state(db, facts.now_ms),
+        candidates=_count_candidates(context),
+        fact_conflicts=len(facts.fact_conflicts),
+        agents=dict(sorted(Counter(item.state for item in facts.agents).items())),
+        held=facts.quarantined_count,
+        unpushed=len(facts.unpushed),
+        refused=len(facts.invalid_logs),
         race=find_latest_race(context),
-        work=work,
-        effects=list_effect_tasks(space),
-        notices=load_cached_notices(space),
+        work=facts.queue,
+        effects=facts.effects,
+        notices=facts.notices,
         assignments=list_assignments(space),
-        other_targets=count_tasks_of_other_targets(space, work.onto if work else ""),
-        older_devices=list_older_devices(space),
-        race_questions=tuple(list_tasks_awaiting_answer(context)),
+        other_targets=count_tasks_of_other_targets(space, facts.queue.onto if facts.queue else ""),
+        older_devices=facts.older_devices,
+        race_questions=tuple(facts.race_questions),
         forge=list_active_linked_tasks(space),
         retired=len(admitted.keys() & get_retired_replicas(db) - {space.journal.replica}),
-        untrusted=count_untrusted_candidates(space),
-        race_counts=count_race_tasks(db, context.runtime.now_ms()),
+        untrusted=facts.untrusted,
+        race_counts=count_race_tasks(db, facts.now_ms),
         has_remote=has_remote(space),
         last_sync=find_last_sync(context),
-        running=tuple(list_running_agents(space)),
-        open_races=_list_races_with_findings(context),
+        running=tuple(facts.running),
+        open_races=_list_races_with_findings(facts),
         answers=list_latest_answers(space, RECENT_CANDIDATES, ROWS_MAX),
         chains=list_chains(space),
         host_notices=load_host_notices(space.store_dir),
-        blocked=block.reason if block else None,
-        remote_stalled_ms=find_stall_start_ms(space.store_dir),
-        files=doubts.find_doubts_or_warn(context),
-        goals=list_goal_statuses(space),
-        routines=list_routine_statuses(space),
+        blocked=facts.block.reason if facts.block else None,
+        remote_stalled_ms=find_stall_start_ms(facts.workers),
+        files=facts.files,
+        goals=facts.goals,
+        routines=facts.routines,
+        attention=attention.items,
+        next_actors=attention.next_actors,
     )
-    return msgspec.structs.replace(result, stages=_read_listed_stages(space, result))
+    return msgspec.structs.replace(result, stages=_read_listed_stages(space, facts, result))
 
 
-def _read_listed_stages(space: LocalSpace, result: StatusShape) -> dict[str, TaskStage]:
-    listed = [*list_open_races(space, frozenset()), *(item.task for item in result.answers)]
+def _count_candidates(context: Context) -> CandidateCount:
+    db = context.space.refresh_view()
+    candidates, tasks, older = count_open_candidates_and_tasks(db)
+    unvoted = list_unvoted_candidates(db, context.writer)
+    return CandidateCount(unvoted=len(unvoted), open=candidates, tasks=tasks, older=older)
+
+
+def _read_listed_stages(
+    space: LocalSpace, facts: AttentionFacts, result: StatusShape
+) -> dict[str, TaskStage]:
+    listed = [race.outcome.task for race in facts.races]
+    listed += [item.task for item in result.answers]
     if result.race:
         listed.append(result.race.task)
     return read_stages(space, list_tasks_by_id(space.refresh_view(), dict.fromkeys(listed)))
 
 
-def _list_refs_set_aside(space: LocalSpace) -> dict[str, str]:
-    """Return the refs of quarantined entries, withheld candidates and rejected log segments."""
-    patterns: list[str] = []
-    for kind in ("held", "unpushed", "refused"):
-        patterns += get_private_ref_patterns(kind, space.name)
-    return space.objects.refs.list_refs(*patterns)
-
-
-def _list_races_with_findings(context: Context) -> tuple[WaitingTask, ...]:
-    races = []
-    for task, title in list_open_races(context.space, frozenset()).items():
-        finding = load_finding(context.space, task)
-        if finding.line:
-            briefing = leaderboard.load_briefing(
-                context.space, next(iter(finding.candidates), None)
-            )
-            races.append(
-                WaitingTask(
-                    task=task, title=title, why=finding.line, finding=finding, briefing=briefing
-                )
-            )
+def _list_races_with_findings(facts: AttentionFacts) -> tuple[WaitingTask, ...]:
+    races = [
+        WaitingTask(
+            task=race.outcome.task,
+            title=race.title,
+            why=race.finding.line,
+            finding=race.finding,
+            briefing=race.briefing,
+        )
+        for race in facts.races
+        if race.finding.line
+    ]
     return tuple(sort_riskiest_first(races))
 
 
-def _list_remotes(space: LocalSpace, head: int) -> list[RemoteShape]:
+def _list_remotes(facts: AttentionFacts, head: int) -> list[RemoteShape]:
     """Return the remotes as of the last sync, without contacting them."""
     return [
         RemoteShape(
             name=name,
-            own=min(last_sync.own, head) if last_sync.replica == space.journal.replica else 0,
+            own=min(last_sync.own, head) if last_sync.replica == facts.replica else 0,
             takes=last_sync.takes,
             logs=last_sync.logs,
             synced=format_epoch_ms(last_sync.done_ms) if last_sync.done_ms else None,
             trouble=last_sync.trouble,
         )
-        for name, last_sync in load_remote_statuses(space).items()
-        if not is_removed_remote(space, name)
+        for name, last_sync in facts.remotes.items()
     ]
 
 
@@ -538,15 +503,10 @@ def _format_task_counts(result: StatusShape) -> Iterator[str]:
 
 
 def _format_pending_work(result: StatusShape) -> Iterator[str]:
-    """Yield what needs doing, each item with the command that shows more."""
-    tasks = result.tasks
+    """Yield the counts of what is under way, each with the command that shows more."""
     if result.work is None:  # Otherwise the queue summary covers the tasks.
         yield from _format_task_counts(result)
     yield from _format_candidates(result)
-    if tasks.conflicts:
-        yield f"conflicts: {format_count(tasks.conflicts, 'task')}: `waggle task list --conflicts`"
-    if result.fact_conflicts:
-        yield f"conflicts: {format_count(result.fact_conflicts, 'fact')}: `waggle fact conflicts`"
     if result.agents:
         counts = ", ".join(f"{count} {state}" for state, count in result.agents.items())
         yield f"agents: {counts}: `waggle members`"
@@ -556,16 +516,3 @@ def _format_pending_work(result: StatusShape) -> Iterator[str]:
         yield f"not accepted: {format_count(unaccepted, 'entry')} in {logs}: `waggle members`"
     if result.has_remote and result.spread and not result.spread[-1].remotes:
         yield "the latest records are not on your remote yet: `waggle sync`"
-    if result.held:
-        quarantined = format_count(result.held, "entry")
-        yield f"quarantined: {quarantined} may contain secrets: `waggle held`"
-    if result.unpushed:
-        withheld = format_count(result.unpushed, "candidate")
-        yield (
-            f"not sent: {withheld} based on unpushed commits; push those commits, or run "
-            "`waggle sync --unpushed`"
-        )
-    if result.refused:
-        yield (
-            f"rejected: {format_count(result.refused, 'log')} failed verification: `waggle verify`"
-        )

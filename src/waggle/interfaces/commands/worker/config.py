@@ -120,7 +120,7 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
     ] = HEALTH_TIMEOUT_S
     notify: Annotated[
         str | None,
-        opt("a command to run for questions, reviews and the end; it reads JSON", "CMD"),
+        opt("a command to run when something needs you, and at the end; it reads JSON", "CMD"),
     ] = None
     timeout: TimeoutOpt = None
     silence_timeout: SilenceTimeoutOpt = SILENCE_TIMEOUT_S

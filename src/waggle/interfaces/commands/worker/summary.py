@@ -25,13 +25,10 @@ from waggle.base.utils.text import (
     shorten_prose,
 )
 from waggle.core.log.format.device_labels import format_device, label_agent
-from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
-from waggle.core.votes.finding_text import list_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.verdicts import Verdict, read_verdicts
 from waggle.core.winners import leaderboard
@@ -39,7 +36,6 @@ from waggle.interfaces.commands import verdict_text
 from waggle.interfaces.commands.briefing_lines import get_output_columns
 from waggle.interfaces.commands.change_rows import (
     ChangeRow,
-    build_review_row,
     format_change_rows,
     format_readiness,
 )
@@ -47,10 +43,9 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import read_forge_links
 from waggle.interfaces.commands.offered_answers import (
     OfferedAnswer,
-    format_question_or_answers,
-    get_waiting_label,
     list_offered_answers,
 )
+from waggle.interfaces.commands.paused_agents import ClientBackoff, list_paused_agents
 from waggle.interfaces.commands.queue_state import read_queues
 from waggle.interfaces.commands.stage_reader import read_queue_stages
 from waggle.interfaces.commands.task_stage import count_stages
@@ -67,7 +62,6 @@ DAY_MS = 24 * 3600 * 1000
 _NOT_COUNTED = frozenset({"failed", "needs input", "in review", "dropped", "removed"})
 """The stages that the line of counts omits. `status` lists the first three above it."""
 ROWS_MAX = 3
-REVIEWS_MAX = 5
 CHANGES_MAX = 10
 TESTS_MAX = 10
 TEST_CHARS_MAX = 50
@@ -95,15 +89,7 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """What its agents answered instead of changing files, if that is what it waits with."""
 
 
-class ClientBackoff(Model, frozen=True, kw_only=True):
-    """An agent client that is backing off and starts no runs."""
-
-    name: str
-    why: str
-    until: str | None
-
-
-Resting = ClientBackoff  # the released name
+Resting = ClientBackoff  # pickles of earlier versions name this module
 
 
 class QueueSummary(Model, frozen=True, kw_only=True):
@@ -167,7 +153,12 @@ Morning = QueueSummary  # the released name
 def build_queue_summary(context: Context) -> QueueSummary | None:
     """Return the queue's summary, or None if no device has used the queue or it is unknown."""
     cached = read_queues(context.space).statuses.get("")
-    if cached is None or not cached.tasks:
+    return summarize_queue(context, cached) if cached else None
+
+
+def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | None:
+    """Return the summary of one target's queue, or None if that has no tasks."""
+    if not cached.tasks:
         return None
     view = context.space.read_snapshot()
     now_ms = context.runtime.now_ms()
@@ -213,7 +204,7 @@ def build_queue_summary(context: Context) -> QueueSummary | None:
         stages=_count_queue_stages(context.space, states, races),
         failed=select_by_state("failed"),
         for_you=select_by_state("review"),
-        resting=_list_paused_agents(context, view.db, now_ms),
+        resting=list_paused_agents(view, now_ms),
         unreviewed=list_unreviewed_changes(context.space, cached.results, now_ms - DAY_MS),
         cost_microusd=_sum_recent_costs(view.db, now_ms),
         results=results,
@@ -281,80 +272,10 @@ def _build_waiting_task_models(
     return sort_riskiest_first(sorted(tasks, key=lambda task: -task.holds_up))
 
 
-def _list_paused_agents(
-    context: Context, db: sqlite3.Connection, now_ms: int
-) -> list[ClientBackoff]:
-    """Return the agents that are paused on any trusted device, for example by a rate limit.
-
-    An agent with no known end time is listed for a day, or until it has run again.
-    """
-    view = context.space.read_snapshot()
-    paused = _list_paused_reviewers(view, now_ms)
-    if runs.has_paused_run(db):
-        paused |= _list_paused_authors(context, view, now_ms)
-    return list(paused.values())
-
-
-def _list_paused_reviewers(view: ViewSnapshot, now_ms: int) -> dict[str, ClientBackoff]:
-    """Return the agents that have answered a query with the time at which their limit ends."""
-    from waggle.agents.records import query_costs
-
-    paused = {}
-    for outage in query_costs.list_outages(view.db, now_ms):
-        is_current = outage.until_ms > now_ms and not query_costs.has_answered_since(
-            view.db, outage
-        )
-        if view.trusts(outage.replica) and is_current:
-            # These are slow to import, and an outage is rare.
-            from waggle.agents.command_lines import resolve_logged_spec
-            from waggle.isolation.clients.output.client_errors import describe_outage
-
-            agent = resolve_logged_spec(outage.command).name
-            name = format_writer(f"{outage.replica}/{agent}", view.replica)
-            until = format_local_time(outage.until_ms)
-            paused[name] = ClientBackoff(name=name, why=describe_outage(outage.kind), until=until)
-    return paused
-
-
-def _list_paused_authors(
-    context: Context, view: ViewSnapshot, now_ms: int
-) -> dict[str, ClientBackoff]:
-    paused: dict[str, ClientBackoff] = {}
-    for run in sorted(runs.list_trusted_worker_runs(view), key=lambda run: run.ended_at):
-        if run.status in {None, "stopped"}:
-            continue
-        name = format_writer(f"{run.replica}/{run.name.partition('.')[0]}", context.space.replica)
-        if run.status != "paused":
-            paused.pop(name, None)
-        elif now_ms < (run.until or (run.ended_at >> 16) + DAY_MS):
-            until = format_local_time(run.until) if run.until else None
-            paused[name] = ClientBackoff(name=name, why=run.note, until=until)
-    return paused
-
-
-def format_pending_decisions(summary: QueueSummary) -> Iterator[str]:
-    """Yield what needs a person. Reasons are never truncated."""
-    for task in summary.failed[:ROWS_MAX]:
-        yield from verdict_text.format_heading_with_reason(
-            _format_heading("failed", task), task.why
-        )
-        yield from _format_finding(task)
-    if len(summary.failed) > ROWS_MAX:
-        yield f"… {len(summary.failed) - ROWS_MAX} more failed: `waggle next`"
-    elif summary.failed:
-        yield f"  {verdict_text.format_failure_hint(summary.failed[0].task)}"
-    for task in summary.stopped[:ROWS_MAX]:
-        yield from verdict_text.format_heading_with_reason(
-            _format_heading("stopped", task), task.why
-        )
-    yield from format_questions(summary.questions)
-    yield from _format_reviews(summary.for_you, len(summary.held))
-
-
 def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
     """Yield the number of tasks in each state, and the paused agents."""
     for task in summary.attempting[:ROWS_MAX]:
-        yield _format_heading("attempts", task)
+        yield format_waiting_heading("attempts", task)
         yield f"  {sanitize_line(task.why, 1000)}"
     if len(summary.attempting) > ROWS_MAX:
         yield f"… {len(summary.attempting) - ROWS_MAX} more with several attempts: `waggle next`"
@@ -378,14 +299,8 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
         yield f"paused   {name}{until}: {sanitize_line(agent.why, len(agent.why))}"
 
 
-def format_questions(tasks: Sequence[WaitingTask]) -> Iterator[str]:
-    """Yield the whole question or answer of each of `tasks`, with the commands that settle it."""
-    for task in tasks:
-        yield _format_heading(get_waiting_label(task.offered_answers), task)
-        yield from format_question_or_answers(task.task, task.why, task.offered_answers)
-
-
-def _format_heading(label: str, task: WaitingTask) -> str:
+def format_waiting_heading(label: str, task: WaitingTask) -> str:
+    """Return the line that names `task` or its candidate, after `label`."""
     waiting = f" (blocks {task.holds_up})" if task.holds_up else ""
     return f"{label:<8} {_format_id_and_title(task)}{waiting}"
 
@@ -393,30 +308,6 @@ def _format_heading(label: str, task: WaitingTask) -> str:
 def _format_id_and_title(task: WaitingTask) -> str:
     kind, title = "candidate" if task.result else "task", shorten_prose(task.title, TITLE_CHARS_MAX)
     return f"{kind} {shorten_id(task.result or task.task)} {title}"
-
-
-def _format_finding(task: WaitingTask) -> Iterator[str]:
-    yield from (f"  {line}" for line in verdict_text.format_finding(task.finding, above=task.why))
-
-
-def _format_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
-    if reviews:
-        yield f"review   {format_count(len(reviews), 'change')} for you to approve or reject"
-    rows = [
-        build_review_row(
-            task, [f"blocks {format_count(task.holds_up, 'task')}"] if task.holds_up else []
-        )
-        for task in reviews[:REVIEWS_MAX]
-    ]
-    yield from format_change_rows(rows)
-    # One command for all would take a side in each disagreement.
-    candidates = [task.result or "" for task in reviews if not list_choices(task.finding)]
-    if len(reviews) > REVIEWS_MAX:
-        yield f"… {len(reviews) - REVIEWS_MAX} more in review: `waggle next`"
-    elif candidates:
-        releases = f", which releases {format_count(held, 'held task')}" if held else ""
-        command = verdict_text.format_approve_command(candidates)
-        yield f"  `waggle show {shorten_id(candidates[0])}`, then `{command}`{releases}"
 
 
 def format_landing(summary: QueueSummary, lines_max: int) -> Iterator[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from datetime import datetime
 from functools import partial
 
@@ -204,10 +204,24 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
         enroll_or_ensure_store(context)
         departure = Departure(context)
         decisions = read_decisions(context.space)
-        with departure.handle_errors():
+        with departure.handle_errors(), ExitStack() as stack:
+            if notifier is not None:
+                _send_notifications(context, notifier, monitor, stack)
             result = _process_queue(context, request, until_ms, monitor, departure)
         monitor.report_end(_get_exit_status(result))
     return msgspec.structs.replace(result, answers=list_answers_since(context.space, decisions))
+
+
+def _send_notifications(
+    context: Context, notifier: Notifier, monitor: WorkerMonitor, stack: ExitStack
+) -> None:
+    """Have `notifier` told what needs a person, until `stack` is closed."""
+    from waggle.interfaces.commands.attention.outbox import run_outbox  # only --notify needs it
+
+    outbox = stack.enter_context(run_outbox(context, notifier.deliver))
+    context.on_event = outbox.wrap_listener(context.on_event)
+    monitor.check_attention = outbox.check
+    monitor.finish_notifications = outbox.finish
 
 
 def _process_queue(
@@ -360,7 +374,8 @@ async def _run_worker(
             context, onto=config.options.onto, labels=config.options.labels
         ),
         observe=monitor.observe,
-        send_notices=monitor.send_notices,
+        check_attention=monitor.check_attention,
+        finish_notifications=monitor.finish_notifications,
         **build_reservation_callbacks(context.space, context.open_space, worker_factory.by.name),
     )
     worker_factory.claim_primary_target(context.environ)

@@ -1,0 +1,196 @@
+"""Who acts next on each unfinished task: a person, an agent, a worker, a time or nobody. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Literal, NamedTuple, get_args
+
+from waggle.base.utils.grouping import group_pairs
+from waggle.base.utils.ids import get_writer_name, get_writer_replica
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_count, format_local_time, sanitize_line
+from waggle.core.log.format.device_labels import format_device, label_writer
+from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.interfaces.commands.attention.facts import AttentionFacts
+from waggle.interfaces.commands.attention.items import AttentionItem
+from waggle.workqueue.goals.goal_state import GoalStatus
+from waggle.workqueue.integration.worker_notes import TASK_PREFIX_CHARS
+
+ActorKind = Literal["agent", "worker", "time", "you", "nobody", "unknown"]
+"""A task that waits for several others names the first of these that applies to one of them."""
+_ACTOR_KINDS: tuple[ActorKind, ...] = get_args(ActorKind)
+ACTORS_SHOWN_MAX = 3
+
+
+class NextActor(Model, frozen=True, kw_only=True):
+    """Who acts next on some unfinished tasks, or on the tasks that they wait for."""
+
+    who: ActorKind
+    text: str
+    """The same as a phrase, with the agent's name, the time, or why nobody acts."""
+    tasks: tuple[str, ...]
+
+
+class Actor(NamedTuple):
+    """Who acts next on one task."""
+
+    who: ActorKind
+    text: str
+
+
+_YOU = Actor("you", "you")
+_WORKER = Actor("worker", "a worker")
+_NO_WORKER = Actor("nobody", "nobody, because no worker is running here")
+_NOT_TAKEN = Actor("nobody", "nobody, because no worker here takes it")
+
+
+def list_next_actors(
+    facts: AttentionFacts, items: Sequence[AttentionItem]
+) -> tuple[NextActor, ...]:
+    """Return the unfinished tasks, grouped by who acts next."""
+    rules = _ActorRules(facts, items)
+    actors = {task: rules.find_own_actor(task) for task in facts.unfinished}
+    inherited = _inherit_actors(facts.unfinished, actors)
+    groups = group_pairs((actor, task) for task, actor in inherited.items())
+    return tuple(
+        NextActor(who=actor.who, text=actor.text, tasks=tuple(groups[actor]))
+        for actor in sorted(groups, key=_get_rank)
+    )
+
+
+def _get_rank(actor: Actor) -> tuple[int, str]:
+    return _ACTOR_KINDS.index(actor.who), actor.text
+
+
+def _inherit_actors(
+    waits_for: Mapping[str, Sequence[str]], own: Mapping[str, Actor | None]
+) -> dict[str, Actor]:
+    """Give each task without an actor of its `own` the most active one of its dependencies."""
+    actors = {task: actor for task, actor in own.items() if actor}
+    dependents = group_pairs(
+        (needed, task) for task, actor in own.items() if not actor for needed in waits_for[task]
+    )
+    for source in sorted(
+        actors.keys() & dependents.keys(), key=lambda task: _get_rank(actors[task])
+    ):
+        reached = [source]
+        for task in reached:  # the list grows
+            new = [other for other in dependents.get(task, ()) if other not in actors]
+            actors.update(dict.fromkeys(new, actors[source]))
+            reached += new
+    # The rest wait for each other, or for a task that can never finish.
+    return {task: actors.get(task, _YOU) for task in own}
+
+
+class _ActorRules:
+    def __init__(self, facts: AttentionFacts, items: Sequence[AttentionItem]) -> None:
+        self._facts = facts
+        self._listed = {item.task for item in items if item.kind != "task conflict"}
+        self._running = {run.task: f"{run.replica}/{run.agent}" for run in facts.running}
+        self._effects = {effect.task: effect for effect in facts.effects}
+        self._kinds = {item.kind for item in items}
+        self._ignored = [frozenset(plans.ignored) for plans in facts.plans]
+        self._queue_actor = self._find_queue_actor()
+
+    def find_own_actor(self, task: str) -> Actor | None:  # noqa: PLR0911 - one return for each rule
+        """Return who acts next on `task`, or None if that is whoever acts on its dependencies."""
+        facts = self._facts
+        if task in self._running:
+            return self._name_agent(self._running[task])
+        if task in self._listed:
+            return _YOU
+        if task in facts.unknown:
+            return Actor("unknown", "unknown on this device")
+        if task in self._effects:
+            return None if facts.unfinished[task] else self._find_effect_actor(task)
+        if task in facts.holders:
+            return self._find_holder(facts.holders[task])
+        if facts.unfinished[task]:
+            return None
+        if task in facts.assignees and not facts.block:
+            return Actor("agent", sanitize_line(facts.assignees[task], 40))
+        return self._find_starter(task)
+
+    def _name_agent(self, writer: str) -> Actor:
+        return Actor("agent", sanitize_line(label_writer(writer, self._facts.replica), 60))
+
+    def _find_holder(self, writer: str) -> Actor:
+        if not get_writer_name(writer).startswith(WORKER_NAME_PREFIX):
+            return self._name_agent(writer)
+        if get_writer_replica(writer) != self._facts.replica:
+            return _name_worker(get_writer_replica(writer))
+        return _WORKER if self._facts.has_worker else _NO_WORKER  # a killed one leaves its claims
+
+    def _find_effect_actor(self, task: str) -> Actor:
+        effect, facts = self._effects[task], self._facts
+        if effect.state == "running":
+            return Actor("agent", f"the effect {sanitize_line(effect.offer, 40)}")
+        if facts.block or "landing" in self._kinds:
+            return _YOU
+        if effect.device != facts.replica:
+            return _name_worker(effect.device)
+        return _WORKER if facts.has_worker or facts.has_daemon else _NO_WORKER
+
+    def _find_starter(self, task: str) -> Actor:
+        """Return who starts `task`, which waits for nothing else."""
+        actor, facts = self._queue_actor, self._facts
+        if actor.who != "worker":
+            return actor
+        if self._ignored and all(task[:TASK_PREFIX_CHARS] in tasks for tasks in self._ignored):
+            return _NOT_TAKEN
+        start_ms = facts.start_times_ms.get(task, 0)
+        return _name_time(start_ms) if start_ms > facts.now_ms else actor
+
+    def _find_queue_actor(self) -> Actor:
+        """Return who acts on the tasks that are ready."""
+        facts = self._facts
+        if facts.block:
+            return _YOU
+        if not facts.has_worker:
+            holders = map(self._find_holder, facts.holders.values())
+            return min((actor for actor in holders if actor.who == "worker"), default=_NO_WORKER)
+        if not facts.workers:
+            return _WORKER
+        if all(plans.is_blocked for plans in facts.plans):
+            return _YOU
+        resume_ms = min(plans.resume_ms for plans in facts.plans if not plans.is_blocked)
+        if resume_ms > facts.now_ms:
+            return _YOU if "agent" in self._kinds else _name_time(resume_ms)
+        return _WORKER
+
+
+def _name_worker(device: str) -> Actor:
+    return Actor("worker", f"a worker on device {format_device(device)}")
+
+
+def _name_time(at_ms: int) -> Actor:
+    return Actor("time", f"a worker at {format_local_time(at_ms)}")
+
+
+def index_actors_by_task(actors: Sequence[NextActor]) -> dict[str, NextActor]:
+    """Return the entry of `actors` that each task is in."""
+    return {task: actor for actor in actors for task in actor.tasks}
+
+
+def describe_goal_waits(goals: Sequence[GoalStatus], actors: Sequence[NextActor]) -> dict[str, str]:
+    """Say who acts next on each unfinished goal on which nobody is working, by its task."""
+    waits = {}
+    for goal in goals:
+        actor = next((actor for actor in actors if goal.task in actor.tasks), None)
+        if goal.state == "working" and actor and actor.who not in {"agent", "worker"}:
+            waits[goal.task] = f"next: {actor.text}"
+    return waits
+
+
+def format_next_actors(actors: Sequence[NextActor]) -> Iterator[str]:
+    """Yield the line that says who acts next on how many tasks."""
+    # Nobody would notice that work stands still, so that is never left out.
+    ordered = sorted(actors, key=lambda actor: actor.who not in {"you", "nobody"})
+    parts = [
+        f"{actor.text} ({format_count(len(actor.tasks), 'task')})"
+        for actor in ordered[:ACTORS_SHOWN_MAX]
+    ]
+    if len(ordered) > ACTORS_SHOWN_MAX:
+        parts.append(f"{len(ordered) - ACTORS_SHOWN_MAX} more")
+    if parts:
+        yield f"next     {'; '.join(parts)}"

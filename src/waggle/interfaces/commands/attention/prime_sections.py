@@ -1,0 +1,93 @@
+"""The items as `prime` shows them to agents, with all text from other agents quoted."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
+
+from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line, shorten_id
+from waggle.interfaces.commands.attention.items import AttentionItem
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.status.token_budget import Section
+
+STUCK_SECTION = "waiting without end"
+USER_SECTION = "waiting for the user"
+LINES_MAX = 8
+_TITLE_BYTES, _TERM_BYTES, _VALUE_BYTES, _CAUSE_BYTES, _ACTION_BYTES = 80, 40, 60, 120, 160
+_VALUES_SHOWN_MAX = 2
+"""How many values of a conflicting fact are shown."""
+
+
+def build_item_sections(
+    context: Context, items: Sequence[AttentionItem], hidden: Collection[str] = ()
+) -> list[Section]:
+    """Return a section for each kind that an agent can settle itself, and one for all others.
+
+    The agent has yet to answer or vote on the `hidden` tasks, so it is not told how they stand.
+    """
+    sections: dict[str, tuple[str, Callable[[AttentionItem], str], str]] = {
+        "dependency": (STUCK_SECTION, partial(_format_stuck_task, context), "waggle task list"),
+        "fact conflict": ("facts in conflict", _format_fact_conflict, "waggle fact conflicts"),
+        "task conflict": (
+            "tasks in conflict",
+            _format_task_conflict,
+            "waggle task list --conflicts",
+        ),
+        "file conflict": ("shared files to check", _format_file_conflict, "waggle files"),
+    }
+    result = [_build_user_section([item for item in items if item.kind not in sections], hidden)]
+    for kind, (name, format_line, more) in sections.items():
+        members = [item for item in items if item.kind == kind]
+        lines = tuple(map(format_line, members[:LINES_MAX]))
+        result.append(Section(name=name, lines=lines, total=len(members), more=more))
+    return result
+
+
+def _build_user_section(items: Sequence[AttentionItem], hidden: Collection[str]) -> Section:
+    lines = [_format_any_item(item, is_hidden=item.task in hidden) for item in items[:LINES_MAX]]
+    counts = Counter(item.kind for item in items)
+    if len(counts) > 1:
+        # The budget may leave only the first line, and no kind must go unmentioned.
+        lines[0] += f"; in all: {', '.join(f'{count} {kind}' for kind, count in counts.items())}"
+    return Section(name=USER_SECTION, lines=tuple(lines), total=len(items), more="waggle status")
+
+
+def _format_any_item(item: AttentionItem, *, is_hidden: bool) -> str:
+    title = quote_untrusted(item.title, _TITLE_BYTES)
+    heading = f"{shorten_id(item.task)} {title}" if item.task else title
+    if is_hidden:
+        return f"{item.kind}: {heading}"
+    cause = quote_untrusted(item.cause, _CAUSE_BYTES)
+    action = quote_untrusted(item.action, _ACTION_BYTES)
+    return f"{item.kind}: {heading}: {cause}; for them: {action}"
+
+
+def _format_stuck_task(context: Context, item: AttentionItem) -> str:
+    name = shorten_id(item.subject)
+    command = context.render_command(f"waggle task show {name}")
+    return f"{name} {quote_untrusted(item.title, _TITLE_BYTES)}: {item.cause}; see `{command}`"
+
+
+def _format_fact_conflict(item: AttentionItem) -> str:
+    values = [format_fact_value(option.value) for option in item.options[:_VALUES_SHOWN_MAX]]
+    if len(item.options) > _VALUES_SHOWN_MAX:
+        values.append(f"{len(item.options) - _VALUES_SHOWN_MAX} more")
+    entity = quote_untrusted(item.subject, _TERM_BYTES)
+    return f"{entity} {quote_untrusted(item.title, _TERM_BYTES)}: {' or '.join(values)}"
+
+
+def format_fact_value(value: str | None) -> str:
+    """Return a fact's quoted `value`, or say that it was retracted."""
+    return "retracted" if value is None else quote_untrusted(value, _VALUE_BYTES)
+
+
+def _format_task_conflict(item: AttentionItem) -> str:
+    title = quote_untrusted(item.title, _TITLE_BYTES)
+    return f"{shorten_id(item.subject)} {title}: {format_count(len(item.fields), 'field')}"
+
+
+def _format_file_conflict(item: AttentionItem) -> str:
+    """Return the line of a shared file. Its summary has already quoted what writers wrote."""
+    summary = sanitize_line(item.summary, len(item.summary))
+    return f"{quote_untrusted(item.subject, _TITLE_BYTES)}: {summary}"

@@ -1,0 +1,277 @@
+"""Observes the facts that decide what needs a person. It contacts no remote and no ledger."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.races.race_status import was_race_interrupted
+from waggle.agents.races.running import list_running_agents
+from waggle.agents.records import runs
+from waggle.base.errors import WaggleError
+from waggle.base.git.private_refs import get_private_ref_patterns, select_private_refs
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.ids import get_writer_replica
+from waggle.core.log.journal.wakeup import is_daemon_running
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import claims, task_lists
+from waggle.core.state.effect_tasks import TASK_PREFIX
+from waggle.core.state.effects import RecordedRequest, iter_unexpired_requests, list_logged_attempts
+from waggle.core.state.facts import FACTS
+from waggle.core.state.replicas import list_replicas
+from waggle.core.state.start_gate import find_start_block
+from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.core.sync.replication_status import RemoteStatus, load_remote_statuses
+from waggle.core.votes import candidates
+from waggle.interfaces.commands.attention.facts import (
+    Activity,
+    AttentionFacts,
+    StuckTask,
+    TaskConflict,
+)
+from waggle.interfaces.commands.attention.items import AttentionItem
+from waggle.interfaces.commands.attention.next_actors import NextActor, list_next_actors
+from waggle.interfaces.commands.attention.race_reader import list_race_questions, read_open_races
+from waggle.interfaces.commands.attention.rule import list_attention_items
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.effect_doubts import list_doubts
+from waggle.interfaces.commands.effect_status import list_effect_tasks
+from waggle.interfaces.commands.goal_status import list_goal_statuses
+from waggle.interfaces.commands.landing.untrusted import count_untrusted_candidates
+from waggle.interfaces.commands.last_sync import is_removed_remote
+from waggle.interfaces.commands.members.output import list_agents
+from waggle.interfaces.commands.queue_notices import list_older_devices, list_queue_notices
+from waggle.interfaces.commands.queue_state import Queues, explain_unknown_states, read_queues
+from waggle.interfaces.commands.routine_status import list_routine_statuses
+from waggle.interfaces.commands.shared_files.doubts import find_doubts_or_warn
+from waggle.interfaces.commands.worker.summary import summarize_queue
+from waggle.workqueue.integration.worker_notes import read_worker_notes
+from waggle.workqueue.scheduling.status_cache import is_worker_running
+
+if TYPE_CHECKING:
+    from waggle.core.log.journal.quarantine import QuarantinedEntry
+    from waggle.workqueue.scheduling.status_cache import CachedTask
+
+
+class Attention(Struct, frozen=True):
+    """What needs a person and who acts next, with the facts that they follow from."""
+
+    facts: AttentionFacts
+    items: tuple[AttentionItem, ...]
+    next_actors: tuple[NextActor, ...]
+
+
+def read_attention(context: Context) -> Attention:
+    """Return what needs a person now, and who acts next on each unfinished task."""
+    facts = _read_facts(context)
+    items = list_attention_items(facts)
+    return Attention(facts, items, list_next_actors(facts, items))
+
+
+def list_fact_conflict_items(space: LocalSpace) -> tuple[AttentionItem, ...]:
+    """Return only the items about facts, which is all that an agent in a race may see."""
+    conflicts = FACTS.list_conflicts(space.refresh_view())
+    facts = AttentionFacts(now_ms=0, replica=space.replica, fact_conflicts=conflicts)
+    return list_attention_items(facts)
+
+
+def _read_facts(context: Context) -> AttentionFacts:
+    space = context.space
+    queues = read_queues(space)
+    facts = _read_device_facts(context)
+    facts = _add_progress(facts, space, queues)
+    facts = _add_decisions(facts, context, queues)
+    return replace(facts, activity=_read_activity(space, _list_waiting_tasks(facts)))
+
+
+# --- this device and its data --------------------------------------------------------------------
+
+
+def _read_device_facts(context: Context) -> AttentionFacts:
+    space = context.space
+    refs = _list_refs_set_aside(space)
+    remotes = _load_current_remotes(space)
+    refused = select_private_refs(refs, "refused", space.name)
+    quarantined_count = len(select_private_refs(refs, "held", space.name))
+    return AttentionFacts(
+        now_ms=context.runtime.now_ms(),
+        replica=space.replica,
+        has_worker=is_worker_running(space.store_dir),
+        workers=read_worker_notes(space.store_dir),
+        has_daemon=is_daemon_running(space.store_dir),
+        block=find_start_block(space),
+        fact_conflicts=FACTS.list_conflicts(space.refresh_view()),
+        task_conflicts=list(_iter_task_conflicts(space)),
+        files=find_doubts_or_warn(context),
+        agents=list_agents(context),
+        forks={item.replica: item.last for item in list_replicas(space) if item.forked == "open"},
+        invalid_logs={name.split(",")[2] for name in refused},
+        untrusted=count_untrusted_candidates(space),
+        quarantined=_list_quarantined(space) if quarantined_count else (),
+        quarantined_count=quarantined_count,
+        unpushed=select_private_refs(refs, "unpushed", space.name) if remotes else (),
+        remotes=remotes,
+        older_devices=list_older_devices(space),
+    )
+
+
+def _list_refs_set_aside(space: LocalSpace) -> dict[str, str]:
+    """Return the refs of quarantined entries, withheld candidates and rejected log segments."""
+    patterns: list[str] = []
+    for kind in ("held", "unpushed", "refused"):
+        patterns += get_private_ref_patterns(kind, space.name)
+    return space.objects.refs.list_refs(*patterns)
+
+
+def _load_current_remotes(space: LocalSpace) -> dict[str, RemoteStatus]:
+    remotes = load_remote_statuses(space)
+    return {name: remote for name, remote in remotes.items() if not is_removed_remote(space, name)}
+
+
+def _list_quarantined(space: LocalSpace) -> list[QuarantinedEntry]:
+    from waggle.core.log.journal.quarantine import list_quarantined  # slow to load
+
+    with suppress(WaggleError):  # `waggle held` reports unreadable entries
+        return list_quarantined(space.objects, space.name)
+    return []
+
+
+def _iter_task_conflicts(space: LocalSpace) -> Iterator[TaskConflict]:
+    db = space.refresh_view()
+    for task in task_lists.list_tasks(db, -1, conflicts=True):
+        fields = read_task_fields(db, task.id)
+        conflicts = {name: field for name, field in fields.items() if field.has_conflict}
+        heads = [head for field in conflicts.values() for head in field.heads]
+        at_ms = timestamp_to_millis(max((head.at for head in heads), default=task.at))
+        yield TaskConflict(task, list(conflicts), sorted(head.id for head in heads), at_ms)
+
+
+# --- unfinished tasks ----------------------------------------------------------------------------
+
+
+def _add_progress(facts: AttentionFacts, space: LocalSpace, queues: Queues) -> AttentionFacts:
+    """Return `facts` with the unfinished tasks, what they wait for and who has them."""
+    db = space.refresh_view()
+    queued = queues.merge_tasks()
+    unfinished = _map_unfinished_tasks(space, queued)
+    working = claims.read_working_claims(db, facts.now_ms)
+    return replace(
+        facts,
+        unfinished=unfinished,
+        holders={task: claim.by for task, claim in working.items() if task in unfinished},
+        assignees={task.id: task.body.assignee for task in task_lists.list_open_assigned_tasks(db)},
+        start_times_ms={task: item.ready_ms for task, item in queued.items() if item.ready_ms},
+        running=list_running_agents(space),
+        unknown=explain_unknown_states(space, queues, unfinished),
+        queue_failures=queues.failures,
+        stuck_tasks=[item for item in _iter_stuck_tasks(space) if item.task.id in unfinished],
+    )
+
+
+def _map_unfinished_tasks(
+    space: LocalSpace, queued: Mapping[str, CachedTask]
+) -> dict[str, tuple[str, ...]]:
+    """Return what each unfinished task waits for. The queue knows that before the log says it."""
+    unfinished = task_lists.map_open_tasks_to_blockers(space.refresh_view())
+    for task, item in queued.items():
+        if item.state in {"done", "dropped"}:
+            unfinished.pop(task, None)
+        else:
+            unfinished[task] = item.waits_for
+    return unfinished
+
+
+def _iter_stuck_tasks(space: LocalSpace) -> Iterator[StuckTask]:
+    db = space.refresh_view()
+    for task in task_lists.list_stuck_tasks(db, -1):
+        dependencies = task_lists.list_dependencies(db, task.id)
+        if gone := [other for other in dependencies if other.state not in {"open", "done"}]:
+            yield StuckTask(task, gone)
+
+
+# --- decisions -----------------------------------------------------------------------------------
+
+
+def _add_decisions(facts: AttentionFacts, context: Context, queues: Queues) -> AttentionFacts:
+    """Return `facts` with what the queues, races, effects, goals and routines wait for."""
+    space = context.space
+    summaries = {name: summarize_queue(context, item) for name, item in queues.statuses.items()}
+    goals = list_goal_statuses(space)
+    return replace(
+        facts,
+        queue=summaries.pop("", None),
+        other_queues=[summary for summary in summaries.values() if summary],
+        notices=list_queue_notices(space, queues.merge_tasks()),
+        race_questions=list_race_questions(space),
+        races=read_open_races(space),
+        interrupted_races=_read_interrupted_races(space, facts.unfinished),
+        effects=list_effect_tasks(space),
+        requests=list(_iter_undecided_requests(space, facts.now_ms)),
+        doubts=list_doubts(space),
+        goals=goals,
+        # A goal is unfinished until it has been checked, even if its question has an answer.
+        unfinished={goal.task: () for goal in goals if goal.state != "met"}
+        | dict(facts.unfinished),
+        routines=list_routine_statuses(space),
+    )
+
+
+def _read_interrupted_races(space: LocalSpace, unfinished: Collection[str]) -> dict[str, str]:
+    db = space.refresh_view()
+    races = (task for task in sorted(runs.list_race_tasks(db)) if task in unfinished)
+    interrupted = [task for task in races if was_race_interrupted(space, task)]
+    return task_lists.read_open_titles(db, interrupted)
+
+
+def _iter_undecided_requests(space: LocalSpace, now_ms: int) -> Iterator[RecordedRequest]:
+    """Yield the requests of `waggle ask` that no operator has decided and no device has run."""
+    db = space.refresh_view()
+    for request in iter_unexpired_requests(db, now_ms):
+        if request.body.offer.startswith(TASK_PREFIX):
+            continue  # its task reports on it
+        attempts = list_logged_attempts(db, request.body.effect)
+        outcome = attempts[-1].outcome if attempts else None
+        if attempts and (outcome is None or outcome.state != "open"):
+            continue
+        from waggle.core.ledger.requests import needs_approval  # slow to load
+
+        if needs_approval(space, request):
+            yield request
+
+
+def _list_waiting_tasks(facts: AttentionFacts) -> set[str]:
+    """Return the tasks that may become items, or that one may be about."""
+    waiting = {notice.task for notice in facts.notices}
+    waiting.update(task.task for task in facts.race_questions)
+    waiting.update(race.outcome.task for race in facts.races)
+    waiting.update(facts.interrupted_races)
+    waiting.update(stuck.task.id for stuck in facts.stuck_tasks)
+    waiting.update(goal.task for goal in facts.goals)
+    for queue in facts.queues:
+        groups = (queue.failed, queue.stopped, queue.questions, queue.for_you, queue.results)
+        waiting.update(task.task for group in groups for task in group)
+    return waiting
+
+
+def _read_activity(space: LocalSpace, tasks: Iterable[str]) -> dict[str, Activity]:
+    """Return when each of `tasks` was added, or last got a candidate or ended an attempt."""
+    view = space.read_snapshot()
+    latest = {
+        task.id: (task.at, get_writer_replica(task.by)) for task in list_tasks_by_id(view.db, tasks)
+    }
+    if not latest:
+        return {}
+    events = candidates.list_publication_times(view.db, latest)
+    for run in runs.list_worker_runs(view.db, latest):
+        events.append((run.task, run.ended_at, run.replica))
+    for task, at, device in events:
+        # An untrusted device must not make an old item look like a new one.
+        if view.trusts(device):
+            latest[task] = max(latest[task], (at, device))
+    return {
+        task: Activity(timestamp_to_millis(at), device) for task, (at, device) in latest.items()
+    }

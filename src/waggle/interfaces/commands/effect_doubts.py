@@ -1,0 +1,124 @@
+"""The effects whose outcome is unknown, for views that do not contact the ledger.
+
+The log shows each attempt that ended in doubt. Only the ledger shows that one was resolved, or that
+its device never reported back, so this device keeps what it last read there.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+import msgspec
+from msgspec import Struct
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.effects import list_doubted_effects, list_logged_attempts
+
+if TYPE_CHECKING:
+    from waggle.core.ledger.effects import Effect
+
+MESSAGE_CHARS_MAX = 200
+
+
+class EffectDoubt(Struct, frozen=True, kw_only=True):
+    """An attempt at an effect that may or may not have happened."""
+
+    key: str
+    run: str
+    runner: str
+    at_ms: int
+    message: str
+    """The end of its error output."""
+
+
+class _LedgerReading(Struct, frozen=True):
+    doubts: tuple[EffectDoubt, ...] = ()
+    resolved: frozenset[str] = frozenset()
+    """The attempts that the log shows in doubt, and the ledger does not."""
+
+
+def list_doubts(space: LocalSpace) -> list[EffectDoubt]:
+    """Return the effects in doubt, according to the log and the last reading of the ledger."""
+    reading = _load_reading(space)
+    db = space.refresh_view()
+    doubts = {doubt.key: doubt for doubt in _list_logged_doubts(space)}
+    for doubt in reading.doubts:
+        attempts = list_logged_attempts(db, doubt.key)
+        outcome = attempts[-1].outcome if attempts else None
+        if outcome is None or outcome.state != "done":
+            doubts.setdefault(doubt.key, doubt)
+    return [doubt for doubt in doubts.values() if doubt.run not in reading.resolved]
+
+
+def _list_logged_doubts(space: LocalSpace) -> list[EffectDoubt]:
+    view = space.read_snapshot()
+    doubts = []
+    for key in list_doubted_effects(view.db):
+        attempts = [item for item in list_logged_attempts(view.db, key) if view.trusts(item.runner)]
+        last = attempts[-1] if attempts else None
+        if last and last.outcome and last.outcome.state == "in doubt":
+            message = _shorten_message(last.outcome.said)
+            doubts.append(
+                EffectDoubt(
+                    key=key, run=last.run, runner=last.runner, at_ms=last.at_ms, message=message
+                )
+            )
+    return doubts
+
+
+def _shorten_message(text: str) -> str:
+    return text.strip()[-MESSAGE_CHARS_MAX:]
+
+
+def record_ledger_reading(space: LocalSpace, stored: Mapping[str, Effect | None]) -> None:
+    """Keep the doubts among all effects that the ledger has `stored`, by their keys there."""
+    from waggle.core.ledger.effects import PREFIX  # slow to load
+
+    records = {key.removeprefix(PREFIX): record for key, record in stored.items() if record}
+    doubts = tuple(
+        EffectDoubt(
+            key=key,
+            run=record.run,
+            runner=record.runner,
+            at_ms=record.ended_ms or record.first_ms,
+            message=_shorten_message(record.said),
+        )
+        for key, record in records.items()
+        if record.state == "in doubt"
+    )
+    resolved = set()
+    for doubt in _list_logged_doubts(space):
+        record = records.get(doubt.key)
+        # The ledger has the attempt as running until somebody copies its outcome from the log.
+        if record is None or record.state in {"running", "in doubt"}:
+            continue
+        if record.state == "done" or doubt.run in {record.run, *record.earlier}:
+            resolved.add(doubt.run)
+    reading = _LedgerReading(doubts, frozenset(resolved))
+    if reading != _load_reading(space):
+        write_cache_file(_get_path(space), msgspec.json.encode(reading))
+
+
+def reread_ledger(space: LocalSpace) -> None:
+    """Update the reading from the ledger. If that is missing or unreachable, keep the last one."""
+    from waggle.core.ledger import factory  # slow to load
+    from waggle.core.ledger.effects import PREFIX, decode_optional_effect
+
+    try:
+        values = factory.open_ledger(space).fetch_values(PREFIX)
+    except WaggleError:  # `waggle effects` reports that
+        return
+    stored = {key: decode_optional_effect(value) for key, value in values.items()}
+    record_ledger_reading(space, stored)
+
+
+def _load_reading(space: LocalSpace) -> _LedgerReading:
+    return read_cache_file(_get_path(space), _LedgerReading) or _LedgerReading()
+
+
+def _get_path(space: LocalSpace) -> str:
+    return os.path.join(space.store_dir, f"doubts-{space.name}.json")

@@ -1,0 +1,43 @@
+"""The notification that a goal is met. It needs nobody, so no list of items has it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.text import sanitize_line
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import find_task
+from waggle.workqueue.goals.reports import describe_end
+from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, list_goals, read_person_decision
+from waggle.workqueue.integration.goal_outcomes import is_outdated
+from waggle.workqueue.monitoring.notifier import MESSAGE_CHARS_MAX, Notification
+from waggle.workqueue.records.goals import find_latest_report
+
+GOAL_NEWS_MS = 24 * 3600 * 1000
+"""A worker that starts with `--notify` does not report the goals that were met before this."""
+
+
+def iter_met_goal_notifications(space: LocalSpace) -> Iterator[tuple[str, Notification]]:
+    """Yield a notification for each goal that was met recently, with its subject in the log."""
+    view, now_ms = space.read_snapshot(), space.runtime.now_ms()
+    for goal in list_goals(view):
+        latest = find_latest_report(view, goal.question)
+        if latest is None or now_ms - timestamp_to_millis(latest.at) > GOAL_NEWS_MS:
+            continue
+        report = latest.body
+        if report.state != "met" or read_person_decision(view, goal)[0]:
+            continue
+        if is_outdated(space, goal, latest):
+            continue
+        title = find_task(view.db, goal.question).body.title.removeprefix(TITLE_PREFIX)
+        end = describe_end(report, len(goal.rounds), goal.rounds_max)
+        notification = Notification(
+            event="goal",
+            message=sanitize_line(f"{title}: goal {end}", MESSAGE_CHARS_MAX),
+            task=goal.question,
+            title=title,
+            text=end,
+            state=report.state,
+        )
+        yield f"goal {goal.question} {report.state} {report.limit} {report.chosen}", notification

@@ -1,0 +1,70 @@
+"""Works out what a worker will do by itself, so that nobody calls a person for that."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from waggle.core.state.start_gate import find_start_block
+from waggle.workqueue.integration.worker_notes import TASK_PREFIX_CHARS, WorkerPlans
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.start_conditions import StartConditions
+from waggle.workqueue.workers.task_starter import TaskStarter
+from waggle.workqueue.workers.transfers import Transfers
+
+
+class PlanPublisher:
+    """Publishes a worker's plans, and then has a person notified of what is left."""
+
+    def __init__(
+        self, starter: TaskStarter, transfers: Transfers, check_attention: Callable[[], None]
+    ) -> None:
+        self._starter = starter
+        self._transfers = transfers
+        self._check_attention = check_attention
+        self._plans = WorkerPlans()
+        self._snapshot: Snapshot | None = None
+        self._other_inputs: object = None
+
+    def publish(self, snapshot: Snapshot, conditions: StartConditions, block_reason: str) -> None:
+        """Do so unless nothing has changed. `block_reason` is why no agent last started."""
+        other_inputs = block_reason, conditions.has_baseline
+        if snapshot is self._snapshot and other_inputs == self._other_inputs:
+            return
+        self._snapshot, self._other_inputs = snapshot, other_inputs
+        self._plans = _build_plans(snapshot, conditions, self._starter, self._plans)
+        self._transfers.publish_plans(self._plans)
+        self._check_attention()
+
+
+def _build_plans(
+    snapshot: Snapshot, conditions: StartConditions, starter: TaskStarter, previous: WorkerPlans
+) -> WorkerPlans:
+    """Return a worker's plans for `snapshot`, given those for the `previous` one."""
+    ready = [task for task, item in snapshot.tasks.items() if item.state == "ready"]
+    ignored = [task for task in ready if not conditions.may_take_task(snapshot.queue.tasks[task])]
+    blocked = conditions.explain_start_blocked(snapshot)
+    obstacle = ""
+    if ready and not find_start_block(conditions.space):
+        obstacle = blocked or conditions.explain_untrusted_tasks(snapshot)
+    held = _list_held_tasks(snapshot)
+    advanced = {task for task in held if starter.will_advance(snapshot, task)}
+    return WorkerPlans(
+        lands=conditions.options.land,
+        is_blocked=bool(blocked),
+        obstacle=obstacle,
+        obstacle_ms=(previous.obstacle_ms or conditions.now_ms()) if obstacle else 0,
+        resume_ms=conditions.find_resume_ms(snapshot.queue),
+        ignored=tuple(task[:TASK_PREFIX_CHARS] for task in ignored),
+        will_advance=tuple(task for task in held if task in advanced),
+        cannot_advance=tuple(task for task in held if task not in advanced),
+    )
+
+
+def _list_held_tasks(snapshot: Snapshot) -> list[str]:
+    """Return the tasks that have results, and need something more to decide on them."""
+    questions = [
+        task
+        for task, decision in snapshot.queue.answers.items()
+        if (decision.hold or decision.late_hold) and task in snapshot.tasks
+    ]
+    return [*questions, *snapshot.list_tasks_awaiting_reviewer()]
