@@ -82,6 +82,10 @@ def _get_ms(facts: AttentionFacts, task: str) -> int:
     return activity.at_ms if activity else 0
 
 
+def _format_reject(candidate: str) -> str:
+    return f"`waggle reject {candidate} --reason TEXT`"
+
+
 def _format_drop_step(task: str) -> str:
     return f"`waggle task edit {shorten_id(task)} --state dropped` gives it up"
 
@@ -129,7 +133,7 @@ def _build_question_item(task: WaitingTask) -> AttentionItem:
 
 def _build_review_item(task: WaitingTask, candidate: str) -> AttentionItem:
     name = shorten_id(candidate)
-    action = f"`waggle show {name}`, then `waggle approve {name}` or `waggle reject {name}`"
+    action = f"`waggle show {name}`, then `waggle approve {name}` or {_format_reject(name)}"
     if list_choices(task.finding):
         action = "; ".join(verdict_text.format_choices(task.finding, queued=True))
     item = build_item("review", candidate, task.title, task.why, action)
@@ -248,7 +252,7 @@ def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:
     verdict = best.verdict if best.rejected is None else None
     if verdict and verdict.awaits_review:
         name = shorten_id(best.id)
-        action = f"`waggle show {name}`, then `waggle apply {name}` or `waggle reject {name}`"
+        action = f"`waggle show {name}`, then `waggle apply {name}` or {_format_reject(name)}"
         item = build_item("review", best.id, race.title, verdict.reason, action)
         return replace(item, candidate=best.id, verdict=verdict)
     action = f"see why with `waggle show {shorten_id(outcome.task)}`; "

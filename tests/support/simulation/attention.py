@@ -1,0 +1,117 @@
+"""The promises about what needs a person: it is listed, it is notified, and its action works."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import shlex
+from unittest import mock
+
+from tests.support.attention import send_notifications
+
+from waggle import Space
+from waggle.interfaces import system
+from waggle.interfaces.cli.main import run_command_line
+
+from . import faults
+from .promises import FINISHED
+from .world import World
+
+WAITS_FOR_PERSON = frozenset(
+    {"in review", "needs input", "needs approval", "on hold", "stopped", "failed", "refused"}
+    | {"in doubt", "conflict", "contested", "tied", "disputed"}
+)
+NOT_ABOUT_A_STAGE = frozenset({"goal", "dependency", "task conflict"})
+"""The kinds of items whose task can have any stage."""
+NOT_FOLLOWED = ("show", "choose", "task show", "verify", "held", "race", "work", "vote", "sync")
+"""These commands only explain, or need an agent, a voter or a remote that works."""
+
+
+def check_list(world: World, space: Space, *, has_running_worker: bool) -> None:
+    """Check that the list has what waits for a person, and nothing else."""
+    oracle, status = world.oracle, space.status()
+    tasks = {task.id: task for task in space.task.list(all=True).tasks}
+    for item in status.attention:
+        oracle.count(f"an item is of the kind {item.kind}")
+        oracle.require("explained", bool(item.cause and item.action), item.summary)
+        if item.task in tasks and item.kind not in NOT_ABOUT_A_STAGE:
+            stage = tasks[item.task].stage
+            oracle.require("no-false-alarm", stage in WAITS_FOR_PERSON, f"{stage}: {item.summary}")
+    # One task of a step stands for the others.
+    listed = {tasks[item.task].title for item in status.attention if item.task in tasks}
+    actors = {task: actor.who for actor in status.next_actors for task in actor.tasks}
+    for task in tasks.values():
+        if task.stage in WAITS_FOR_PERSON and not has_running_worker:
+            oracle.require("listed", task.title in listed, f"{task.title}: {task.stage}")
+        if task.stage not in FINISHED | {"conflict"}:
+            oracle.require("next-actor", task.id in actors, f"{task.title}: {task.stage}")
+
+
+def check_nothing_stalls_unlisted(world: World, space: Space) -> None:
+    """Check, once workers have done all they can, that a person acts next on whatever is left."""
+    steps = {task.id for task in space.task.list().tasks if task.assignee == "space.decide"}
+    for actor in space.status().next_actors:
+        is_left_to_program = actor.text == "space.decide" or steps.issuperset(actor.tasks)
+        text = f"{actor.text} acts next on {[task[:8] for task in actor.tasks]}"
+        world.oracle.require("stalled-is-listed", actor.who == "you" or is_left_to_program, text)
+
+
+def check_notifications(world: World) -> None:
+    """Check that each item is notified once in the whole fleet, and that nothing else is."""
+    oracle = world.oracle
+    with world.use("a") as space:
+        items = {item.id for item in space.status().attention}
+        notified = _list_notified_items(space)
+        text = f"{sorted(items)} are listed, but {sorted(notified)} were notified"
+        oracle.require("notified", sorted(items) == sorted(notified), text)
+        oracle.require("notified-once", not _list_notified_items(space), "after a restart")
+    if not items or oracle.has_trust_changed:
+        return
+    faults.sync_everyone(world)
+    with world.use("b") as space:
+        repeated = items.intersection(_list_notified_items(space))
+        oracle.require("notified-once", not repeated, f"b repeats {repeated}")
+
+
+def _list_notified_items(space: Space) -> list[str]:
+    with space.stored() as local:
+        sent = send_notifications(local)
+    return [part.item for message in sent for part in message.items or [message] if part.item]
+
+
+def check_actions(world: World) -> None:
+    """Follow the action of each item literally, and check that the item is then gone."""
+    with world.use("a") as space:
+        for identity in [item.id for item in space.status().attention]:
+            # An earlier action may have settled or changed it.
+            item = next((item for item in space.status().attention if item.id == identity), None)
+            command = _find_command(item.action) if item else None
+            if command is None:
+                continue
+            world.oracle.count(f"the action of {item.kind} is followed")
+            output = _run_command(world, "a", command)
+            remaining = [other for other in space.status().attention if other.id == identity]
+            is_gone = all(other.summary != item.summary for other in remaining)
+            world.oracle.require("action-works", is_gone, f"{item.summary} -> {output}")
+
+
+def _find_command(action: str) -> list[str] | None:
+    for quoted in action.split("`")[1::2]:
+        command = quoted.removeprefix("waggle ")
+        if command != quoted and not command.startswith(NOT_FOLLOWED):
+            return shlex.split(command)
+    return None
+
+
+def _run_command(world: World, name: str, command: list[str]) -> str:
+    world.log(f"    {name}: waggle {shlex.join(command)}")
+    world.clock.advance(1)
+    output = io.TextIOWrapper(io.BytesIO(), encoding="utf-8", write_through=True)
+    with (
+        mock.patch.object(system, "create_runtime", lambda: world.start_process(name).runtime),
+        contextlib.chdir(world.root / name),
+        contextlib.redirect_stdout(output),
+        contextlib.redirect_stderr(output),
+    ):
+        run_command_line(command)
+    return output.buffer.getvalue().decode()
