@@ -96,6 +96,15 @@ def test_old_page_does_not_undo_a_denial(web_project: WebProject) -> None:
     assert CHANGED in client.submit_form(web_project, "effects approve", gone)
 
 
+def test_resume_does_not_end_a_later_pause(web_project: WebProject) -> None:
+    client = start_signed_in(web_project)
+    client.submit_form(web_project, "pause", {"reason": "lunch"})
+    fields = read_form(client, "resume")
+    assert client.submit_form(web_project, "resume", fields).startswith("done")
+    client.submit_form(web_project, "pause", {"reason": "a leak"})
+    assert CHANGED in client.submit_form(web_project, "resume", fields)
+
+
 def test_resolution_does_not_apply_to_a_later_attempt(web_project: WebProject) -> None:
     web_project.json("ledger", "init")
     once = ("once", "send", "--", "sh", "-c", "kill -9 $$")

@@ -32,6 +32,7 @@ _SUBJECTS = {
     "effects resolve": "this effect",
     "land": "the merge queue",
     "question": "the tie-break question",
+    "resume": "the pause",
 }
 
 
@@ -46,7 +47,7 @@ def digest_landing(candidates: Iterable[str], reverts: object) -> str:
 
 
 def digest_item(item: AttentionItem) -> str:
-    """Return the `shown` field for an `item` that is a tie-break question or an effect in doubt."""
+    """Return the `shown` field for an `item` such as a tie-break or an effect in doubt."""
     return digest_subject(_describe_item(item))
 
 
@@ -74,8 +75,9 @@ def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[
             raise _build_changed_error(command)
 
     context.require_shown = require_shown
-    if command == "effects resolve" and shown:
-        reread_ledger(context.space)
+    if command in {"effects resolve", "resume"} and shown:
+        if command == "effects resolve":
+            reread_ledger(context.space)
         if shown not in map(digest_item, read_attention(context).items):
             raise _build_changed_error(command)
     elif command == "effects approve":
