@@ -51,7 +51,7 @@ def explain_unknown(life: ProjectLife, task: str) -> str:
 
 
 def delete_caches(life: ProjectLife) -> None:
-    for name in ("branch.json", "states.json"):
+    for name in ("branch.json", "states/branch.json"):
         Path(life.space.store_dir, name).unlink(missing_ok=True)
 
 
@@ -181,7 +181,7 @@ def test_a_candidate_without_its_files_is_unknown_until_they_arrive(life: Projec
     for path in (objects / blob[:2] / blob[2:], *objects.glob("pack/*")):
         path.unlink()
     assert list_stages(life) == ["unknown", "unknown", "ready"]
-    assert "have not arrived" in explain_unknown(life, task)
+    assert "has not arrived" in explain_unknown(life, task)
     life.git("hash-object", "-w", "--stdin", data=f"{content}\n")
     assert list_stages(life) == ["accepted", "ready", "ready"]
 

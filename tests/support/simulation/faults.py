@@ -68,7 +68,7 @@ def pass_days(world: World, _user: str, rng: Random) -> None:
 
 def delete_caches(world: World, user: str, space: Space, _rng: Random) -> None:
     before = read_shown_tasks(space)
-    for name in ("branch.json", "states.json", "shown.json", "refreshed.json"):
+    for name in ("branch.json", "states/branch.json", "shown.json", "refreshed.json"):
         (world.root / user / ".git/waggle" / name).unlink(missing_ok=True)
     space.rebuild()
     after = read_shown_tasks(space)

@@ -5,17 +5,17 @@ from __future__ import annotations
 import json
 
 from waggle import Space
+from waggle.core.state.task_lists import add_all_dependents
+from waggle.interfaces.commands.question_state import read_question_states
+from waggle.interfaces.commands.queue_state import is_queue_used
 
-from . import actors, faults, live
+from . import actors, attention, faults, live
+from .attention import WAITS_FOR_PERSON
 from .chains import STEPS, Chain, read_chain
 from .promises import FINISHED, read_accepted, read_answer, read_shown_tasks
 from .trust import list_trusted, list_trusted_operators
 from .world import World
 
-WAITS_FOR_PERSON = frozenset(
-    {"in review", "needs input", "needs approval", "on hold", "stopped", "failed", "refused"}
-    | {"in doubt", "conflict", "contested", "tied", "disputed"}
-)
 PAUSE_S = 2400
 """Longer than the claims and locks of a killed process last."""
 
@@ -33,6 +33,9 @@ def meet(world: World, *_) -> None:
         return  # the same entries may have arrived with their files here, and without them there
     differences = _list_differences(world)
     world.oracle.require("agree", not differences, "; ".join(differences))
+    with world.use("a") as space:
+        has_worker = any(device.worker for device in world.devices.values())
+        attention.check_list(world, space, has_running_worker=has_worker)
 
 
 def _list_differences(world: World, *, may_be_unknown: bool = False) -> list[str]:
@@ -51,6 +54,8 @@ def _list_differences(world: World, *, may_be_unknown: bool = False) -> list[str
             if premises in views:
                 world.oracle.count("two devices are compared")
             shown = read_shown_tasks(space)
+            if may_be_unknown:
+                shown |= dict.fromkeys(_list_tasks_without_prompt(space), ("unknown",))
             first, first_shown = views.setdefault(premises, (name, shown))
             for task in sorted(first_shown.keys() | shown.keys()):
                 one, other = first_shown.get(task, ()), shown.get(task, ())
@@ -59,6 +64,15 @@ def _list_differences(world: World, *, may_be_unknown: bool = False) -> list[str
                 elif one != other:
                     differences.append(f"{task[:8]}: {first} shows {one}, {name} {other}")
     return differences
+
+
+def _list_tasks_without_prompt(space: Space) -> set[str]:
+    """Return the tasks that are `waiting` for a prompt, where no queue calls them `unknown`."""
+    with space.stored() as local:
+        if is_queue_used(local):
+            return set()
+        lacking = [task for task, item in read_question_states(local).items() if item.lacks_prompt]
+        return add_all_dependents(local.refresh_view(), lacking)
 
 
 def _read_target(space: Space) -> str | None:
@@ -91,6 +105,8 @@ def settle(world: World, *, has_workers: bool) -> None:
         _check_facts(world, space)
     if has_workers and actors.has_routine(world):
         _check_routine(world)
+    attention.check_notifications(world)
+    attention.check_actions(world)
 
 
 def _finish_work(world: World) -> None:
@@ -155,16 +171,8 @@ def _check_tasks(world: World, space: Space, *, has_workers: bool) -> None:
     if has_workers:
         stuck = [(task.title, task.stage) for task in _list_stuck_tasks(space)]
         oracle.require("finishes", not stuck, str(stuck))
-    status = json.dumps(space.status().to_dict())
-    titles_in_status = set()
-    tasks = space.task.list(all=True).tasks
-    for task in tasks:
-        if task.id in status:
-            titles_in_status.add(task.title)  # one task of a step stands for the others
-    for task in tasks:
-        if task.stage in WAITS_FOR_PERSON:
-            oracle.count(f"a task ends {task.stage}")
-            oracle.require("listed", task.title in titles_in_status, f"{task.title}: {task.stage}")
+        attention.check_nothing_stalls_unlisted(world, space)
+    attention.check_list(world, space, has_running_worker=False)
 
 
 def _check_sent_values(world: World, space: Space) -> None:

@@ -166,12 +166,12 @@ class _StageReader:
         if question and (question.is_done or question.notice):
             state = "done" if question.is_done else "waiting"
             return QueueFacts(state=state, has_notice=bool(question.notice))
+        if self._is_unknown(task):
+            return QueueFacts(is_unknown=True)
         if question and (question.lacks_prompt or self._has_reopened_dependency(task)):
             return QueueFacts(state="waiting")
         if cached:
             return _describe_queued_task(cached, self._to_land)
-        if self._is_unknown(task):
-            return QueueFacts(is_unknown=True)
         if question:
             return QueueFacts(state="ready")  # even if it was marked as done with an old answer
         return QueueFacts()

@@ -91,14 +91,15 @@ def decide_stage(facts: StageFacts) -> TaskStage:
 def _decide_finished_stage(facts: StageFacts) -> TaskStage:
     if facts.queue.has_notice:
         return "conflict"
+    # Of all that marks a task as done, only the record of a landing needs no files to be true.
+    if facts.queue.is_unknown and facts.candidates != "landed":
+        return "unknown"
     if facts.candidates in {"landed", "answered"}:
         return facts.candidates
     if facts.queue.would_land:
         return "accepted"
     if facts.queue.has_landed:
         return "landed"
-    if facts.queue.is_unknown:
-        return "unknown"
     return "done"
 
 

@@ -79,8 +79,8 @@ class MergeCache:
     """A cache of the differences, trees and merges of one repository, none of which can change."""
 
     def __init__(self, repository: Repository, *, is_read_only: bool = False) -> None:
-        """Create an empty cache. If it `is_read_only`, commits get ids but are not stored."""
-        self._is_read_only = is_read_only
+        self.is_read_only = is_read_only
+        """Whether the repository must gain no objects. Commits then get ids but are not stored."""
         self.objects = Objects(repository.common_dir)
         self.store_dir = repository.store_dir
         self.trees = TreeReader(self.objects)
@@ -96,7 +96,7 @@ class MergeCache:
         self, repository: Repository, onto: str, new_commits: Sequence[NewCommit]
     ) -> list[WrittenCommit]:
         """Do what `write_commits` does, but skip the commits that the previous call wrote."""
-        if self._is_read_only:
+        if self.is_read_only:
             return _pack_commits(self.objects, Pack(zlib.Z_NO_COMPRESSION), onto, new_commits)
         last_onto, last_commits, last_written = self._last_chain
         written: list[WrittenCommit] = []

@@ -79,6 +79,9 @@ class SquashFinder(Struct, frozen=True):
         """Do what `_list_introduced` does, also in a partial clone that lacks the files."""
         with suppress(WaggleError):  # an object is missing
             return self._list_introduced(commit, parent, wanted)
+        if self.merge_cache.is_read_only:
+            self.unreadable.update(item.id for item in wanted)
+            return []
         # git fetches what it needs for a diff.
         changes = [(parent or EMPTY_TREE, commit), *((item.base, item.commit) for item in wanted)]
         for change in changes:

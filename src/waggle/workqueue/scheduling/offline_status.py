@@ -52,6 +52,7 @@ def derive_status(
     tests = _read_branch_tests(repository, target)
     snapshot, loaded = derive_snapshot(loader, working_set, target.name, tests)
     status = build_status(space, snapshot, loaded, working_set, basis)
+    status = _mark_unsearched_as_unknown(status, snapshot)
     return _mark_as_landed(status, snapshot, loaded.unfetched)
 
 
@@ -82,6 +83,20 @@ def _read_branch_tests(repository: Repository, target: Target) -> tuple[str, ...
         required = read_policy(repository, target.commit).policy
         settings = add_requirements(settings, required, make_portable)
     return settings.branch_tests
+
+
+def _mark_unsearched_as_unknown(status: CachedStatus, snapshot: Snapshot) -> CachedStatus:
+    """Return `status` without the doubts that a worker settles by fetching some files."""
+    reason = (
+        f"this clone lacks files that show whether {sanitize_line(status.onto)} has its change. "
+        f"Run `waggle next{format_onto_option(snapshot.target.selector)}`, which fetches them"
+    )
+    unknown = {
+        task: replace(status.tasks[task], notice="", unknown=reason)
+        for task, doubt in snapshot.list_doubts().items()
+        if not doubt.started_at
+    }
+    return replace(status, tasks={**status.tasks, **unknown})
 
 
 def _mark_as_landed(

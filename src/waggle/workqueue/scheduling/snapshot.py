@@ -348,23 +348,25 @@ def _build_tasks(
 
 
 def _explain_unknown_states(space: LocalSpace, snapshot: Snapshot) -> dict[str, str]:
-    """Return why tasks may have another state on a device that has all candidates, by task."""
+    """Return why tasks may have another state on a device that has all files, by task."""
     queue, branch = snapshot.queue, snapshot.review_branch
     # Once a worker has had a candidate redone, the log shows what became of its task.
     redone = {attempt.rebases for attempt in queue.attempts}
+    missing = {
+        queue.candidates[item].task: f"candidate {shorten_id(item)} has not arrived or is damaged"
+        for item in sorted(branch.unreadable - redone)
+    }
+    for task, decision in queue.answers.items():
+        if decision.lacks_prompt:
+            missing[task] = f"the prompt of task {shorten_id(task)} has not arrived"
     reasons = {}
-    for candidate in sorted(branch.unreadable - redone):
-        task = queue.candidates[candidate].task
-        if task in branch.candidate_by_task:
+    for task, problem in missing.items():
+        if task in branch.candidate_by_task or queue.tasks[task].dropped:
             continue
-        reason = (
-            f"the files of candidate {shorten_id(candidate)} have not arrived or cannot be read. "
-            "Run `waggle sync` on the device that made it, and then here"
-        )
-        reasons[task] = reason
+        reasons[task] = f"{problem}. Run `waggle sync` on the device that wrote it, and then here"
         for dependent in add_all_dependents(space.view.db, [task]):
             if dependent in snapshot.tasks and snapshot.tasks[dependent].waits_for:
-                reasons.setdefault(dependent, reason)
+                reasons.setdefault(dependent, reasons[task])
     return reasons
 
 

@@ -22,9 +22,9 @@ from waggle.workqueue.integration.target_files import get_target_file, list_furt
 from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis
 
 _CACHE_FILE = "branch.json"
-_READER_FILE = "states.json"
-"""What a reader has derived since. It has neither moved the branches nor recorded any landing, so
-a worker must not continue from it.
+_READER_DIR = "states"
+"""Has what readers have derived since. They have neither moved the branches nor recorded any
+landing, so a worker must not continue from that.
 """
 
 
@@ -113,18 +113,22 @@ def save_status(store_dir: str, status: CachedStatus, selector: str = "") -> Non
     """Store `status` until the next refresh of the target with this `selector`."""
     write_cache_file(get_target_file(store_dir, selector, _CACHE_FILE), msgspec.json.encode(status))
     with suppress(OSError):  # usually there is none
-        os.remove(get_target_file(store_dir, selector, _READER_FILE))
+        os.remove(_get_reader_path(store_dir, selector))
 
 
 def save_reader_status(store_dir: str, status: CachedStatus, selector: str) -> None:
     """Store the `status` that a reader has derived, for the next reader."""
-    path = get_target_file(store_dir, selector, _READER_FILE)
-    write_cache_file(path, msgspec.json.encode(status))
+    write_cache_file(_get_reader_path(store_dir, selector), msgspec.json.encode(status))
 
 
 def load_reader_status(store_dir: str, selector: str) -> CachedStatus | None:
     """Return what a reader has derived since the last snapshot of a target, if anything."""
-    return read_cache_file(get_target_file(store_dir, selector, _READER_FILE), CachedStatus)
+    return read_cache_file(_get_reader_path(store_dir, selector), CachedStatus)
+
+
+def _get_reader_path(store_dir: str, selector: str) -> str:
+    # It is apart from the target's files, which show that a command has worked on that target.
+    return get_target_file(os.path.join(store_dir, _READER_DIR), selector, _CACHE_FILE)
 
 
 def load_status(store_dir: str, selector: str = "") -> CachedStatus | None:

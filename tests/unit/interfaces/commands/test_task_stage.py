@@ -8,6 +8,7 @@ from waggle.interfaces.commands.task_stage import QueueFacts, StageFacts, decide
 
 ACCEPTED = QueueFacts(state="done", has_candidate=True, would_land=True)
 IN_REVIEW = QueueFacts(state="review", has_candidate=True)
+UNKNOWN = QueueFacts(is_unknown=True)
 
 
 @pytest.mark.parametrize(
@@ -35,6 +36,10 @@ IN_REVIEW = QueueFacts(state="review", has_candidate=True)
             "conflict",
         ),
         (StageFacts(effect="in doubt", is_claimed=True), "in doubt"),
+        (StageFacts(queue=UNKNOWN, is_blocked=True), "unknown"),
+        (StageFacts(queue=UNKNOWN, is_claimed=True), "claimed"),
+        (StageFacts(queue=UNKNOWN, stored="done", candidates="answered"), "unknown"),
+        (StageFacts(queue=UNKNOWN, stored="done", candidates="landed"), "landed"),
     ],
 )
 def test_stage(facts: StageFacts, expected: str) -> None:
