@@ -31,9 +31,9 @@ from waggle.core.winners.samples import build_sample
 from waggle.interfaces.commands.answer_status import (
     list_answers_since,
     read_decisions,
-    update_cached_tasks,
 )
 from waggle.interfaces.commands.landing.output import build_branch_model
+from waggle.interfaces.commands.question_state import read_question_states
 from waggle.workqueue.effects.facts import FactReader, list_needed_tasks
 from waggle.workqueue.integration import loader, refs
 from waggle.workqueue.integration.commit_message import REVERT_TRAILER
@@ -192,7 +192,7 @@ def test_finished_questions_are_read_once(
     earlier = read_decisions(life.space)
     life.add(wants_answer=True)
     life.refresh()
-    assert update_cached_tasks(life.space, {}).keys() == {*questions}
+    assert read_question_states(life.space).keys() == {*questions}
     assert list_answers_since(life.space, earlier) == ()
     reads = Counter(call.args[0].task for call in decide.call_args_list)
     assert len(settled) >= 6

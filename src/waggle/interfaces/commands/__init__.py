@@ -16,11 +16,11 @@
   last_sync        when this device last synced, for the views of other devices
   named_output     supplies the devices' names to the output that people read
   queue_state      the states that the queue gives its tasks
-  status_refresh   refreshes the queue snapshot after a decision
+  status_refresh   rebuilds the queue's branches after a decision
   shared_attempts  exchanges logs for a task that several devices attempt
   answers          collects the answers to a task
   question_state   whether questions are finished or on hold, from the core alone
-  answer_status    which tasks are answered or on hold
+  answer_status    the latest answers, and those since a worker started
   answer_text      their result type, and its text
   answer_checks    runs a question's check outside a race or a worker
   chain_status     each chain of `decide` as one line

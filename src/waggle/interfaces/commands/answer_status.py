@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 
 from msgspec import Struct
 
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import (
     Task,
-    find_task,
     list_tasks_by_id,
     read_latest_edits,
 )
@@ -19,8 +18,6 @@ from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.finished_questions import divide_questions
 from waggle.interfaces.commands.answer_text import TaskAnswers
 from waggle.interfaces.commands.answers import build_task_answers
-from waggle.interfaces.commands.question_state import read_question_states
-from waggle.workqueue.scheduling.status_cache import CachedTask
 
 
 class EarlierAnswers(Struct, frozen=True):
@@ -50,30 +47,6 @@ def _read_state_entries(space: LocalSpace, tasks: Collection[str]) -> dict[str, 
 def _list_queued_questions(space: LocalSpace, ids: Iterable[str]) -> list[Task]:
     questions = list_tasks_by_id(space.refresh_view(), ids)
     return [task for task in questions if not (task.body.step and task.body.assignee)]
-
-
-def update_cached_tasks(
-    space: LocalSpace, cached: Mapping[str, CachedTask], only: Task | None = None
-) -> dict[str, CachedTask]:
-    """Return `cached` with the answers that the log has chosen, held or withdrawn by now.
-
-    With `only`, no other question is brought up to date.
-    """
-    updated = dict(cached)
-    for task_id, question in read_question_states(space, only).items():
-        previous = cached.get(task_id)
-        if question.is_done:
-            updated[task_id] = CachedTask(state="done", notice=question.notice)
-        elif question.is_replaced:
-            updated[task_id] = CachedTask(state="dropped")
-        elif question.notice:
-            updated[task_id] = CachedTask(
-                state="waiting", why=question.notice, notice=question.notice
-            )
-        elif previous and previous.is_from_decision:
-            is_blocked = find_task(space.refresh_view(), task_id).blockers > 0
-            updated[task_id] = CachedTask(state="waiting" if is_blocked else "ready")
-    return updated
 
 
 def list_latest_answers(space: LocalSpace, window: int, limit: int) -> tuple[TaskAnswers, ...]:

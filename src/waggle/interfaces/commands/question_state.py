@@ -1,4 +1,4 @@
-"""Whether questions are finished or on hold, which the log knows before any queue snapshot."""
+"""Whether questions are finished or on hold, which the log knows without the queue."""
 
 from __future__ import annotations
 

@@ -149,17 +149,6 @@ def find_status(store_dir: str, onto: str) -> CachedStatus | None:
     return next((status for status in list_statuses(store_dir) if status.onto == onto), None)
 
 
-def load_tasks(store_dir: str) -> dict[str, CachedTask]:
-    """Return the state of each task in the last snapshot that it was part of."""
-    statuses = reversed(list_statuses(store_dir))
-    return {task: cached for status in statuses for task, cached in status.tasks.items()}
-
-
-def find_task(store_dir: str, task: str) -> CachedTask | None:
-    """Return the state of `task` in the last snapshot that it was part of, if there is one."""
-    return load_tasks(store_dir).get(task)
-
-
 def is_worker_running(store_dir: str) -> bool:
     """Return whether `waggle work` is running in this clone, which holds its name's lock."""
     locks = Path(store_dir).glob(f"{WORKER_NAME_PREFIX}*.lock")
