@@ -192,7 +192,8 @@ def test_finished_questions_are_read_once(
     earlier = read_decisions(life.space)
     life.add(wants_answer=True)
     life.refresh()
-    assert read_question_states(life.space).keys() == {*questions}
+    states = read_question_states(life.space)
+    assert {task for task, state in states.items() if state.is_done} == {*questions}
     assert list_answers_since(life.space, earlier) == ()
     reads = Counter(call.args[0].task for call in decide.call_args_list)
     assert len(settled) >= 6
