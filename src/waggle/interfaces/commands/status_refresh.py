@@ -23,7 +23,7 @@ def rebuild_queue_snapshot(
     # These are slow to load, and most clones have no queue.
     from waggle.isolation.merge.tree_merge import MergeCache
     from waggle.workqueue.integration import target, work_settings
-    from waggle.workqueue.landing import saved_settings
+    from waggle.workqueue.integration.required_settings import add_requirements
     from waggle.workqueue.scheduling import snapshot
     from waggle.workqueue.settings import policy
 
@@ -32,7 +32,7 @@ def rebuild_queue_snapshot(
     onto = target.fetch_target_branch(repository, name or primary.onto, context.environ)
     settings = work_settings.load_settings(repository.store_dir, onto.name) or primary
     required = policy.read_policy(repository, onto.commit).policy
-    settings = saved_settings.add_requirements(settings, required, context.make_command_portable)
+    settings = add_requirements(settings, required, context.make_command_portable)
     return snapshot.take_snapshot(
         context.space,
         MergeCache(repository),

@@ -30,6 +30,7 @@ target_choice    the branch that a user chooses for a task
 target_discovery renamed targets, and the targets of older candidates
 target_files     where the store keeps each target's files
 work_settings    the last worker's settings for each target
+required_settings adds what the target has come to require to those settings
 worker_notes     what running workers tell the daemon and `status`
 remote_branches  notices that the remote has renamed or deleted it
 push_errors      what to do when the remote refuses what should land

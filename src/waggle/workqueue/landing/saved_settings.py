@@ -14,13 +14,13 @@ from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.workqueue.integration import refs
 from waggle.workqueue.integration.remote_branches import STALL_S
+from waggle.workqueue.integration.required_settings import add_requirements
 from waggle.workqueue.integration.target import fetch_target_branch
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings, save_settings
 from waggle.workqueue.scheduling import landings, status_cache
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.settings import policy
-from waggle.workqueue.settings.policy import WorkPolicy
 
 
 def save_resolved_settings(
@@ -32,23 +32,6 @@ def save_resolved_settings(
     )
     save_settings(repository.store_dir, settings)
     return settings
-
-
-def add_requirements(
-    settings: WorkSettings, work_policy: WorkPolicy, make_portable: Callable[[str], str]
-) -> WorkSettings:
-    """Return `settings` with the commands that `work_policy` has gained since they were saved.
-
-    `make_portable` rewrites a test command so that any device can run it.
-    """
-    tests, required = settings.tests, tuple(map(make_portable, work_policy.tests))
-    if not {*required} <= {*tests}:  # otherwise keep their order, on which recorded results depend
-        tests = tuple(dict.fromkeys([*required, *tests]))
-    setup = settings.setup or work_policy.setup
-    if settings.added_setup is not None:
-        setup = policy.join_setup_commands(work_policy.setup, settings.added_setup)
-    slow_tests = tuple(map(make_portable, work_policy.slow_tests))
-    return replace(settings, tests=tests, slow_tests=slow_tests, setup=setup)
 
 
 def take_snapshot_with_required_tests(

@@ -24,6 +24,7 @@ from waggle.isolation.worktree.run_refs import RunTarget
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.runs.settings import DEFAULT_TEST_TIMEOUT_S, Excuses, TestSettings
 from waggle.workqueue.integration import target
+from waggle.workqueue.integration.required_settings import add_requirements
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
 from waggle.workqueue.landing import saved_settings
@@ -145,7 +146,7 @@ def load_queue_settings(
     settings = load_or_create_work_settings(checkout, space, find_task_target(space, task))
     commit = target.fetch_target_branch(checkout.repository, settings.onto, checkout.environ).commit
     required = policy.read_policy(checkout.repository, commit).policy
-    settings = saved_settings.add_requirements(settings, required, checkout.make_command_portable)
+    settings = add_requirements(settings, required, checkout.make_command_portable)
     return settings, commit
 
 

@@ -16,10 +16,10 @@ from waggle.base.utils.user_dirs import get_home_dir
 from waggle.core.log.space import LocalSpace
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.testrunner.runs.command_paths import make_command_portable
+from waggle.workqueue.integration.required_settings import add_requirements
 from waggle.workqueue.integration.target import Target, read_fetched_target
 from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
-from waggle.workqueue.landing.saved_settings import add_requirements
 from waggle.workqueue.scheduling.snapshot import Snapshot, build_status, derive_snapshot
 from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis
 from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from waggle.workqueue.integration.required_settings import add_requirements
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings, save_settings
-from waggle.workqueue.landing.saved_settings import add_requirements
 from waggle.workqueue.settings.policy import WorkPolicy
 
 
