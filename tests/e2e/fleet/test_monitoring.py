@@ -13,6 +13,13 @@ from tests.support.race.workspace import wait_until
 
 __all__ = ["queue_project"]
 
+JUDGE = r"""
+import re, sys
+for number, text in re.findall(r"# Answer (\d)\s+(.*?)(?=# Answer|---)", sys.stdin.read(), re.S):
+    print(f"VOTE {number}: {'UP' if 'ann' in text else 'DOWN'} - a reason")
+"""
+UNIQUE_ANSWER = "sh -c 'echo ANSWER: $(od -An -N4 -tu4 /dev/urandom)'"
+
 
 def read_notifications(path: Path) -> list[dict[str, Any]]:
     return [json.loads(line) for line in path.read_text().splitlines()]
@@ -24,8 +31,9 @@ def test_questions_and_reviews_are_reported_once_and_the_end_every_time(
     asking = queue_project.task("print('QUESTION: EUR or $(USD)?')")
     editing = queue_project.task("open('.waggle.toml', 'w').write('# reviewed')")
     path = queue_project.directory / "notifications"
-    for _ in range(2):  # a failing command does not change the worker's exit status
-        queue_project.work(*TEST, "--notify", f"cat >> {path}; exit 1")
+    queue_project.work(*TEST, "--notify", "exit 1")  # this does not change its exit status
+    for _ in range(2):
+        queue_project.work(*TEST, "--notify", f"cat >> {path}")
     *waiting, first_end, second_end = read_notifications(path)
     question, review = sorted(waiting, key=lambda notification: notification["event"])
     assert (question["event"], question["task"]) == ("question", asking)
@@ -39,6 +47,54 @@ def test_questions_and_reviews_are_reported_once_and_the_end_every_time(
         "exit": 0,
         "tasks": {"needs_input": 1, "review": 1},
     }
+
+
+def test_an_expired_login_is_reported_with_its_cause_while_the_worker_runs(
+    queue_project: QueueProject,
+) -> None:
+    task = queue_project.task("pass")
+    client, path = queue_project.directory / "claude", queue_project.directory / "notified"
+    client.write_text("#!/bin/sh\necho 'Invalid API key · Please run /login'\nexit 1\n")
+    client.chmod(0o755)
+    queue_project.env["PATH"] = f"{client.parent}:{queue_project.env['PATH']}"
+    options = ("--until", "stopped", "--notify", f"cat > {path}.part; mv {path}.part {path}")
+    worker = queue_project.start("work", "--agent", "claude", "--no-box", *TEST, *options)
+    wait_until(path.exists, "the notification is sent")
+    (notification,) = read_notifications(path)
+    assert (notification["kind"], notification["blocks"]) == ("agent", 1)
+    assert "Invalid API key" in notification["message"]
+    assert "log in" in notification["action"]
+    status = queue_project.json("status")
+    assert [item["id"] for item in status["attention"]] == [notification["item"]]
+    assert [(actor["who"], actor["tasks"]) for actor in status["next_actors"]] == [("you", [task])]
+    worker.process.kill()
+    worker.process.wait()
+    assert [actor["who"] for actor in queue_project.json("status")["next_actors"]] == ["nobody"]
+
+
+def test_a_vote_that_the_workers_judge_takes_is_not_reported(queue_project: QueueProject) -> None:
+    queue_project.json("task", "add", "Which?", "--answer", "--attempts", "2")
+    path = queue_project.directory / "notified"
+    judge = queue_project.write_agent("judge", JUDGE)
+    agents = ("--agent", "ann=echo ANSWER: ann", "--agent", "bob=echo ANSWER: bob")
+    options = ("--reviewer", judge, "--notify", f"cat >> {path}", "--json")
+    assert queue_project.waggle("work", *agents, *options).result["answers"][0]["chosen"]
+    assert [notification["event"] for notification in read_notifications(path)] == ["finished"]
+
+
+def test_a_vote_that_the_worker_has_no_judge_for_is_reported(queue_project: QueueProject) -> None:
+    terms = ("--answer", "--lead", "2", "--attempts", "2")
+    task = queue_project.json("task", "add", "Which?", *terms)["task"]["id"]
+    path = queue_project.directory / "notified"
+    options = ("--until", "stopped", "--notify", f"cat > {path}.part; mv {path}.part {path}")
+    worker = queue_project.start("work", "--agent", f"ann={UNIQUE_ANSWER}", *options)
+    wait_until(path.exists, "the notification is sent")
+    (notification,) = read_notifications(path)
+    assert (notification["event"], notification["task"]) == ("review", task)
+    queue_project.json("approve", notification["candidate"])
+    assert queue_project.json("status")["attention"] == []
+    worker.process.terminate()
+    worker.finish()
 
 
 def test_a_running_worker_serves_metrics_and_reports_being_stopped(

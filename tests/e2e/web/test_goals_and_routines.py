@@ -43,7 +43,7 @@ def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
     web_project.json("plan", "Name two fruits", "--agent", planner, "--rounds", "1", "--yes")
     url = web_project.start_web_ui()
     question = web_project.json("status")["goals"][0]["task"]
-    assert_goal_state(web_project, question, "working")
+    assert_goal_state(web_project, question, "waiting")  # no worker is running
     web_project.json("stop", question)
     assert_goal_state(web_project, question, "paused")
     web_project.json("remark", question, "Continue")

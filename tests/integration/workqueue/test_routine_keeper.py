@@ -166,4 +166,5 @@ def test_tasks_that_the_log_refuses_are_named_and_not_tried_in_every_round(routi
     routine.set_schedule(title="Use the key AKIA" + "Q7RT4WXZ2LMN5PBC")
     routine.wait(1)
     assert routine.list_open() == []
-    assert "does not run: tasks: " in routine.send_notices()[0]
+    schedules = routine.keeper.load_schedules(routine.refresh().target)
+    assert schedules.problems["brief"].startswith("tasks: ")

@@ -9,6 +9,7 @@ chains    the program that calls `decide`
 actors    what programs, agents and people do
 faults    what happens to devices, their network and their trust
 live      what daemons send each other directly
+attention the promises about what needs a person
 settling  the promises that hold once the faults have stopped
 scenarios helpers for tests that play one chosen history
 history   generating, running and shrinking a list of operations

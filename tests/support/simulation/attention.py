@@ -108,7 +108,7 @@ def _run_command(world: World, name: str, command: list[str]) -> str:
     world.clock.advance(1)
     output = io.TextIOWrapper(io.BytesIO(), encoding="utf-8", write_through=True)
     with (
-        mock.patch.object(system, "create_runtime", lambda: world.start_process(name).runtime),
+        mock.patch.object(system, "create_runtime", return_value=world.start_process(name).runtime),
         contextlib.chdir(world.root / name),
         contextlib.redirect_stdout(output),
         contextlib.redirect_stderr(output),

@@ -103,6 +103,12 @@ def record_ledger_reading(space: LocalSpace, stored: Mapping[str, Effect | None]
         write_cache_file(_get_path(space), msgspec.json.encode(reading))
 
 
+def confirm_doubts(space: LocalSpace) -> None:
+    """Ask the ledger whether the listed doubts still stand, if there are any."""
+    if list_doubts(space):
+        reread_ledger(space)
+
+
 def reread_ledger(space: LocalSpace) -> None:
     """Update the reading from the ledger. If that is missing or unreachable, keep the last one."""
     from waggle.core.ledger import factory  # slow to load

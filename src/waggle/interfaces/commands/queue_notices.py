@@ -26,7 +26,7 @@ from waggle.core.state.task_lists import list_open_assigned_tasks
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.interfaces.commands.question_state import read_question_states
+from waggle.interfaces.commands.question_state import QuestionState
 from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.records.branch import list_replicas_with_older_rules
 from waggle.workqueue.scheduling.status_cache import CachedTask
@@ -90,11 +90,11 @@ def _build_cycle_notice(db: sqlite3.Connection, cycle: Sequence[str]) -> QueueNo
 
 
 def list_queue_notices(
-    space: LocalSpace, queued: Mapping[str, CachedTask]
+    space: LocalSpace, queued: Mapping[str, CachedTask], questions: Mapping[str, QuestionState]
 ) -> tuple[QueueNotice, ...]:
-    """Return the notices of the `queued` tasks, and those that the log has without a queue."""
+    """Return the notices of the `queued` tasks, and of the `questions`, which need no queue."""
     reasons = {task: item.notice for task, item in queued.items() if item.notice}
-    for task, question in read_question_states(space).items():
+    for task, question in questions.items():
         if question.notice:
             reasons[task] = question.notice
         elif question.is_done or question.is_replaced:

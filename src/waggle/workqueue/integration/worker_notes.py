@@ -33,6 +33,12 @@ class WorkerPlans(Struct, frozen=True, kw_only=True, omit_defaults=True):
     will_advance: tuple[str, ...] = ()
     cannot_advance: tuple[str, ...] = ()
     """These two divide the tasks that wait for more samples, a judge, a reviewer or a person."""
+    goal_problems: dict[str, str] = {}
+    """Why it cannot advance some goals, by their questions."""
+    routine_problems: dict[str, str] = {}
+    """Why it cannot run some routines, by name."""
+    is_exiting: bool = False
+    """Whether it will do nothing more, so that only its problems count."""
 
 
 class WorkerNote(Struct, frozen=True, kw_only=True):

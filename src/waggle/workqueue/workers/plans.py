@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from msgspec.structs import replace
+
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.worker_notes import TASK_PREFIX_CHARS, WorkerPlans
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.start_conditions import StartConditions
+from waggle.workqueue.workers.task_sources import TaskSources
 from waggle.workqueue.workers.task_starter import TaskStarter
 from waggle.workqueue.workers.transfers import Transfers
 
@@ -16,9 +19,14 @@ class PlanPublisher:
     """Publishes a worker's plans, and then has a person notified of what is left."""
 
     def __init__(
-        self, starter: TaskStarter, transfers: Transfers, check_attention: Callable[[], None]
+        self,
+        starter: TaskStarter,
+        sources: TaskSources,
+        transfers: Transfers,
+        check_attention: Callable[[], None],
     ) -> None:
         self._starter = starter
+        self._sources = sources
         self._transfers = transfers
         self._check_attention = check_attention
         self._plans = WorkerPlans()
@@ -27,13 +35,25 @@ class PlanPublisher:
 
     def publish(self, snapshot: Snapshot, conditions: StartConditions, block_reason: str) -> None:
         """Do so unless nothing has changed. `block_reason` is why no agent last started."""
-        other_inputs = block_reason, conditions.has_baseline
+        problems = self._add_problems(WorkerPlans(), snapshot)
+        other_inputs = block_reason, conditions.has_baseline, problems
         if snapshot is self._snapshot and other_inputs == self._other_inputs:
             return
         self._snapshot, self._other_inputs = snapshot, other_inputs
         self._plans = _build_plans(snapshot, conditions, self._starter, self._plans)
-        self._transfers.publish_plans(self._plans)
+        self._transfers.publish_plans(self._add_problems(self._plans, snapshot))
         self._check_attention()
+
+    def withdraw(self, snapshot: Snapshot) -> None:
+        """Say that the worker is exiting, so that its last notifications leave nothing to it."""
+        self._transfers.publish_plans(self._add_problems(WorkerPlans(is_exiting=True), snapshot))
+
+    def _add_problems(self, plans: WorkerPlans, snapshot: Snapshot) -> WorkerPlans:
+        return replace(
+            plans,
+            goal_problems=self._sources.describe_goal_problems(),
+            routine_problems=self._sources.describe_routine_problems(snapshot),
+        )
 
 
 def _build_plans(

@@ -56,6 +56,8 @@ class TaskSources:
         self._check_job: asyncio.Task[None] | None = None
         self._check_errors: dict[str, str] = {}
         """Why this worker could not check a goal, by the basis of that check."""
+        self._unchecked_goals: dict[str, str] = {}
+        """Those of them that still apply, by the goal's question."""
         self._followed: Snapshot | None = None
         """The last snapshot that was followed. Only the clock can bring news for it."""
         self._awaits_sync = False
@@ -92,12 +94,20 @@ class TaskSources:
 
     def list_failures(self, snapshot: Snapshot) -> list[str]:
         """Return the goals that this worker could not advance, and the invalid schedules."""
-        schedules = self._keeper.load_schedules(snapshot.target) or Schedules()
         return [
             *(f"goal {shorten_id(task)}: {why}" for task, why in self._pursuer.given_up.items()),
             *self._check_errors.values(),
-            *(describe_problem(name, problem) for name, problem in schedules.problems.items()),
+            *self.describe_routine_problems(snapshot).values(),
         ]
+
+    def describe_goal_problems(self) -> dict[str, str]:
+        """Return why this worker cannot advance some goals, by their questions."""
+        return {**self._pursuer.given_up, **self._unchecked_goals}
+
+    def describe_routine_problems(self, snapshot: Snapshot) -> dict[str, str]:
+        """Return why some routines do not run, by name. Only a worker finds out some reasons."""
+        schedules = self._keeper.load_schedules(snapshot.target) or Schedules()
+        return {name: describe_problem(name, why) for name, why in schedules.problems.items()}
 
     async def stop(self) -> None:
         """Cancel a running check. The next worker repeats it."""
@@ -130,7 +140,10 @@ class TaskSources:
 
     def _advance_goals(self, snapshot: Snapshot) -> None:
         worker = self._worker
+        self._unchecked_goals = {}
         for due in self._pursuer.advance(snapshot, worker.conditions.is_over_budget):
+            if error := self._check_errors.get(due.basis):
+                self._unchecked_goals[due.goal.question] = error
             has_tests = bool(worker.options.tests)
             commit = find_commit_to_check(snapshot, due.results, has_tests=has_tests)
             if commit is None or due.basis in self._check_errors:

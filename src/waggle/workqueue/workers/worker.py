@@ -89,7 +89,9 @@ class Worker:
         self._effects = EffectRounds(context, attempts.space, self.wakeup)
         self._sources = TaskSources(self)
         self._snapshots = SnapshotSource(context)
-        self._plans = PlanPublisher(self._starter, self.transfers, context.check_attention)
+        self._plans = PlanPublisher(
+            self._starter, self._sources, self.transfers, context.check_attention
+        )
         self._exit_barrier = SyncBarrier(self.transfers)
         self._announced_ends = 0
         """How many attempts had ended when a sync was last brought forward for them."""
@@ -180,7 +182,7 @@ class Worker:
         snapshot = await self.refresh()
         if await self._companion.finish(snapshot, self.options):
             snapshot = await self.refresh()
-        self.transfers.close()  # its plans no longer hold, which the last notifications must know
+        self._plans.withdraw(snapshot)
         await asyncio.to_thread(self.context.finish_notifications)
         is_pushed = await asyncio.to_thread(self.context.sign_off) or not self._starter.started
         await self._cleaner.remove_task_dirs(snapshot, self.running.list_tasks())

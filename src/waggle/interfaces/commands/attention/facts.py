@@ -135,8 +135,8 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
 
     @property
     def plans(self) -> list[WorkerPlans]:
-        """The plans of the workers in this clone."""
-        return [note.plans for note in self.workers]
+        """The plans of the workers in this clone that are not exiting."""
+        return [note.plans for note in self.workers if not note.plans.is_exiting]
 
     @property
     def queues(self) -> list[QueueSummary]:

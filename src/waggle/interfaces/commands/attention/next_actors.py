@@ -149,7 +149,7 @@ class _ActorRules:
         if not facts.has_worker:
             holders = map(self._find_holder, facts.holders.values())
             return min((actor for actor in holders if actor.who == "worker"), default=_NO_WORKER)
-        if not facts.workers:
+        if not facts.plans:
             return _WORKER
         if all(plans.is_blocked for plans in facts.plans):
             return _YOU

@@ -44,6 +44,7 @@ from waggle.interfaces.commands.goal_status import list_goal_statuses
 from waggle.interfaces.commands.landing.untrusted import count_untrusted_candidates
 from waggle.interfaces.commands.last_sync import is_removed_remote
 from waggle.interfaces.commands.members.output import list_agents
+from waggle.interfaces.commands.question_state import QuestionState, read_question_states
 from waggle.interfaces.commands.queue_notices import list_older_devices, list_queue_notices
 from waggle.interfaces.commands.queue_state import Queues, explain_unknown_states, read_queues
 from waggle.interfaces.commands.routine_status import list_routine_statuses
@@ -82,9 +83,10 @@ def list_fact_conflict_items(space: LocalSpace) -> tuple[AttentionItem, ...]:
 def _read_facts(context: Context) -> AttentionFacts:
     space = context.space
     queues = read_queues(space)
+    questions = read_question_states(space)
     facts = _read_device_facts(context)
-    facts = _add_progress(facts, space, queues)
-    facts = _add_decisions(facts, context, queues)
+    facts = _add_decisions(facts, context, queues, questions)
+    facts = _add_progress(facts, space, queues, questions)
     return replace(facts, activity=_read_activity(space, _list_waiting_tasks(facts)))
 
 
@@ -153,11 +155,19 @@ def _iter_task_conflicts(space: LocalSpace) -> Iterator[TaskConflict]:
 # --- unfinished tasks ----------------------------------------------------------------------------
 
 
-def _add_progress(facts: AttentionFacts, space: LocalSpace, queues: Queues) -> AttentionFacts:
+def _add_progress(
+    facts: AttentionFacts, space: LocalSpace, queues: Queues, questions: Mapping[str, QuestionState]
+) -> AttentionFacts:
     """Return `facts` with the unfinished tasks, what they wait for and who has them."""
     db = space.refresh_view()
     queued = queues.merge_tasks()
-    unfinished = _map_unfinished_tasks(space, queued)
+    unfinished = _map_unfinished_tasks(space, queued, questions)
+    for goal in facts.goals:
+        if goal.state != "met":  # it has yet to be checked, even if its question has an answer
+            unfinished.setdefault(goal.task, ())
+    for effect in facts.effects:
+        if effect.state == "waiting":  # unlike an agent, it cannot build on a change in review
+            unfinished[effect.task] = tuple(task for task in effect.needs if task in unfinished)
     working = claims.read_working_claims(db, facts.now_ms)
     return replace(
         facts,
@@ -169,20 +179,31 @@ def _add_progress(facts: AttentionFacts, space: LocalSpace, queues: Queues) -> A
         unknown=explain_unknown_states(space, queues, unfinished),
         queue_failures=queues.failures,
         stuck_tasks=[item for item in _iter_stuck_tasks(space) if item.task.id in unfinished],
+        interrupted_races=_read_interrupted_races(space, unfinished),
     )
 
 
 def _map_unfinished_tasks(
-    space: LocalSpace, queued: Mapping[str, CachedTask]
+    space: LocalSpace, queued: Mapping[str, CachedTask], questions: Mapping[str, QuestionState]
 ) -> dict[str, tuple[str, ...]]:
-    """Return what each unfinished task waits for. The queue knows that before the log says it."""
-    unfinished = task_lists.map_open_tasks_to_blockers(space.refresh_view())
-    for task, item in queued.items():
+    """Return what each unfinished task waits for, even if its stored state has yet to follow."""
+    db = space.refresh_view()
+    unfinished = task_lists.map_open_tasks_to_blockers(db)
+    finished = {task for task, item in questions.items() if item.is_done or item.is_replaced}
+    reopened = [task for task in questions if task not in finished and task not in unfinished]
+    for task in list_tasks_by_id(db, reopened):
+        if task.visible and task.state == "done":
+            unfinished[task.id] = task.body.depends
+    for task_id, item in queued.items():
         if item.state in {"done", "dropped"}:
-            unfinished.pop(task, None)
+            finished.add(task_id)
         else:
-            unfinished[task] = item.waits_for
-    return unfinished
+            unfinished[task_id] = item.waits_for
+    return {
+        task: tuple(other for other in waits if other not in finished) if waits else ()
+        for task, waits in unfinished.items()
+        if task not in finished
+    }
 
 
 def _iter_stuck_tasks(space: LocalSpace) -> Iterator[StuckTask]:
@@ -196,26 +217,23 @@ def _iter_stuck_tasks(space: LocalSpace) -> Iterator[StuckTask]:
 # --- decisions -----------------------------------------------------------------------------------
 
 
-def _add_decisions(facts: AttentionFacts, context: Context, queues: Queues) -> AttentionFacts:
+def _add_decisions(
+    facts: AttentionFacts, context: Context, queues: Queues, questions: Mapping[str, QuestionState]
+) -> AttentionFacts:
     """Return `facts` with what the queues, races, effects, goals and routines wait for."""
     space = context.space
     summaries = {name: summarize_queue(context, item) for name, item in queues.statuses.items()}
-    goals = list_goal_statuses(space)
     return replace(
         facts,
         queue=summaries.pop("", None),
         other_queues=[summary for summary in summaries.values() if summary],
-        notices=list_queue_notices(space, queues.merge_tasks()),
+        notices=list_queue_notices(space, queues.merge_tasks(), questions),
         race_questions=list_race_questions(space),
         races=read_open_races(space),
-        interrupted_races=_read_interrupted_races(space, facts.unfinished),
         effects=list_effect_tasks(space),
         requests=list(_iter_undecided_requests(space, facts.now_ms)),
         doubts=list_doubts(space),
-        goals=goals,
-        # A goal is unfinished until it has been checked, even if its question has an answer.
-        unfinished={goal.task: () for goal in goals if goal.state != "met"}
-        | dict(facts.unfinished),
+        goals=list_goal_statuses(space),
         routines=list_routine_statuses(space),
     )
 

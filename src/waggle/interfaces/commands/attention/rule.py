@@ -30,6 +30,7 @@ def list_attention_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
     items = [_add_task_facts(item, facts, dependents) for item in _list_one_per_task(facts)]
     items += _iter_landing_items(facts)
     items += list_device_items(facts, items)
+    items += _iter_invalid_routines(facts)
     for routine in facts.routines:
         items = _add_routine(items, routine)
     items.sort(key=lambda item: -item.blocks)
@@ -93,8 +94,6 @@ def _find_latest_ms(facts: AttentionFacts, tasks: Iterable[str]) -> int | None:
 
 def _add_routine(items: list[AttentionItem], routine: RoutineStatus) -> list[AttentionItem]:
     """Return `items` with what is wrong with `routine`."""
-    if routine.problem:
-        return [*items, _build_invalid_routine_item(routine)]
     open_tasks = [task for period in routine.periods for task in period.open_tasks]
     causes = [item for item in items if item.task in open_tasks]
     last = find_last_run(routine)
@@ -109,12 +108,14 @@ def _add_routine(items: list[AttentionItem], routine: RoutineStatus) -> list[Att
     return items
 
 
-def _build_invalid_routine_item(routine: RoutineStatus) -> AttentionItem:
-    action = "correct .waggle.toml on the target"
-    item = build_item(
-        "routine", routine.name, routine.name, routine.problem, action, routine.problem
-    )
-    return replace(item, summary=routine.problem, routine=routine.name)
+def _iter_invalid_routines(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    problems = {routine.name: routine.problem for routine in facts.routines if routine.problem}
+    for note in facts.workers:
+        problems = note.plans.routine_problems | problems
+    for name, problem in problems.items():
+        action = "correct .waggle.toml on the target"
+        item = build_item("routine", name, name, problem, action, problem)
+        yield replace(item, summary=problem, routine=name)
 
 
 def _build_routine_id(routine: RoutineStatus) -> str:

@@ -43,9 +43,7 @@ _KINDS_BY_EFFECT_STATE: dict[str, AttentionKind] = {
 
 def iter_task_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     """Yield why tasks wait for a person. Of several items for a task, the first is the best."""
-    for goal in facts.goals:
-        if goal.state in {"stopped", "paused"}:
-            yield _build_goal_item(goal)
+    yield from _iter_goal_items(facts)
     yield from _iter_effect_items(facts)
     for question in facts.race_questions:
         yield replace(_build_question_item(question), is_race=True)
@@ -160,6 +158,20 @@ def _build_stuck_item(stuck: StuckTask) -> AttentionItem:
     cause = f"needs {shorten_id(first.id)}, {state}"
     item = build_item("dependency", task.id, task.body.title, cause, action, gone)
     return replace(item, task=task.id)
+
+
+def _iter_goal_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    problems = {
+        task: why for note in facts.workers for task, why in note.plans.goal_problems.items()
+    }
+    for goal in facts.goals:
+        if goal.state in {"stopped", "paused"}:
+            yield _build_goal_item(goal)
+        elif goal.state == "working" and goal.task in problems:
+            cause = f"the worker cannot advance this goal: {problems[goal.task]}"
+            action = f"remove that cause and restart the worker; {_format_drop_step(goal.task)}"
+            item = build_item("goal", goal.task, goal.title, cause, action)
+            yield replace(item, task=goal.task, device=facts.replica)
 
 
 def _build_goal_item(goal: GoalStatus) -> AttentionItem:

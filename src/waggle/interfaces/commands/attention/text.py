@@ -58,7 +58,7 @@ def format_items(
 ) -> Iterator[str]:
     """Yield `items` by kind. `held` finished tasks wait for the approval of those in review."""
     formatters: dict[str, _Formatter] = {
-        "goal": _format_goals,
+        "ended goal": _format_goals,
         "question": _format_questions,
         "race": partial(_format_races, stages=stages),
         "failed": _format_failures,
@@ -74,6 +74,8 @@ def format_items(
 
 def _name_group(item: AttentionItem) -> str:
     """Return the name of the items that are printed together with `item`."""
+    if item.goal:
+        return "ended goal"
     if item.effect:
         return "effect task"
     if item.is_race and item.kind != "question":

@@ -37,7 +37,7 @@ from waggle.interfaces.commands.effect_answers import (
     format_covered_answers,
     read_coverage,
 )
-from waggle.interfaces.commands.effect_doubts import record_ledger_reading, reread_ledger
+from waggle.interfaces.commands.effect_doubts import confirm_doubts, record_ledger_reading
 from waggle.interfaces.commands.effect_status import (
     EffectTask,
     format_effect_tasks,
@@ -246,10 +246,12 @@ def resolve(
             "not_allowed", "an agent in a race cannot resolve effects", "Ask the operator."
         )
     note = f"{context.agent.name}: {reason or 'no reason given'}"
-    state = resolve_effect(
-        context.space, effect, context.agent, note, is_done=done, is_runner_gone=gone
-    )
-    reread_ledger(context.space)
+    try:
+        state = resolve_effect(
+            context.space, effect, context.agent, note, is_done=done, is_runner_gone=gone
+        )
+    finally:  # a refusal may mean that another device has resolved it
+        confirm_doubts(context.space)
     return Resolved(key=effect, state=state)
 
 

@@ -138,7 +138,9 @@ class TaskRow(TaskShape, frozen=True, kw_only=True):
     onto: str = ""
     """The branch that it is meant for; empty until it is named or a worker attempts it."""
     goal_state: str | None = None
-    """If it is a goal's question, the state that `status` shows for that goal."""
+    """If it is a goal's question, the state of that goal."""
+    goal_wait: str = ""
+    """Who acts next on that goal, if it is `working` although nobody is working on it."""
     replaced: bool = False
     """Whether it is a step that is dropped because it builds on an answer which has lost."""
 
@@ -203,12 +205,14 @@ def _build_rows(
     completed = []
     for task, row in zip(listed_tasks, rows, strict=True):
         is_replaced = stages[task.id] == "dropped" and not steps.is_withdrawn(db, task)
+        goal_state, goal_wait = goal_states.get(task.id, (None, ""))
         completed.append(
             replace(
                 row,
                 onto=targets.get(task.id, ""),
                 stage=stages[task.id],
-                goal_state=goal_states.get(task.id),
+                goal_state=goal_state,
+                goal_wait=goal_wait,
                 replaced=is_replaced,
                 notes=(_REPLACED_NOTE, *row.notes) if is_replaced else row.notes,
             )
@@ -216,8 +220,10 @@ def _build_rows(
     return completed
 
 
-def _read_goal_states(context: Context, listed_tasks: Sequence[Task]) -> Mapping[str, str]:
-    """Return the state of each goal, by its questions.
+def _read_goal_states(
+    context: Context, listed_tasks: Sequence[Task]
+) -> Mapping[str, tuple[str, str]]:
+    """Return the state of each goal and what it waits for, by its questions.
 
     A question's own stage does not show it: an answer of no also makes the question `answered`.
     """
@@ -227,7 +233,14 @@ def _read_goal_states(context: Context, listed_tasks: Sequence[Task]) -> Mapping
     from waggle.interfaces.commands.goal_status import index_goals_by_question
 
     goals = index_goals_by_question(context.space)
-    return {question: goal.state for question, goal in goals.items()}
+    listed = [goals[task.id] for task in listed_tasks if task.id in goals]
+    waits = {}
+    if not context.in_race and any(goal.state == "working" for goal in listed):
+        from waggle.interfaces.commands.attention.next_actors import describe_goal_waits
+        from waggle.interfaces.commands.attention.reader import read_attention
+
+        waits = describe_goal_waits(listed, read_attention(context).next_actors)
+    return {question: (goal.state, waits.get(goal.task, "")) for question, goal in goals.items()}
 
 
 def _read_targets(context: Context, listed_tasks: Sequence[Task]) -> Mapping[str, str]:
@@ -439,7 +452,8 @@ def _list_annotations(task: TaskRow) -> list[str]:
     annotations = [f"[{label}]" for label in task.labels]
     annotations += _list_terms(task)
     if task.goal_state:
-        annotations.append(f"(goal: {task.goal_state})")
+        state = "waiting" if task.goal_wait else task.goal_state
+        annotations.append(f"(goal: {state})")
     if task.forge:
         annotations.append(format_brief_links(task.forge))
     if task.waits:

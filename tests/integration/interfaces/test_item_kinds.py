@@ -1,0 +1,59 @@
+"""Every interface shows an item of every kind, also of one that it has never heard of."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from typing import get_args
+
+from msgspec.structs import replace
+from tests.support.attention import open_context, send_notifications
+from tests.support.mcp.fixtures import local_server, project, uninitialized_project
+
+from waggle.interfaces.commands.attention import reader
+from waggle.interfaces.commands.attention.items import (
+    KINDS,
+    AttentionKind,
+    KindTraits,
+    build_item,
+)
+from waggle.interfaces.web import item_page, pages
+from waggle.interfaces.web.site import PageRequest, Site
+
+__all__ = ["local_server", "project", "uninitialized_project"]
+
+COUNTED_IN_STATUS = {"task conflict", "fact conflict", "secret", "invalid log"}
+"""`status` counts these, and names the command that lists them."""
+
+
+def render_pages(space, item):
+    with closing(Site(open_context(space), "secret")) as site, site.open_context() as context:
+        request = PageRequest(
+            path={"item": item.id}, query={}, attention=reader.read_attention(context)
+        )
+        builders = pages.build_overview_page, item_page.build_item_page
+        return [site.render_page(context, build(context, request)) for build in builders]
+
+
+def test_the_table_of_kinds_is_complete():
+    assert list(KINDS) == list(get_args(AttentionKind))
+
+
+def test_every_interface_shows_every_kind(project, local_server, monkeypatch):
+    task = project.json("task", "add", "Anything")["task"]["id"]
+    candidate = project.json("publish", task, "--text", "Something")["candidate"]["id"]
+    monkeypatch.setitem(KINDS, "new", KindTraits("A new kind"))
+    items = []
+    monkeypatch.setattr(reader, "list_attention_items", lambda _facts: tuple(items))
+    without_items = project.waggle("status").out
+    for kind in KINDS:
+        mark = f"marked {kind}"
+        item = build_item(kind, candidate, f"{mark} title", f"{mark} cause", f"{mark} action")
+        items[:] = [replace(item, task=task, candidate=candidate)]
+        text = project.waggle("status").out
+        assert mark in text or (kind in COUNTED_IN_STATUS and text != without_items), kind
+        assert [shown["cause"] for shown in project.json("status")["attention"]] == [item.cause]
+        assert mark in str(local_server.call("prime")["sections"]), kind
+        with project.space() as space:
+            assert all(mark in page for page in render_pages(space, item)), kind
+            (notification,) = send_notifications(space)
+        assert f"{item.cause}; {item.action}" in notification.message

@@ -1,0 +1,96 @@
+"""Each item is notified once, in a real log and on a clock that the test moves."""
+
+from __future__ import annotations
+
+import pytest
+from tests.support.attention import open_context, send_notifications
+from tests.support.queue.project_life import ProjectLife
+
+from waggle.core.log.journal.web_url import save_public_url
+from waggle.core.state.pauses import WorkPause
+from waggle.interfaces.commands.attention.notifications import (
+    REMINDER_MS,
+    RETRY_DELAYS_MS,
+    SEPARATE_MAX,
+    SETTLE_MS,
+)
+from waggle.interfaces.commands.attention.outbox import Outbox
+
+
+class NotifyingWorker:
+    def __init__(self, life):
+        self.life = life
+        self.is_delivering = True
+        self.sent = []
+        self.outbox = Outbox(self._deliver)
+
+    def _deliver(self, notification):
+        self.sent.append(notification)
+        return self.is_delivering
+
+    def run_for(self, duration_ms):
+        """Wake up only when the outbox asks for it, and return what was sent."""
+        clock, self.sent = self.life.world.clock, []
+        end_ms = clock() + duration_ms
+        while (due_ms := self.outbox.send_due(open_context(self.life.space))) and due_ms <= end_ms:
+            clock.advance_ms(max(1, due_ms - clock()))
+        clock.advance_ms(max(0, end_ms - clock()))
+        return self.sent
+
+
+@pytest.fixture
+def life(world):
+    return ProjectLife(world)
+
+
+def add_review(life):
+    task = life.add(review=True)
+    life.publish(task)
+    return task
+
+
+def test_an_item_is_sent_once_also_after_a_restart_and_links_to_its_page(life):
+    save_public_url(life.space.store_dir, "https://desk.example.net")
+    add_review(life)
+    (sent,) = NotifyingWorker(life).run_for(3 * REMINDER_MS)
+    assert (sent.event, sent.url) == ("review", f"https://desk.example.net/item/{sent.item}")
+    assert f"`waggle approve {sent.candidate[:8]}`" in sent.message
+    assert send_notifications(life.space) == []
+
+
+def test_an_item_that_blocks_work_is_sent_again_each_day_until_it_is_gone(life):
+    life.add()
+    life.decide(WorkPause, reason="a freeze")
+    worker = NotifyingWorker(life)
+    assert [item.is_reminder for item in worker.run_for(REMINDER_MS)] == [False]
+    (reminder,) = NotifyingWorker(life).run_for(REMINDER_MS // 2)
+    assert reminder.message.startswith("still waiting: No work starts: work is paused: a freeze")
+    life.decide(WorkPause, over=True)
+    assert worker.run_for(2 * REMINDER_MS) == []
+
+
+def test_a_failed_notification_is_tried_again_until_it_succeeds(life):
+    add_review(life)
+    worker = NotifyingWorker(life)
+    worker.is_delivering = False
+    assert len(worker.run_for(SETTLE_MS + sum(RETRY_DELAYS_MS[:2]) + 100)) == 3
+    worker.is_delivering = True
+    assert len(worker.run_for(REMINDER_MS)) == 1
+
+
+def test_an_item_that_vanishes_immediately_is_not_sent(life):
+    task = add_review(life)
+    worker = NotifyingWorker(life)
+    assert worker.run_for(1) == []
+    life.edit(task, state="dropped")
+    assert worker.run_for(REMINDER_MS) == []
+
+
+def test_many_items_are_one_message_apart_from_the_reviews_of_the_workers_own_agents(life):
+    own, *others = (add_review(life) for _ in range(SEPARATE_MAX + 2))
+    worker = NotifyingWorker(life)
+    worker.outbox.own_tasks.add(own)
+    separate, summary = worker.run_for(REMINDER_MS)
+    assert (separate.event, separate.task) == ("review", own)
+    assert (summary.event, {item.task for item in summary.items}) == ("summary", {*others})
+    assert send_notifications(life.space) == []
