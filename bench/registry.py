@@ -5,6 +5,7 @@ BENCHMARKS = {
     "first-run": ("first_run", "the cost of the demo and of --help, and what `make demo` installs"),
     "pace": ("pace", "what waggle adds to a task, beside a plain script"),
     "workers": ("workers", "how fast workers react on several devices, and what they cost"),
+    "attention": ("attention", "what the list of items costs `status` and an idle worker"),
     "decide": ("decide", "the cost and the accuracy of steps that are decided by counting"),
     "models": ("models", "what votes, a check and a larger model do for a real model's chains"),
     "schemas": ("schemas", "schemas from Pydantic and Zod, against the verdicts of both"),

@@ -1,0 +1,1 @@
+"""The cost of the list of what needs a person."""
