@@ -73,6 +73,7 @@ from waggle.core.votes.tiebreak import Answer, Value
 from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.core.votes.votes import Vote
 from waggle.core.winners.reopened import ReopenedTask
+from waggle.interfaces.commands.agent_status import AgentShape
 from waggle.interfaces.commands.answer_text import AnswerShape, TaskAnswers, VoteShape
 from waggle.interfaces.commands.attention.items import AttentionItem, PossibleAnswer
 from waggle.interfaces.commands.attention.next_actors import NextActor
@@ -146,7 +147,6 @@ from waggle.interfaces.commands.log.log import (
 from waggle.interfaces.commands.log.stats import FailureRate, Stats
 from waggle.interfaces.commands.members.archive import Archived
 from waggle.interfaces.commands.members.heartbeat import Beaten, HeartbeatRecorded, Joined, Left
-from waggle.interfaces.commands.members.output import AgentShape
 from waggle.interfaces.commands.members.pools import Invited, Revoked
 from waggle.interfaces.commands.members.retirement import Retired
 from waggle.interfaces.commands.members.trust import (
@@ -161,6 +161,7 @@ from waggle.interfaces.commands.members.trust import (
 from waggle.interfaces.commands.offered_answers import OfferedAnswer
 from waggle.interfaces.commands.paused_agents import ClientBackoff, Resting
 from waggle.interfaces.commands.queue_notices import QueueNotice
+from waggle.interfaces.commands.queue_summary import Morning, QueueSummary, WaitingTask
 from waggle.interfaces.commands.race.clean import Cleaned, LeftShape, RaceLeftovers
 from waggle.interfaces.commands.race.message import SentMessage
 from waggle.interfaces.commands.race.output import RunShape
@@ -221,13 +222,12 @@ from waggle.interfaces.commands.tasks.output import (
     TaskShape,
     WriteShape,
 )
+from waggle.interfaces.commands.unreviewed_changes import UnreviewedChange
 from waggle.interfaces.commands.worker.answer import Answered, ResumedRun
 from waggle.interfaces.commands.worker.cost import CostOf, CostRow, Costs
 from waggle.interfaces.commands.worker.pause import Paused
 from waggle.interfaces.commands.worker.plan import Planned, ProposedShape
 from waggle.interfaces.commands.worker.remark import RevisionResult, SentBack
-from waggle.interfaces.commands.worker.summary import Morning, QueueSummary, WaitingTask
-from waggle.interfaces.commands.worker.unreviewed import UnreviewedChange
 from waggle.interfaces.commands.worker.work import QueueRunResult, Worked
 from waggle.interfaces.diagnostics.findings import Diagnosis
 from waggle.interfaces.diagnostics.protection import Protection

@@ -8,14 +8,17 @@ from waggle.core.ledger.base import WriteConflictError
 from waggle.core.ledger.effects import (
     PREFIX,
     Effect,
+    adopt_lost_attempt,
     apply_outcome,
+    build_next_attempt,
     decode_optional_effect,
     encode_effect,
+    find_lost_attempt,
 )
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.effect_tasks import build_completion, build_effect_key, list_current_reports
-from waggle.core.state.effects import EffectOutcome, EffectReport, State
+from waggle.core.state.effects import EffectOutcome, EffectReport, State, list_logged_attempts
 from waggle.core.state.tasks import find_task
 
 
@@ -29,9 +32,8 @@ def resolve_effect(
     ledger = factory.open_ledger(space)
     ledger_key = PREFIX + key
     value = ledger.fetch_values(ledger_key).get(ledger_key)
-    stored = require_resolvable(
-        key, decode_optional_effect(value), is_over=is_done or is_runner_gone
-    )
+    record = _restore_lost_attempt(space, key, decode_optional_effect(value))
+    stored = require_resolvable(key, record, is_over=is_done or is_runner_gone)
     state: State = "done" if is_done else "open"
     outcome = EffectOutcome(state=state, ended_ms=space.runtime.now_ms(), said=note)
     try:
@@ -43,6 +45,25 @@ def resolve_effect(
     if not space.is_enrolled:
         _report_to_tasks(space, key, by, is_done=is_done)
     return outcome.state
+
+
+def _restore_lost_attempt(space: LocalSpace, key: str, record: Effect | None) -> Effect | None:
+    """Return `record`, or that of an attempt which a log shows and a restored ledger lacks."""
+    if record is not None and record.state != "open":
+        return record
+    lost = find_lost_attempt(record, list_logged_attempts(space.refresh_view(), key))
+    if lost is None:
+        return record
+    attempt = build_next_attempt(
+        record,
+        command_digest=record.what if record else "",  # the log does not have the command
+        run=lost.run,
+        runner=lost.runner,
+        by="",
+        now_ms=lost.at_ms,
+        limit_s=0,
+    )
+    return adopt_lost_attempt(attempt, lost)
 
 
 def require_resolvable(key: str, stored: Effect | None, *, is_over: bool) -> Effect:

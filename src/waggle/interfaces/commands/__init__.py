@@ -9,6 +9,12 @@
   task_stage       decides the one state of a task that every view shows
   stage_reader     gathers the facts for it
   queue_notices    tasks on hold, other targets and older devices
+  queue_summary    the queue's part of `status`
+  unreviewed_changes    the changes in it that no reviewer has seen
+  untrusted_candidates  explains that candidates from untrusted devices do not land
+  agent_status     the agents that have joined, and whether they are alive
+  paused_agents    the agents that a limit or an error has paused
+  effect_doubts    the effects whose outcome is unknown
   effect_status    what the tasks that are effects wait for
   goal_status      how each goal stands
   routine_status   the recent periods of each routine, and its next one
@@ -41,7 +47,8 @@ Each subpackage holds the commands for one subject:
   forge                  issues in, pull requests out
   shared_files           files that several devices share
   taskfile               QUEUE.md, FACTS.md and MEMBERS.md
-  status                 progress, and what needs attention
+  attention              the list of what needs a person; it has no command of its own
+  status                 progress, and that list
   device                 this device's store, sync and diagnostics
   log, effects           the log itself; commands that run at most once
 """

@@ -76,7 +76,7 @@ def _shorten_message(text: str) -> str:
 
 def record_ledger_reading(space: LocalSpace, stored: Mapping[str, Effect | None]) -> None:
     """Keep the doubts among all effects that the ledger has `stored`, by their keys there."""
-    from waggle.core.ledger.effects import PREFIX  # slow to load
+    from waggle.core.ledger.effects import PREFIX, find_lost_attempt  # slow to load
 
     records = {key.removeprefix(PREFIX): record for key, record in stored.items() if record}
     doubts = tuple(
@@ -96,7 +96,8 @@ def record_ledger_reading(space: LocalSpace, stored: Mapping[str, Effect | None]
         # The ledger has the attempt as running until somebody copies its outcome from the log.
         if record is None or record.state in {"running", "in doubt"}:
             continue
-        if record.state == "done" or doubt.run in {record.run, *record.earlier}:
+        logged = list_logged_attempts(space.refresh_view(), doubt.key)
+        if record.state == "done" or find_lost_attempt(record, logged) is None:
             resolved.add(doubt.run)
     reading = _LedgerReading(doubts, frozenset(resolved))
     if reading != _load_reading(space):

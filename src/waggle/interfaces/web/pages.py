@@ -31,9 +31,9 @@ from waggle.interfaces.commands.landing.land import next_
 from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfinished_tasks
 from waggle.interfaces.commands.members.trust import describe_name, members
 from waggle.interfaces.commands.queue_state import read_queue_tasks
+from waggle.interfaces.commands.queue_summary import DAY_MS, QueueSummary
 from waggle.interfaces.commands.task_stage import FINISHED_STAGES, IN_PROGRESS_STAGES, STAGES
 from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
-from waggle.interfaces.commands.worker.summary import DAY_MS, QueueSummary
 from waggle.interfaces.web.activity_chart import summarize_activity
 from waggle.interfaces.web.item_page import is_queued_review, read_review_diffs
 from waggle.interfaces.web.running_page import describe_running_tasks

@@ -12,8 +12,8 @@ from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing, ChangeReview
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.verdicts import Verdict
+from waggle.interfaces.commands.queue_summary import QueueSummary, WaitingTask, format_landing
 from waggle.interfaces.commands.verdict_text import count_labels, format_label
-from waggle.interfaces.commands.worker.summary import QueueSummary, WaitingTask, format_landing
 
 WORDS = ("invoices", "recalculated", "read-only", "keys", "\x1b[2J", "\n", "\u202e")
 

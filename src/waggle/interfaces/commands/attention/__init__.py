@@ -9,7 +9,6 @@ task_items     its rules for tasks, races and effects
 device_items   its rules for this device, its agents and its data
 next_actors    who acts next on each unfinished task
 text           the items as `status` prints them
-prime_sections the items as `prime` shows them to agents
 notifications  the notification about an item, and when it is due
 outbox         sends the due ones for `waggle work --notify`
 

@@ -22,13 +22,13 @@ if TYPE_CHECKING:
     from waggle.core.votes.briefings import Briefing
     from waggle.core.votes.findings import RankingFinding
     from waggle.core.votes.outcome import Outcome
+    from waggle.interfaces.commands.agent_status import AgentShape
     from waggle.interfaces.commands.attention.items import PossibleAnswer
     from waggle.interfaces.commands.effect_doubts import EffectDoubt
     from waggle.interfaces.commands.effect_status import EffectTask
-    from waggle.interfaces.commands.members.output import AgentShape
     from waggle.interfaces.commands.queue_notices import QueueNotice
+    from waggle.interfaces.commands.queue_summary import QueueSummary, WaitingTask
     from waggle.interfaces.commands.routine_status import RoutineStatus
-    from waggle.interfaces.commands.worker.summary import QueueSummary, WaitingTask
     from waggle.workqueue.goals.goal_state import GoalStatus
     from waggle.workqueue.integration.worker_notes import WorkerNote, WorkerPlans
 

@@ -16,7 +16,7 @@ from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.attention.facts import OpenRace
 from waggle.interfaces.commands.attention.items import PossibleAnswer
 from waggle.interfaces.commands.offered_answers import list_offered_answers
-from waggle.interfaces.commands.worker.summary import WaitingTask
+from waggle.interfaces.commands.queue_summary import WaitingTask
 from waggle.workqueue.scheduling.queue_findings import load_finding
 
 

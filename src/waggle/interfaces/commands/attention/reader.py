@@ -27,6 +27,7 @@ from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.core.sync.replication_status import RemoteStatus, load_remote_statuses
 from waggle.core.votes import candidates
+from waggle.interfaces.commands.agent_status import list_agents
 from waggle.interfaces.commands.attention.facts import (
     Activity,
     AttentionFacts,
@@ -41,15 +42,14 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effect_doubts import list_doubts
 from waggle.interfaces.commands.effect_status import list_effect_tasks
 from waggle.interfaces.commands.goal_status import list_goal_statuses
-from waggle.interfaces.commands.landing.untrusted import count_untrusted_candidates
 from waggle.interfaces.commands.last_sync import is_removed_remote
-from waggle.interfaces.commands.members.output import list_agents
 from waggle.interfaces.commands.question_state import QuestionState, read_question_states
 from waggle.interfaces.commands.queue_notices import list_older_devices, list_queue_notices
 from waggle.interfaces.commands.queue_state import Queues, explain_unknown_states, read_queues
+from waggle.interfaces.commands.queue_summary import summarize_queue
 from waggle.interfaces.commands.routine_status import list_routine_statuses
 from waggle.interfaces.commands.shared_files.doubts import find_doubts_or_warn
-from waggle.interfaces.commands.worker.summary import summarize_queue
+from waggle.interfaces.commands.untrusted_candidates import count_untrusted_candidates
 from waggle.workqueue.integration.worker_notes import read_worker_notes
 from waggle.workqueue.scheduling.status_cache import is_worker_running
 

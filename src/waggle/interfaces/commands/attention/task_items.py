@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from waggle.core.state.effects import RecordedRequest
     from waggle.interfaces.commands.effect_status import EffectTask
     from waggle.interfaces.commands.queue_notices import QueueNotice
-    from waggle.interfaces.commands.worker.summary import QueueSummary, WaitingTask
+    from waggle.interfaces.commands.queue_summary import QueueSummary, WaitingTask
     from waggle.workqueue.goals.goal_state import GoalStatus
 
 WORKER_REACTION_MS = 30_000

@@ -17,12 +17,12 @@ from waggle.interfaces.commands.change_rows import build_review_row, format_chan
 from waggle.interfaces.commands.effect_status import format_effect_tasks
 from waggle.interfaces.commands.goal_status import format_goals
 from waggle.interfaces.commands.offered_answers import format_question_or_answers, get_waiting_label
-from waggle.interfaces.commands.task_stage import TaskStage, append_stage
-from waggle.interfaces.commands.worker.summary import (
+from waggle.interfaces.commands.queue_summary import (
     TITLE_CHARS_MAX,
     WaitingTask,
     format_waiting_heading,
 )
+from waggle.interfaces.commands.task_stage import TaskStage, append_stage
 
 ROWS_MAX = 3
 REVIEWS_MAX = 5

@@ -6,5 +6,4 @@ output             result types and text for the integration branch
 risky_changes      names the high-risk changes that have landed
 suites             the queue's test commands, for the commands that run them
 background_sync    connects the background sync to a command
-untrusted          explains that candidates from untrusted devices do not land
 """

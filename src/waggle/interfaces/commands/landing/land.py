@@ -37,10 +37,6 @@ from waggle.interfaces.commands.landing.suites import (
     build_winner_suite,
     open_hook_environments,
 )
-from waggle.interfaces.commands.landing.untrusted import (
-    count_untrusted_candidates,
-    format_untrusted_candidates,
-)
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.queue_notices import (
     QueueNotice,
@@ -50,6 +46,10 @@ from waggle.interfaces.commands.queue_notices import (
 )
 from waggle.interfaces.commands.results.lookup import load_candidate
 from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.untrusted_candidates import (
+    count_untrusted_candidates,
+    format_untrusted_candidates,
+)
 from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.decisions.selection import refuse_text
 from waggle.workqueue.integration.model import BranchPrefix

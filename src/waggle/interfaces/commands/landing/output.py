@@ -35,10 +35,6 @@ from waggle.interfaces.commands.change_rows import (
     format_readiness,
 )
 from waggle.interfaces.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
-from waggle.interfaces.commands.landing.untrusted import (
-    count_untrusted_candidates,
-    format_untrusted_candidates,
-)
 from waggle.interfaces.commands.offered_answers import (
     OfferedAnswer,
     format_question_or_answers,
@@ -53,6 +49,10 @@ from waggle.interfaces.commands.queue_notices import (
 )
 from waggle.interfaces.commands.stage_reader import read_queue_stages
 from waggle.interfaces.commands.task_stage import TaskStage, count_stages
+from waggle.interfaces.commands.untrusted_candidates import (
+    count_untrusted_candidates,
+    format_untrusted_candidates,
+)
 from waggle.workqueue.integration.refs import get_queue_branches
 from waggle.workqueue.integration.task_targets import (
     count_tasks_of_other_targets,

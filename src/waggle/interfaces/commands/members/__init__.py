@@ -6,5 +6,4 @@ pools      invites workers and revokes their pool
 enroll     joins a pool when a worker starts
 retirement retires devices that will not return
 archive    archives the logs of retired devices
-output     the result type and text output for an agent
 """

@@ -40,13 +40,13 @@ from waggle.core.state.replicas import Replica, list_replicas
 from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.winners import reopened
 from waggle.core.winners.reopened import ReopenedTask
-from waggle.interfaces.commands.context import Context, Durable
-from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
-from waggle.interfaces.commands.members.output import (
+from waggle.interfaces.commands.agent_status import (
     AgentShape,
     format_agent,
     list_agents,
 )
+from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
 
 RECENT_ENTRIES = 50

@@ -23,20 +23,20 @@ from waggle.core.state.facts import FACTS
 from waggle.core.state.task_entries import has_places
 from waggle.core.state.tasks import Task
 from waggle.core.sync.replication_status import load_remote_statuses
-from waggle.interfaces.commands.attention.prime_sections import (
-    STUCK_SECTION,
-    USER_SECTION,
-    build_item_sections,
-    format_fact_value,
-)
+from waggle.interfaces.commands.agent_status import AgentShape, list_agents
 from waggle.interfaces.commands.attention.reader import list_fact_conflict_items, read_attention
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.members.output import AgentShape, list_agents
 from waggle.interfaces.commands.operation import Tool, encode_result, operation
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 from waggle.interfaces.commands.stage_reader import read_stages
 from waggle.interfaces.commands.status import overview
 from waggle.interfaces.commands.status.delegation import build_delegated_section
+from waggle.interfaces.commands.status.item_sections import (
+    STUCK_SECTION,
+    USER_SECTION,
+    build_item_sections,
+    format_fact_value,
+)
 from waggle.interfaces.commands.status.overview import OpenCandidate
 from waggle.interfaces.commands.status.token_budget import (
     Section,

@@ -74,6 +74,13 @@ from waggle.interfaces.commands.queue_notices import (
     QueueNotice,
     format_other_targets,
 )
+from waggle.interfaces.commands.queue_summary import (
+    TITLE_CHARS_MAX,
+    QueueSummary,
+    WaitingTask,
+    format_landing,
+    format_queue_summary,
+)
 from waggle.interfaces.commands.routine_status import (
     RoutineStatus,
     format_routines,
@@ -97,13 +104,6 @@ from waggle.interfaces.commands.status.overview import (
     list_unvoted_candidates,
 )
 from waggle.interfaces.commands.task_stage import TaskStage
-from waggle.interfaces.commands.worker.summary import (
-    TITLE_CHARS_MAX,
-    QueueSummary,
-    WaitingTask,
-    format_landing,
-    format_queue_summary,
-)
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
 from waggle.workqueue.integration.worker_notes import STALL_CONSEQUENCE, find_stall_start_ms

@@ -19,8 +19,8 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_timestamp, sanitize_line
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state.facts import FACTS, Fact
+from waggle.interfaces.commands.agent_status import AgentShape, format_agent, list_agents
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.members.output import AgentShape, format_agent, list_agents
 from waggle.interfaces.commands.operation import arg, operation
 from waggle.workqueue.taskfile import header
 from waggle.workqueue.taskfile.line import escape_live_markup

@@ -1,4 +1,4 @@
-"""Commands for queue runs: planning, running, pausing, feedback, costs and the summary.
+"""Commands for queue runs: planning, running, pausing, feedback and costs.
 
 work            `work`, which runs a worker
 config          its options, combined with the target's policy
@@ -9,6 +9,4 @@ answer          `answer`, the reply to an agent's question
 remark          `remark`, which sends review comments to an agent
 single_run      one attempt outside a worker, for such feedback
 cost            `cost`
-summary         the queue's part of `status`
-unreviewed      the changes in it that no reviewer has seen
 """

@@ -19,7 +19,7 @@ from waggle.interfaces.commands.attention.task_items import WORKER_REACTION_MS
 from waggle.interfaces.commands.effect_status import EffectTask
 from waggle.interfaces.commands.paused_agents import ClientBackoff
 from waggle.interfaces.commands.queue_notices import QueueNotice
-from waggle.interfaces.commands.worker.summary import QueueSummary, WaitingTask
+from waggle.interfaces.commands.queue_summary import QueueSummary, WaitingTask
 from waggle.workqueue.integration.worker_notes import WorkerNote, WorkerPlans
 from waggle.workqueue.monitoring.notifier import MESSAGE_CHARS_MAX
 

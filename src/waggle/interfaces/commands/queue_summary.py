@@ -49,7 +49,7 @@ from waggle.interfaces.commands.paused_agents import ClientBackoff, list_paused_
 from waggle.interfaces.commands.queue_state import read_queues
 from waggle.interfaces.commands.stage_reader import read_queue_stages
 from waggle.interfaces.commands.task_stage import count_stages
-from waggle.interfaces.commands.worker.unreviewed import (
+from waggle.interfaces.commands.unreviewed_changes import (
     UnreviewedChange,
     format_unreviewed_changes,
     list_unreviewed_changes,
@@ -89,7 +89,7 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """What its agents answered instead of changing files, if that is what it waits with."""
 
 
-Resting = ClientBackoff  # pickles of earlier versions name this module
+Resting = ClientBackoff  # pickles of earlier versions look for it here
 
 
 class QueueSummary(Model, frozen=True, kw_only=True):
