@@ -44,6 +44,7 @@ from waggle.core.state.effects import (
     EffectEnd,
     EffectReport,
     EffectRequest,
+    EffectResolution,
     EffectStart,
 )
 from waggle.core.state.fact_lines import BadLine, FactLine
@@ -341,6 +342,7 @@ __all__ = [
     "EffectReport",
     "EffectRequest",
     "EffectRequested",
+    "EffectResolution",
     "EffectRow",
     "EffectStart",
     "EffectTask",

@@ -21,9 +21,9 @@ FOLDS = (
     ("device_names", 1, "0c8de366", "device.name", "core.state.device_names:DEVICE_NAME_FOLD"),
     (
         "effects",
-        5,
-        "00346c8b",
-        "effect.approval effect.end effect.report effect.request effect.start",
+        6,
+        "42858a93",
+        "effect.approval effect.end effect.report effect.request effect.resolved effect.start",
         "core.state.effects:EFFECT_FOLD",
     ),
     ("facts", 2, "48b55f29", "fact.assert fact.retract", "core.state.facts:FACT_FOLD"),

@@ -41,6 +41,23 @@ def test_an_attempt_that_only_a_log_knows_is_in_doubt(start_world, is_killed):
     assert space.once("pay", lambda: "paid") == "paid"
 
 
+def test_a_doubt_that_only_a_log_knows_is_listed_until_any_device_resolves_it(start_world):
+    world = start_world()
+
+    def pay():
+        raise ConnectionError
+
+    with pytest.raises(ConnectionError):
+        world.get_space("a").once("pay", pay)
+    faults.sync_everyone(world)
+    faults.restore_remote(world, "a", Random(0))
+    assert [item.kind for item in world.get_space("b").status().attention] == ["in doubt"]
+    world.get_space("b").effects.resolve("pay", not_done=True)
+    faults.sync_everyone(world)
+    assert [world.get_space(name).status().attention for name in "ab"] == [(), ()]
+    assert world.get_space("b").once("pay", lambda: "paid") == "paid"
+
+
 def test_a_key_that_comes_back_with_other_arguments_gets_a_warning(start_world):
     world = start_world()
 

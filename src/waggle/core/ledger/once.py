@@ -35,6 +35,7 @@ from waggle.base.utils.ids import get_writer_name
 from waggle.core.ledger import effects
 from waggle.core.ledger.base import Ledger, WriteConflictError, to_not_run_error, validate_name
 from waggle.core.ledger.effects import PREFIX, Effect
+from waggle.core.ledger.resolution import record_resolution
 from waggle.core.log.format.device_labels import format_device, label_writer
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
@@ -218,8 +219,14 @@ class EffectDirectory:
                 continue
             if updated.state == "running" and updated.runner == self._space.replica:
                 return updated
+            self._record_if_resolved(effect, updated, request.by)
             value = effects.encode_effect(updated)
             is_fresh = True
+
+    def _record_if_resolved(self, previous: Effect | None, updated: Effect, by: Agent) -> None:
+        # After any other outcome a new attempt follows, which the log shows anyway.
+        if previous is not None and previous.state == "in doubt" and updated.state == "done":
+            record_resolution(self._space, self._key, previous, by)
 
     def _prepare_next_attempt(self, previous: Effect | None, request: OnceRequest) -> Effect:
         """Return a new attempt, or else an earlier one that only the logs record."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from waggle.base.errors import WaggleError
 from waggle.core.ledger import factory
 from waggle.core.ledger.base import WriteConflictError
@@ -18,7 +20,13 @@ from waggle.core.ledger.effects import (
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.effect_tasks import build_completion, build_effect_key, list_current_reports
-from waggle.core.state.effects import EffectOutcome, EffectReport, State, list_logged_attempts
+from waggle.core.state.effects import (
+    EffectOutcome,
+    EffectReport,
+    EffectResolution,
+    State,
+    list_logged_attempts,
+)
 from waggle.core.state.tasks import find_task
 
 
@@ -42,9 +50,19 @@ def resolve_effect(
         raise WaggleError(
             "busy", f"{key} was changed by someone else", "Check its state with `waggle effects`."
         ) from conflict
+    record_resolution(space, key, stored, by)
     if not space.is_enrolled:
         _report_to_tasks(space, key, by, is_done=is_done)
     return outcome.state
+
+
+def record_resolution(space: LocalSpace, key: str, attempt: Effect, by: Agent) -> None:
+    """Tell all devices that the ledger no longer has `attempt` in doubt."""
+    if not attempt.run:  # its record was unreadable
+        return
+    # The ledger has decided already. Without this entry, a device finds out when it reads that.
+    with suppress(WaggleError):
+        space.append(Draft(body=EffectResolution(effect=key, run=attempt.run)), by)
 
 
 def _restore_lost_attempt(space: LocalSpace, key: str, record: Effect | None) -> Effect | None:

@@ -110,6 +110,16 @@ class EffectStart(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The id of the attempt, as in the ledger."""
 
 
+class EffectResolution(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A person or a probe has settled an attempt in the ledger. This only informs others."""
+
+    KIND: ClassVar[str] = "effect.resolved"
+    effect: Key
+    """The idempotency key."""
+    run: AttemptId
+    """The id of the attempt, as in the ledger."""
+
+
 class EffectReport(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A device that offers an effect says what a task of it waits for. This starts nothing."""
 
@@ -171,12 +181,13 @@ class EffectFold:
     """The fold of effect requests, approvals and outcomes."""
 
     name = "effects"
-    version = 5
+    version = 6
     kinds: tuple[type[Body], ...] = (
         EffectRequest,
         EffectApproval,
         EffectStart,
         EffectEnd,
+        EffectResolution,
         EffectReport,
     )
     schema = """
@@ -189,6 +200,7 @@ CREATE TABLE effect_end(effect TEXT, run TEXT, replica TEXT, at INTEGER NOT NULL
   body TEXT NOT NULL, PRIMARY KEY(effect, run, replica)) WITHOUT ROWID;
 CREATE TABLE effect_start(effect TEXT, run TEXT, replica TEXT, at INTEGER,
   PRIMARY KEY(effect, run, replica, at)) WITHOUT ROWID;
+CREATE TABLE effect_resolution(run TEXT, replica TEXT, PRIMARY KEY(run, replica)) WITHOUT ROWID;
 CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, body))
   WITHOUT ROWID;
 """
@@ -197,6 +209,7 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
         "effect_approval": "SELECT * FROM effect_approval ORDER BY request, id",
         "effect_end": "SELECT * FROM effect_end ORDER BY effect, run, replica",
         "effect_start": "SELECT * FROM effect_start ORDER BY effect, run, replica, at",
+        "effect_resolution": "SELECT * FROM effect_resolution ORDER BY run, replica",
         "effect_report": "SELECT * FROM effect_report ORDER BY at, by, body",
     }
 
@@ -224,6 +237,10 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
                 tables.db.execute(
                     "INSERT OR IGNORE INTO effect_start VALUES(?,?,?,?)",
                     (body.effect, body.run, entry.replica, entry.at),
+                )
+            elif isinstance(body, EffectResolution):
+                tables.db.execute(
+                    "INSERT OR IGNORE INTO effect_resolution VALUES(?,?)", (body.run, entry.replica)
                 )
             elif isinstance(body, EffectEnd):
                 tables.db.execute(
@@ -292,6 +309,12 @@ def list_doubted_effects(db: sqlite3.Connection) -> list[str]:
     """Return the effects of which some attempt has ended in doubt."""
     query = "SELECT DISTINCT effect FROM effect_end WHERE json_extract(body, '$.state') = ?"
     return [effect for (effect,) in db.execute(f"{query} ORDER BY effect", ("in doubt",))]
+
+
+def list_resolving_replicas(db: sqlite3.Connection, run: str) -> list[str]:
+    """Return the devices that say they have resolved the attempt `run`."""
+    rows = db.execute("SELECT replica FROM effect_resolution WHERE run = ?", (run,))
+    return [replica for (replica,) in rows]
 
 
 def find_first_done_outcome(db: sqlite3.Connection, effect: str) -> tuple[str, EffectEnd] | None:

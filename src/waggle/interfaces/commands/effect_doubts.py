@@ -1,7 +1,8 @@
 """The effects whose outcome is unknown, for views that do not contact the ledger.
 
-The log shows each attempt that ended in doubt. Only the ledger shows that one was resolved, or that
-its device never reported back, so this device keeps what it last read there.
+The log shows each attempt that ended in doubt, and its resolution. Only the ledger shows that a
+device never reported back, or what an earlier version has resolved, so this device also keeps what
+it last read there.
 """
 
 from __future__ import annotations
@@ -16,7 +17,11 @@ from msgspec import Struct
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.effects import list_doubted_effects, list_logged_attempts
+from waggle.core.state.effects import (
+    list_doubted_effects,
+    list_logged_attempts,
+    list_resolving_replicas,
+)
 
 if TYPE_CHECKING:
     from waggle.core.ledger.effects import Effect
@@ -51,7 +56,13 @@ def list_doubts(space: LocalSpace) -> list[EffectDoubt]:
         outcome = attempts[-1].outcome if attempts else None
         if outcome is None or outcome.state != "done":
             doubts.setdefault(doubt.key, doubt)
-    return [doubt for doubt in doubts.values() if doubt.run not in reading.resolved]
+    view = space.read_snapshot()
+    return [
+        doubt
+        for doubt in doubts.values()
+        if doubt.run not in reading.resolved
+        and not any(map(view.trusts, list_resolving_replicas(db, doubt.run)))
+    ]
 
 
 def _list_logged_doubts(space: LocalSpace) -> list[EffectDoubt]:
@@ -102,12 +113,6 @@ def record_ledger_reading(space: LocalSpace, stored: Mapping[str, Effect | None]
     reading = _LedgerReading(doubts, frozenset(resolved))
     if reading != _load_reading(space):
         write_cache_file(_get_path(space), msgspec.json.encode(reading))
-
-
-def confirm_doubts(space: LocalSpace) -> None:
-    """Ask the ledger whether the listed doubts still stand, if there are any."""
-    if list_doubts(space):
-        reread_ledger(space)
 
 
 def reread_ledger(space: LocalSpace) -> None:

@@ -74,6 +74,16 @@ def test_winner_needs_attention_until_applied(workspace: Workspace) -> None:
     assert collect_items(workspace).keys() == {"objection"}
 
 
+def test_candidate_needs_no_attention_while_its_agent_holds_the_task(workspace: Workspace) -> None:
+    workspace.json("init")
+    task = workspace.json("task", "add", "Describe it")["task"]["id"]
+    workspace.json("task", "take", task, "--as", "ant")
+    workspace.json("publish", task, "--text", "It is blue.", "--as", "ant")
+    assert collect_items(workspace) == {}
+    workspace.json("task", "release", task, "--as", "ant")
+    assert collect_items(workspace).keys() == {"winner"}
+
+
 def test_race_without_a_winner_is_a_problem(workspace: Workspace) -> None:
     lazy = workspace.write_agent("lazy", "open('notes.txt', 'w').write('later')")
     workspace.race("--agent", lazy, "--test", TEST, status=10)

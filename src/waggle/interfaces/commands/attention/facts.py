@@ -48,6 +48,8 @@ class OpenRace(Struct, frozen=True, kw_only=True):
     finding: RankingFinding
     briefing: Briefing
     has_ruling: bool = False
+    is_raced: bool = True
+    """False if agents have published the candidates on their own."""
     objections: Sequence[tuple[str, str]] = ()
     """Who has voted against the winner, and why."""
     call: str = ""

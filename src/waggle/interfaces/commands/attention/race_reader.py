@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from waggle.agents.races.undecided import list_open_races, list_unanswered_race_questions
+from waggle.agents.records.runs import list_race_tasks
 from waggle.base.utils.files import read_cache_file
 from waggle.base.utils.grouping import group_pairs
 from waggle.base.utils.text import format_truncated_list
@@ -36,10 +37,12 @@ def read_open_races(space: LocalSpace) -> list[OpenRace]:
     """Return the finished races of which no candidate was taken, newest first."""
     titles = list_open_races(space, frozenset())
     with_rulings = rulings.filter_tasks_with_rulings(space.refresh_view(), titles)
-    return [
-        _read_race(space, task, title, has_ruling=task in with_rulings)
-        for task, title in titles.items()
-    ]
+    raced = list_race_tasks(space.refresh_view()) if titles else set()
+    races = []
+    for task, title in titles.items():
+        race = _read_race(space, task, title, has_ruling=task in with_rulings)
+        races.append(replace(race, is_raced=task in raced))
+    return races
 
 
 def _read_race(space: LocalSpace, task: str, title: str, *, has_ruling: bool) -> OpenRace:

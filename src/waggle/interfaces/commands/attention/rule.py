@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.interfaces.commands.attention.device_items import list_device_items
 from waggle.interfaces.commands.attention.facts import AttentionFacts
@@ -81,8 +81,7 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             )
             yield replace(item, blocks=len(to_land))
         elif waiting and queue.to_land > queue.via_pull_requests and not is_landed_by_worker:
-            changes = format_count(queue.to_land - queue.via_pull_requests, "change")
-            cause = f"an effect waits for {changes} to land, and no worker in this clone lands"
+            cause = "an effect waits for its changes to land, and no worker in this clone lands"
             item = build_item("landing", queue.onto, title, cause, f"run {land}", min(waiting))
             yield replace(item, blocks=len(waiting), since_ms=_find_latest_ms(facts, to_land))
 

@@ -54,7 +54,7 @@ def iter_task_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             yield _build_notice_item(notice)
     yield from _iter_interrupted_races(facts)
     for race in facts.races:
-        yield from _iter_race_items(race)
+        yield from _iter_race_items(race, facts)
     yield from map(_build_stuck_item, facts.stuck_tasks)
 
 
@@ -248,12 +248,15 @@ def _iter_interrupted_races(facts: AttentionFacts) -> Iterator[AttentionItem]:
         yield replace(item, task=task, is_race=True)
 
 
-def _iter_race_items(race: OpenRace) -> Iterator[AttentionItem]:
+def _iter_race_items(race: OpenRace, facts: AttentionFacts) -> Iterator[AttentionItem]:
+    task = race.outcome.task
     item = _build_winner_item(race) if race.outcome.winner else _build_lost_race_item(race)
-    if item is not None:
-        yield replace(
-            item, task=race.outcome.task, finding=race.finding, briefing=race.briefing, is_race=True
-        )
+    if item is None:
+        return
+    # An agent that holds the task finishes it by itself. The claim of a race outlasts the race.
+    if item.kind == "winner" and task in facts.holders and not race.is_raced:
+        return
+    yield replace(item, task=task, finding=race.finding, briefing=race.briefing, is_race=True)
 
 
 def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:

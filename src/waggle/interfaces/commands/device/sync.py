@@ -39,7 +39,6 @@ from waggle.interfaces.commands.device.skip_refused import (
     format_skipped,
     skip_refused_content,
 )
-from waggle.interfaces.commands.effect_doubts import confirm_doubts
 from waggle.interfaces.commands.operation import Tool, arg, operation, opt
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 
@@ -148,7 +147,6 @@ def sync(
     if any(remote.received for result in results for remote in result.report.remotes):
         _read_finished_questions(context.space)
     _refresh_queue_if_used(context)
-    confirm_doubts(context.space)
     sync_shared_files(context, wait_until_stable=True)
     return Synced(spaces=results, skipped=skipped)
 

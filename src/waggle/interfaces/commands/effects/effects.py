@@ -37,7 +37,11 @@ from waggle.interfaces.commands.effect_answers import (
     format_covered_answers,
     read_coverage,
 )
-from waggle.interfaces.commands.effect_doubts import confirm_doubts, record_ledger_reading
+from waggle.interfaces.commands.effect_doubts import (
+    list_doubts,
+    record_ledger_reading,
+    reread_ledger,
+)
 from waggle.interfaces.commands.effect_status import (
     EffectTask,
     format_effect_tasks,
@@ -250,8 +254,9 @@ def resolve(
         state = resolve_effect(
             context.space, effect, context.agent, note, is_done=done, is_runner_gone=gone
         )
-    finally:  # a refusal may mean that another device has resolved it
-        confirm_doubts(context.space)
+    finally:  # also after a refusal, which may mean that it is no longer in doubt
+        if any(doubt.key == effect for doubt in list_doubts(context.space)):
+            reread_ledger(context.space)
     return Resolved(key=effect, state=state)
 
 
