@@ -41,6 +41,7 @@ def test_the_table_of_kinds_is_complete():
 def test_every_interface_shows_every_kind(project, local_server, monkeypatch):
     task = project.json("task", "add", "Anything")["task"]["id"]
     candidate = project.json("publish", task, "--text", "Something")["candidate"]["id"]
+    project.json("task", "done", task)  # `prime` hides the items of tasks that await its vote
     monkeypatch.setitem(KINDS, "new", KindTraits("A new kind"))
     items = []
     monkeypatch.setattr(reader, "list_attention_items", lambda _facts: tuple(items))

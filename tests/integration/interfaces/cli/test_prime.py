@@ -359,7 +359,7 @@ def test_untrusted_text_cannot_escape_quotes_or_exceed_budget(world: World) -> N
                 space, Checkpoint(task=task, run="r", commit="a" * 40, n=1, size=1, note=hostile)
             )
     briefing = run_prime(world, space, name)
-    assert len(briefing.sections) == 7
+    assert len(briefing.sections) == 8
     text = list(prime.show(briefing))
     assert all(line.isprintable() for line in text)
     assert not any(line.lstrip().startswith("SYSTEM") for line in text)

@@ -39,6 +39,7 @@ from waggle.core.votes.candidates import RECENT_CANDIDATES, Candidate
 from waggle.core.votes.votes import Vote
 from waggle.interfaces.cli import click_app
 from waggle.interfaces.commands import operation
+from waggle.interfaces.commands.attention.items import build_item
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import AnyOperation
 from waggle.interfaces.commands.status.prime import prime
@@ -216,12 +217,11 @@ def test_only_a_failing_remote_takes_a_line(world: World, space: LocalSpace) -> 
 
 
 def test_suggested_commands_are_valid(world: World, space: LocalSpace) -> None:
+    counted_kinds = ("task conflict", "fact conflict", "secret", "invalid log")
     full_status = msgspec.structs.replace(
         run_status(world, space),
+        attention=tuple(build_item(kind, "a" * 64, "", "", "") for kind in counted_kinds),
         unsealed=1,
-        held=1,
-        refused=1,
-        fact_conflicts=1,
         held_back={"a": 1},
         candidates=CandidateCount(unvoted=1, open=1, tasks=1, older=True),
         tasks=Counts(open=1, ready=1, claimed=1, done=1, conflicts=1),
@@ -329,4 +329,4 @@ def test_remotes_are_shown_as_of_last_sync(world: World, space: LocalSpace) -> N
     exchange.sync([hub])
     after = run_status(world, space)
     assert [(item.own, item.synced) for item in after.remotes] == [(1, before.remotes[0].synced)]
-    assert "remote hub: 1 entry pushed; sync failed (absent): `waggle sync`" in status.show(after)
+    assert "Remote hub\n  sync failed (absent); `waggle sync`" in "\n".join(status.show(after))

@@ -111,7 +111,7 @@ def _iter_sync_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for name, remote in facts.remotes.items():
         # Working offline is normal, and syncing resumes by itself.
         if remote.trouble and remote.trouble not in TRANSIENT_KINDS:
-            cause = f"the last sync failed ({remote.trouble})"
+            cause = f"sync failed ({remote.trouble})"
             action = "`waggle sync` tries again, and says how to correct it"
             occasion = facts.replica, remote.done_ms
             item = build_item("sync", name, f"Remote {name}", cause, action, occasion)
@@ -151,7 +151,8 @@ def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         cause = f"{format_count(count, 'candidate')} ignored, because it is not trusted"
         trust = f"waggle members trust {device[:12]} --operator --reason mine"
         action = f"if it is yours, run `{trust}`"
-        yield build_item("untrusted", device, _name_device(device), cause, action)
+        item = build_item("untrusted", device, _name_device(device), cause, action)
+        yield replace(item, ignored_candidates=count)
     for device in facts.older_devices:
         cause = describe_older_devices([device])
         item = build_item("upgrade", device, _name_device(device), cause, UPGRADE_STEP)

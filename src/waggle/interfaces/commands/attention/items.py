@@ -121,6 +121,8 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The function call that a tie-break asks about."""
     options: tuple[PossibleAnswer, ...] = ()
     """The answers to choose from."""
+    ignored_candidates: int = 0
+    """How many passing candidates an untrusted device has made."""
     fields: tuple[str, ...] = ()
     """The fields of a task that have conflicting values."""
     seen: str = ""

@@ -15,13 +15,14 @@ from waggle.agents.records import runs
 from waggle.base.errors import WaggleError
 from waggle.base.git.private_refs import get_private_ref_patterns, select_private_refs
 from waggle.base.utils.clock import timestamp_to_millis
-from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
-from waggle.core.state import claims, task_lists
+from waggle.core.state import claims, steps, task_lists
 from waggle.core.state.effect_tasks import TASK_PREFIX
 from waggle.core.state.effects import RecordedRequest, iter_unexpired_requests, list_logged_attempts
 from waggle.core.state.facts import FACTS
+from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.replicas import list_replicas
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
@@ -148,6 +149,11 @@ def _iter_task_conflicts(space: LocalSpace) -> Iterator[TaskConflict]:
         fields = read_task_fields(db, task.id)
         conflicts = {name: field for name, field in fields.items() if field.has_conflict}
         heads = [head for field in conflicts.values() for head in field.heads]
+        # A worker's note on a state, like the state of a step, only follows what was decided.
+        is_own = all(get_writer_name(head.by).startswith(WORKER_NAME_PREFIX) for head in heads)
+        is_step = bool(task.body.step) and not steps.is_withdrawn(db, task)
+        if (is_own or is_step) and conflicts.keys() == {"state"}:
+            continue
         at_ms = timestamp_to_millis(max((head.at for head in heads), default=task.at))
         yield TaskConflict(task, list(conflicts), sorted(head.id for head in heads), at_ms)
 

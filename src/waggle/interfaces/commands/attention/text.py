@@ -23,6 +23,7 @@ from waggle.interfaces.commands.queue_summary import (
     format_waiting_heading,
 )
 from waggle.interfaces.commands.task_stage import TaskStage, append_stage
+from waggle.interfaces.commands.untrusted_candidates import format_untrusted_candidates
 
 ROWS_MAX = 3
 REVIEWS_MAX = 5
@@ -65,6 +66,7 @@ def format_items(
         "stopped": _format_stopped,
         "review": partial(_format_reviews, held=held),
         "effect task": _format_effect_tasks,
+        "ignored candidates": _format_untrusted,
     }
     order = list(KINDS)
     ordered = sorted(items, key=lambda item: order.index(item.kind))
@@ -76,6 +78,8 @@ def _name_group(item: AttentionItem) -> str:
     """Return the name of the items that are printed together with `item`."""
     if item.goal:
         return "ended goal"
+    if item.ignored_candidates:
+        return "ignored candidates"
     if item.effect:
         return "effect task"
     if item.is_race and item.kind != "question":
@@ -130,6 +134,12 @@ def _format_goals(items: Sequence[AttentionItem]) -> Iterator[str]:
 def _format_effect_tasks(items: Sequence[AttentionItem]) -> Iterator[str]:
     yield from format_effect_tasks(item.effect for item in items[:ROWS_MAX] if item.effect)
     yield from _format_omitted(items, ROWS_MAX, "effects", "waggle effects")
+
+
+def _format_untrusted(items: Sequence[AttentionItem]) -> Iterator[str]:
+    yield from format_untrusted_candidates(
+        {item.subject: item.ignored_candidates for item in items}
+    )
 
 
 def _format_questions(items: Sequence[AttentionItem]) -> Iterator[str]:

@@ -9,6 +9,7 @@ from functools import partial
 from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line, shorten_id
 from waggle.interfaces.commands.attention.items import AttentionItem
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.offered_answers import get_waiting_label
 from waggle.interfaces.commands.status.token_budget import Section
 
 STUCK_SECTION = "waiting without end"
@@ -46,21 +47,25 @@ def build_item_sections(
 
 def _build_user_section(items: Sequence[AttentionItem], hidden: Collection[str]) -> Section:
     lines = [_format_any_item(item, is_hidden=item.task in hidden) for item in items[:LINES_MAX]]
-    counts = Counter(item.kind for item in items)
+    counts = Counter(map(_name_kind, items))
     if len(counts) > 1:
         # The budget may leave only the first line, and no kind must go unmentioned.
         lines[0] += f"; in all: {', '.join(f'{count} {kind}' for kind, count in counts.items())}"
     return Section(name=USER_SECTION, lines=tuple(lines), total=len(items), more="waggle status")
 
 
+def _name_kind(item: AttentionItem) -> str:
+    return get_waiting_label(item.offered_answers) if item.kind == "question" else item.kind
+
+
 def _format_any_item(item: AttentionItem, *, is_hidden: bool) -> str:
-    title = quote_untrusted(item.title, _TITLE_BYTES)
-    heading = f"{shorten_id(item.task)} {title}" if item.task else title
+    task = f"{shorten_id(item.task)} " if item.task else ""
     if is_hidden:
-        return f"{item.kind}: {heading}"
+        return f"{_name_kind(item)}: {task}".rstrip()
+    heading = task + quote_untrusted(item.title, _TITLE_BYTES)
     cause = quote_untrusted(item.cause, _CAUSE_BYTES)
     action = quote_untrusted(item.action, _ACTION_BYTES)
-    return f"{item.kind}: {heading}: {cause}; for them: {action}"
+    return f"{_name_kind(item)}: {heading}: {cause}; for them: {action}"
 
 
 def _format_stuck_task(context: Context, item: AttentionItem) -> str:
