@@ -36,7 +36,9 @@ def check_list(world: World, space: Space, *, has_running_worker: bool) -> None:
         oracle.require("explained", bool(item.cause and item.action), item.summary)
         if item.task in tasks and item.kind not in NOT_ABOUT_A_STAGE:
             stage = tasks[item.task].stage
-            oracle.require("no-false-alarm", stage in WAITS_FOR_PERSON, f"{stage}: {item.summary}")
+            # A change can be in review while another device's attempt is still running.
+            is_needed = stage in WAITS_FOR_PERSON or (stage, item.kind) == ("running", "review")
+            oracle.require("no-false-alarm", is_needed, f"{stage}: {item.summary}")
     # One task of a step stands for the others.
     listed = {tasks[item.task].title for item in status.attention if item.task in tasks}
     actors = {task: actor.who for actor in status.next_actors for task in actor.tasks}

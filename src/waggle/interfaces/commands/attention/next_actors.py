@@ -95,10 +95,10 @@ class _ActorRules:
     def find_own_actor(self, task: str) -> Actor | None:  # noqa: PLR0911 - one return for each rule
         """Return who acts next on `task`, or None if that is whoever acts on its dependencies."""
         facts = self._facts
-        if task in self._running:
-            return self._name_agent(self._running[task])
         if task in self._listed:
             return _YOU
+        if task in self._running:
+            return self._name_agent(self._running[task])
         if task in facts.unknown:
             return Actor("unknown", "unknown on this device")
         if task in self._effects:
