@@ -53,9 +53,9 @@ def _list_differences(world: World, *, may_be_unknown: bool = False) -> list[str
             premises = (frozenset(read_accepted(space).items()), trusted, operators, target)
             if premises in views:
                 world.oracle.count("two devices are compared")
-            shown = read_shown_tasks(space)
-            if may_be_unknown:
-                shown |= dict.fromkeys(_list_tasks_without_prompt(space), ("unknown",))
+            # This comes first, because reading an answer fetches a prompt that is missing.
+            without_prompt = _list_tasks_without_prompt(space) if may_be_unknown else ()
+            shown = read_shown_tasks(space) | dict.fromkeys(without_prompt, ("unknown",))
             first, first_shown = views.setdefault(premises, (name, shown))
             for task in sorted(first_shown.keys() | shown.keys()):
                 one, other = first_shown.get(task, ()), shown.get(task, ())
