@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from waggle.base.git.remote_errors import TRANSIENT_KINDS
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import format_count, format_truncated_list, shorten_id
 from waggle.core.log.format.device_labels import format_device, label_agent, label_writer
@@ -110,7 +109,7 @@ def _iter_sync_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     items = []
     for name, remote in facts.remotes.items():
         # Working offline is normal, and syncing resumes by itself.
-        if remote.trouble and remote.trouble not in TRANSIENT_KINDS:
+        if remote.trouble and not _is_transient(remote.trouble):
             cause = f"sync failed ({remote.trouble})"
             action = "`waggle sync` tries again, and says how to correct it"
             occasion = facts.replica, remote.done_ms
@@ -134,6 +133,12 @@ def _iter_sync_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         )
     for item in items:
         yield replace(item, device=facts.replica)
+
+
+def _is_transient(trouble: str) -> bool:
+    from waggle.base.git.remote_errors import TRANSIENT_KINDS  # slow to load
+
+    return trouble in TRANSIENT_KINDS
 
 
 def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:

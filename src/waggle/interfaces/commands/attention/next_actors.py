@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple, get_args
 
-from waggle.base.utils.grouping import group_pairs
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_local_time, sanitize_line
@@ -49,9 +49,14 @@ def list_next_actors(
 ) -> tuple[NextActor, ...]:
     """Return the unfinished tasks, grouped by who acts next."""
     rules = _ActorRules(facts, items)
-    actors = {task: rules.find_own_actor(task) for task in facts.unfinished}
-    inherited = _inherit_actors(facts.unfinished, actors)
-    groups = group_pairs((actor, task) for task, actor in inherited.items())
+    groups: dict[Actor, list[str]] = defaultdict(list)
+    waiting = []
+    for task in facts.unfinished:
+        if actor := rules.find_own_actor(task):
+            groups[actor].append(task)
+        else:
+            waiting.append(task)
+    _add_waiting_tasks(groups, waiting, facts.unfinished)
     return tuple(
         NextActor(who=actor.who, text=actor.text, tasks=tuple(groups[actor]))
         for actor in sorted(groups, key=_get_rank)
@@ -62,24 +67,25 @@ def _get_rank(actor: Actor) -> tuple[int, str]:
     return _ACTOR_KINDS.index(actor.who), actor.text
 
 
-def _inherit_actors(
-    waits_for: Mapping[str, Sequence[str]], own: Mapping[str, Actor | None]
-) -> dict[str, Actor]:
-    """Give each task without an actor of its `own` the most active one of its dependencies."""
-    actors = {task: actor for task, actor in own.items() if actor}
-    dependents = group_pairs(
-        (needed, task) for task, actor in own.items() if not actor for needed in waits_for[task]
-    )
-    for source in sorted(
-        actors.keys() & dependents.keys(), key=lambda task: _get_rank(actors[task])
-    ):
-        reached = [source]
-        for task in reached:  # the list grows
-            new = [other for other in dependents.get(task, ()) if other not in actors]
-            actors.update(dict.fromkeys(new, actors[source]))
-            reached += new
+def _add_waiting_tasks(
+    groups: dict[Actor, list[str]], waiting: Sequence[str], waits_for: Mapping[str, Sequence[str]]
+) -> None:
+    """Add each `waiting` task to the most active of the `groups` that it depends on."""
+    dependents = defaultdict(list)
+    for task in waiting:
+        for needed in waits_for[task]:
+            dependents[needed].append(task)
+    remaining = dict.fromkeys(waiting)
+    for actor in sorted(groups, key=_get_rank):
+        tasks = groups[actor]
+        for task in tasks:  # the list grows
+            for dependent in dependents.get(task, ()):
+                if dependent in remaining:
+                    del remaining[dependent]
+                    tasks.append(dependent)
     # The rest wait for each other, or for a task that can never finish.
-    return {task: actors.get(task, _YOU) for task in own}
+    if remaining:
+        groups.setdefault(_YOU, []).extend(remaining)
 
 
 class _ActorRules:

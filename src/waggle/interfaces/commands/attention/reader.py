@@ -205,11 +205,12 @@ def _map_unfinished_tasks(
             finished.add(task_id)
         else:
             unfinished[task_id] = item.waits_for
-    return {
-        task: tuple(other for other in waits if other not in finished) if waits else ()
-        for task, waits in unfinished.items()
-        if task not in finished
-    }
+    for task_id in finished.intersection(unfinished):
+        del unfinished[task_id]
+    for task_id, waits in unfinished.items():
+        if not finished.isdisjoint(waits):
+            unfinished[task_id] = tuple(other for other in waits if other not in finished)
+    return unfinished
 
 
 def _iter_stuck_tasks(space: LocalSpace) -> Iterator[StuckTask]:
