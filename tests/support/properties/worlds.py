@@ -42,6 +42,7 @@ from waggle.core.state.effects import (
     EffectEnd,
     EffectReport,
     EffectRequest,
+    EffectResolution,
     EffectStart,
 )
 from waggle.core.state.facts import FactAssert, FactRetract
@@ -458,6 +459,10 @@ def _started(world: EntryGenerator) -> EffectStart:
     return EffectStart(effect="deploy-1.4", run=world.random.choice(("0" * 16, "1" * 16)))
 
 
+def _resolved(world: EntryGenerator) -> EffectResolution:
+    return EffectResolution(effect="deploy-1.4", run=world.random.choice(("0" * 16, "1" * 16)))
+
+
 def _ended(world: EntryGenerator) -> EffectEnd:
     state: Any = world.random.choice(("done", "open", "in doubt"))
     run = world.random.choice(("0" * 16, "1" * 16))
@@ -532,6 +537,7 @@ GENERATORS: dict[type[Body], Callable[[EntryGenerator], Body]] = {
     EffectApproval: _approval,
     EffectStart: _started,
     EffectEnd: _ended,
+    EffectResolution: _resolved,
     EffectReport: _effect_report,
     FileSave: _file_save,
     FileMode: _file_mode,
