@@ -10,7 +10,10 @@ __all__ = ["start_world"]
 
 
 def read_stages(world, name):
-    return [task.stage for task in world.get_space(name).task.list(all=True).tasks]
+    return [
+        "unknown" if task.unknown else task.stage
+        for task in world.get_space(name).task.list(all=True).tasks
+    ]
 
 
 def fetch_candidates(world, name):

@@ -7,6 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 from tests.conftest import World
+from tests.support.attention import open_context
 from tests.support.queue.project_life import ProjectLife
 
 from waggle.base.git.removed_commits import record_removed_commits
@@ -14,7 +15,7 @@ from waggle.core.ledger.requests import OFFERS_FILE
 from waggle.core.state.claims import TaskClaim, TaskRenew
 from waggle.core.state.facts import FactAssert
 from waggle.core.state.members import Join
-from waggle.core.state.tasks import list_tasks_by_id
+from waggle.core.state.tasks import find_task, list_tasks_by_id
 from waggle.interfaces.commands.queue_state import (
     explain_unknown_states,
     read_queue_statuses,
@@ -22,6 +23,7 @@ from waggle.interfaces.commands.queue_state import (
     read_queues,
 )
 from waggle.interfaces.commands.stage_reader import read_stage, read_stage_after_write
+from waggle.interfaces.commands.tasks.output import build_task_rows
 from waggle.workqueue.integration.work_settings import WorkSettings, save_settings
 from waggle.workqueue.records.notices import NoticeSent
 from waggle.workqueue.scheduling import offline_status, status_cache
@@ -41,9 +43,13 @@ def rebuild(monkeypatch: pytest.MonkeyPatch) -> Mock:
 
 
 def list_stages(life: ProjectLife) -> list[str]:
-    """Return the stage of each task, as a new process reads it."""
+    """Return the stage of each task or that it is unknown, as a new process reads it."""
     space = life.world.open_space(life.repository)
-    return [read_stage(space, task) for task in life.tasks]
+    rows = build_task_rows(
+        open_context(space), [find_task(space.refresh_view(), task) for task in life.tasks]
+    )
+    assert all(row.stage == "waiting" for row in rows if row.unknown)
+    return ["unknown" if row.unknown else row.stage for row in rows]
 
 
 def explain_unknown(life: ProjectLife, task: str) -> str:

@@ -69,7 +69,7 @@ def read_shown_tasks(space: Space) -> dict[str, tuple]:
     shown = {}
     for task in space.task.list(all=True).tasks:
         outcome = read_answer(space, task.id)[0] if task.answer else task.state
-        shown[task.id] = task.stage, task.title, outcome
+        shown[task.id] = "unknown" if task.unknown else task.stage, task.title, outcome
     return shown
 
 

@@ -17,16 +17,16 @@ TaskStage = Literal[
     "has a winner", "tied", "disputed", "decided", "contested",
     "in review", "needs input", "needs approval", "on hold", "stopped",
     "failed", "refused", "in doubt", "conflict",
-    "accepted", "landed", "answered", "done", "dropped", "removed", "unknown",
+    "accepted", "landed", "answered", "done", "dropped", "removed",
 ]  # fmt: skip
 """Each value is the text that is printed. They are in the order of the task board."""
 STAGES: tuple[TaskStage, ...] = get_args(TaskStage)
 IN_PROGRESS_STAGES: tuple[TaskStage, ...] = (
-    "running", "claimed", "unjudged", "ready", "waiting", "held", "stopped", "unknown",
+    "running", "claimed", "unjudged", "ready", "waiting", "held", "stopped",
 )  # fmt: skip
 FINISHED_STAGES: tuple[TaskStage, ...] = ("accepted", "landed", "answered", "done")
 _PROBLEM_STAGES = frozenset({"failed", "refused", "in doubt", "conflict", "contested"})
-_QUIET_STAGES = frozenset({"waiting", "ready", "unjudged", "held", "dropped", "removed", "unknown"})
+_QUIET_STAGES = frozenset({"waiting", "ready", "unjudged", "held", "dropped", "removed"})
 
 
 class QueueFacts(Struct, frozen=True, kw_only=True):
@@ -35,7 +35,7 @@ class QueueFacts(Struct, frozen=True, kw_only=True):
     state: str = ""
     """Empty if no queue has the task, or if its state there `is_unknown`."""
     is_unknown: bool = False
-    """Whether this device lacks something that the queue needs to work out the state."""
+    """Whether this device lacks something that the queue needs. The task is then `waiting`."""
     has_candidate: bool = False
     has_notice: bool = False
     """Whether a person must act before the task starts or lands."""
@@ -93,7 +93,7 @@ def _decide_finished_stage(facts: StageFacts) -> TaskStage:
         return "conflict"
     # Of all that marks a task as done, only the record of a landing needs no files to be true.
     if facts.queue.is_unknown and facts.candidates != "landed":
-        return "unknown"
+        return "waiting"
     if facts.candidates in {"landed", "answered"}:
         return facts.candidates
     if facts.queue.would_land:
@@ -125,7 +125,7 @@ def _decide_idle_stage(facts: StageFacts) -> TaskStage:  # noqa: PLR0911 - one r
     if facts.is_claimed:
         return "claimed"
     if facts.queue.is_unknown:
-        return "unknown"
+        return "waiting"
     if queue_state == "failed":
         return "failed"
     if queue_state == "stopped":

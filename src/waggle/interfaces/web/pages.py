@@ -238,6 +238,8 @@ def _iter_task_states(
         queue_note = cached.why if cached and cached.state != "running" else ""
         if row.stage in {"running", "claimed"}:
             note = running.get(row.id) or label_writer(row.holder or "", context.space.replica)
+        elif row.unknown:
+            note = f"its state is unknown: {row.unknown}"
         elif row.stage in FINISHED_STAGES:
             note = ""
         else:

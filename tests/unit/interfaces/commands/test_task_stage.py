@@ -36,9 +36,9 @@ UNKNOWN = QueueFacts(is_unknown=True)
             "conflict",
         ),
         (StageFacts(effect="in doubt", is_claimed=True), "in doubt"),
-        (StageFacts(queue=UNKNOWN, is_blocked=True), "unknown"),
+        (StageFacts(queue=UNKNOWN, is_blocked=True), "waiting"),
         (StageFacts(queue=UNKNOWN, is_claimed=True), "claimed"),
-        (StageFacts(queue=UNKNOWN, stored="done", candidates="answered"), "unknown"),
+        (StageFacts(queue=UNKNOWN, stored="done", candidates="answered"), "waiting"),
         (StageFacts(queue=UNKNOWN, stored="done", candidates="landed"), "landed"),
     ],
 )

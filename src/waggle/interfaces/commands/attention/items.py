@@ -33,7 +33,7 @@ class KindTraits(Struct, frozen=True):
     """Whether something has gone wrong. Otherwise a decision is wanted."""
 
 
-KINDS: dict[AttentionKind, KindTraits] = {
+KINDS: dict[str, KindTraits] = {
     "paused": KindTraits("Paused"),
     "blocked": KindTraits("Blocked", is_problem=True),
     "worker": KindTraits("Worker blocked", is_problem=True),
@@ -85,7 +85,8 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
 
     id: str
     """The same on every device, for as long as the same decision or remedy is wanted."""
-    kind: AttentionKind
+    kind: str
+    """Such as `review` or `effect`. Later versions can add kinds."""
     subject: str
     """What it is about: a task, a candidate, a request, a key, a device, a file or a name."""
     title: str

@@ -25,7 +25,8 @@ ACTORS_SHOWN_MAX = 3
 class NextActor(Model, frozen=True, kw_only=True):
     """Who acts next on some unfinished tasks, or on the tasks that they wait for."""
 
-    who: ActorKind
+    who: str
+    """`agent`, `worker`, `time`, `you`, `nobody` or `unknown`."""
     text: str
     """The same as a phrase, with the agent's name, the time, or why nobody acts."""
     tasks: tuple[str, ...]

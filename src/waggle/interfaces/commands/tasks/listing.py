@@ -226,7 +226,9 @@ def _format_progress(result: TaskDetail) -> Iterator[str]:
         )
         return
     has_reason = result.queue_state in {"review", "failed", "stopped"}
-    if stage == "unknown" or (has_reason and stage in {"in review", "failed", "stopped"}):
+    if result.task.unknown:
+        yield from format_heading_with_reason("unknown", result.task.unknown)
+    elif has_reason and stage in {"in review", "failed", "stopped"}:
         yield from format_heading_with_reason(stage, result.queue_reason)
     elif result.progress:
         yield result.progress

@@ -41,6 +41,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
+from waggle.interfaces.commands.queue_state import explain_unknown_states, read_queues
 from waggle.interfaces.commands.stage_reader import read_stage_after_write, read_stages
 from waggle.interfaces.commands.task_stage import FINISHED_STAGES, TaskStage
 
@@ -139,6 +140,8 @@ class TaskRow(TaskShape, frozen=True, kw_only=True):
     """The branch that it is meant for; empty until it is named or a worker attempts it."""
     goal_state: str | None = None
     """If it is a goal's question, the state of that goal."""
+    unknown: str = ""
+    """What this device lacks to work out its state, and what to run. It is then `waiting`."""
     goal_wait: str = ""
     """Who acts next on that goal, if it is `working` although nobody is working on it."""
     replaced: bool = False
@@ -188,7 +191,12 @@ def build_claim_release(context: Context, task: str) -> TaskRelease | None:
 def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[TaskRow]:
     """Return the rows that lists show for tasks. Each row takes a few queries."""
     listed_tasks = list(listed_tasks)
-    return _build_rows(context, listed_tasks, read_stages(context.space, listed_tasks))
+    space = context.space
+    stages = read_stages(space, listed_tasks)
+    rows = _build_rows(context, listed_tasks, stages)
+    waiting = [task for task, stage in stages.items() if stage == "waiting"]
+    unknown = explain_unknown_states(space, read_queues(space), waiting) if waiting else {}
+    return [replace(row, unknown=unknown[row.id]) if row.id in unknown else row for row in rows]
 
 
 def _build_rows(
@@ -448,12 +456,20 @@ def _list_terms(task: TaskRow) -> list[str]:
     return terms
 
 
+def _list_state_notes(task: TaskRow) -> list[str]:
+    notes = []
+    if task.unknown:
+        notes.append("(its state is unknown on this device)")
+    if task.goal_state:
+        state = "waiting" if task.goal_wait else task.goal_state
+        notes.append(f"(goal: {state})")
+    return notes
+
+
 def _list_annotations(task: TaskRow) -> list[str]:
     annotations = [f"[{label}]" for label in task.labels]
     annotations += _list_terms(task)
-    if task.goal_state:
-        state = "waiting" if task.goal_wait else task.goal_state
-        annotations.append(f"(goal: {state})")
+    annotations += _list_state_notes(task)
     if task.forge:
         annotations.append(format_brief_links(task.forge))
     if task.waits:
