@@ -92,6 +92,9 @@ def check_actions(world: World) -> None:
                 continue
             world.oracle.count(f"the action of {item.kind} is followed")
             output = _run_command(world, "a", command)
+            if "`waggle ledger restore`" in output:  # a user follows the error, and tries again
+                _run_command(world, "a", ["ledger", "restore"])
+                output = _run_command(world, "a", command)
             remaining = [other for other in space.status().attention if other.id == identity]
             is_gone = all(other.summary != item.summary for other in remaining)
             world.oracle.require("action-works", is_gone, f"{item.summary} -> {output}")
