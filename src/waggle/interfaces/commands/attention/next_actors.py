@@ -174,11 +174,6 @@ def _name_time(at_ms: int) -> Actor:
     return Actor("time", f"a worker at {format_local_time(at_ms)}")
 
 
-def index_actors_by_task(actors: Sequence[NextActor]) -> dict[str, NextActor]:
-    """Return the entry of `actors` that each task is in."""
-    return {task: actor for actor in actors for task in actor.tasks}
-
-
 def describe_goal_waits(goals: Sequence[GoalStatus], actors: Sequence[NextActor]) -> dict[str, str]:
     """Say who acts next on each unfinished goal on which nobody is working, by its task."""
     waits = {}
