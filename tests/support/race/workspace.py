@@ -429,9 +429,11 @@ def wait_until(condition: Callable[[], bool], description: str) -> None:
 
 
 def is_alive(pid: int) -> bool:
-    """Return whether a process is running. A zombie is not."""
+    """Return whether any thread of a process is running, and so may hold its files and locks."""
     try:
-        return psutil.Process(pid).status() != psutil.STATUS_ZOMBIE
+        process = psutil.Process(pid)
+        # Linux calls a process a zombie as soon as its first thread has exited.
+        return process.status() != psutil.STATUS_ZOMBIE or process.num_threads() > 1
     except psutil.NoSuchProcess:
         return False
 

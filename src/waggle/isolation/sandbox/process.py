@@ -324,8 +324,11 @@ def _is_group_leader_for_pid_file(process: psutil.Process, pid_file: str) -> boo
 
 def _is_live_group_member(process: psutil.Process, group: int, start_time: float | None) -> bool:
     try:
-        is_member = os.getpgid(process.pid) == group
-        alive = is_member and process.status() != psutil.STATUS_ZOMBIE
-        return alive and (start_time is None or process.create_time() >= start_time)
+        if os.getpgid(process.pid) != group:
+            return False
+        # Linux calls a process a zombie as soon as its first thread has exited.
+        if process.status() == psutil.STATUS_ZOMBIE and process.num_threads() <= 1:
+            return False
+        return start_time is None or process.create_time() >= start_time
     except (psutil.Error, OSError):
         return False  # it has just exited

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import os
 import subprocess
 import sys
@@ -34,6 +35,12 @@ if keeps == "nothing":
     open("fifo").read()
 """
 """Starts a daemon that inherits only the variable, only the marker file, or nothing."""
+END_FIRST_THREAD = """\
+import ctypes, os, threading
+threading.Thread(target=lambda: (os.read(0, 1), os._exit(0))).start()
+ctypes.CDLL(None).pthread_exit(None)
+"""
+"""Runs on in a second thread until its input ends."""
 
 
 @pytest.fixture
@@ -104,6 +111,19 @@ def test_daemon_is_found_after_a_crash(tmp_path: Path, pid_file: str, keeps: str
     assert process.kill_orphans(pid_file)
     wait_until(lambda: not is_alive(read_daemon_pid(tmp_path)), "the daemon ends")
     assert not os.path.exists(strays.get_marker_path(pid_file))
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux shows it as a zombie")
+def test_program_whose_first_thread_has_exited_is_found_after_a_crash(pid_file: str) -> None:
+    argv = [sys.executable, "-c", END_FIRST_THREAD]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True) as program:
+        record = {"pid": program.pid, "born": process.get_start_time(program.pid)}
+        Path(pid_file).write_text(json.dumps(record))
+        read_status = psutil.Process(program.pid).status
+        wait_until(lambda: read_status() == psutil.STATUS_ZOMBIE, "its first thread exits")
+        assert is_alive(program.pid)
+        assert process.kill_orphans(pid_file)
+        wait_until(lambda: not is_alive(program.pid), "its other thread ends")
 
 
 def test_bystander_in_the_same_directory_survives(tmp_path: Path, pid_file: str) -> None:
