@@ -152,8 +152,9 @@ class Oracle:
 
     def follow_copies(self, user: str, space: Space, former: str, had: int) -> None:
         """Note that a restored clone has appended again what only its journal `had`."""
-        kept = read_accepted(space).get(former, 0)
+        # Only the mark makes the clone take its new identity, and so shortens the former log.
         copy = self.mark(user, space).places[0]
+        kept = read_accepted(space).get(former, 0)
         for mark in self.marks:
             if any(replica == former and kept < seq <= had for replica, seq in mark.places):
                 mark.places.append(copy)
