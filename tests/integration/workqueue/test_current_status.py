@@ -16,6 +16,7 @@ from waggle.core.state.claims import TaskClaim, TaskRenew
 from waggle.core.state.facts import FactAssert
 from waggle.core.state.members import Join
 from waggle.core.state.tasks import find_task, list_tasks_by_id
+from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.queue_state import (
     explain_unknown_states,
     read_queue_statuses,
@@ -23,6 +24,7 @@ from waggle.interfaces.commands.queue_state import (
     read_queues,
 )
 from waggle.interfaces.commands.stage_reader import read_stage, read_stage_after_write
+from waggle.interfaces.commands.task_stage import FINISHED_STAGES
 from waggle.interfaces.commands.tasks.output import build_task_rows
 from waggle.workqueue.integration.work_settings import WorkSettings, save_settings
 from waggle.workqueue.records.notices import NoticeSent
@@ -49,6 +51,9 @@ def list_stages(life: ProjectLife) -> list[str]:
         open_context(space), [find_task(space.refresh_view(), task) for task in life.tasks]
     )
     assert all(row.stage == "waiting" for row in rows if row.unknown)
+    actors = read_attention(open_context(space)).next_actors
+    unfinished = {row.id for row in rows if row.stage not in {*FINISHED_STAGES, "dropped"}}
+    assert {task for actor in actors for task in actor.tasks} == unfinished
     return ["unknown" if row.unknown else row.stage for row in rows]
 
 
@@ -196,7 +201,9 @@ def test_without_the_target_only_what_the_log_decides_is_known(life: ProjectLife
     life.publish(task := life.add())
     life.edit(life.add(), state="done")
     life.edit(life.add(), state="dropped")
+    life.publish(marked_as_done := life.add())
+    life.edit(marked_as_done, state="done")
     life.git("update-ref", "-d", "refs/heads/main")
-    assert list_stages(life) == ["unknown", "done", "dropped"]
+    assert list_stages(life) == ["unknown", "done", "dropped", "unknown"]
     assert read_queue_statuses(life.space) == []
     assert "no commit of the target branch" in explain_unknown(life, task)

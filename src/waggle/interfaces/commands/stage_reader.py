@@ -6,17 +6,23 @@ therefore imported only when the log has an entry that calls for it.
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Literal
 
 from waggle.core.log.space import LocalSpace
-from waggle.core.state import claims
+from waggle.core.state import claims, task_lists
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.queue_state import Queues, explain_unknown_states, read_queues
-from waggle.interfaces.commands.task_stage import QueueFacts, StageFacts, TaskStage, decide_stage
+from waggle.interfaces.commands.task_stage import (
+    ENDED_STAGES,
+    QueueFacts,
+    StageFacts,
+    TaskStage,
+    decide_stage,
+)
 
 if TYPE_CHECKING:
     from waggle.core.votes.outcome import Outcome
@@ -87,6 +93,48 @@ def read_queue_stages(space: LocalSpace, states: Mapping[str, str]) -> dict[str,
             stages[task] = decide_stage(facts)
     others = list_tasks_by_id(space.refresh_view(), (task for task in states if task not in stages))
     return stages | _StageReader(space, others, queues).read_stages()
+
+
+def map_unfinished_tasks(
+    space: LocalSpace, queues: Queues, questions: Mapping[str, QuestionState]
+) -> dict[str, tuple[str, ...]]:
+    """Return each task whose stage has not ended, with those of them that it waits for."""
+    db = space.refresh_view()
+    waits = task_lists.map_open_tasks_to_blockers(db)
+    queued = queues.merge_tasks()
+    # A backlog is large, so a task is loaded only if its stage may differ from its stored state.
+    doubtful = set(_iter_overruled_tasks(waits, queued, questions))
+    if queues.failures:
+        doubtful.update(candidates.iter_task_ids(db))
+    tasks = list_tasks_by_id(db, sorted(doubtful))
+    stages = _StageReader(space, tasks, queues).read_stages()
+    for task in tasks:
+        if stages[task.id] in ENDED_STAGES:
+            waits.pop(task.id, None)
+        else:
+            waits.setdefault(task.id, task.body.depends)
+    for task_id in waits.keys() & queued.keys():
+        waits[task_id] = queued[task_id].waits_for
+    return {
+        task_id: tuple([other for other in needed if other in waits])
+        for task_id, needed in waits.items()
+    }
+
+
+def _iter_overruled_tasks(
+    open_tasks: Container[str],
+    queued: Mapping[str, CachedTask],
+    questions: Mapping[str, QuestionState],
+) -> Iterator[str]:
+    """Yield the tasks whose stored state the queue or their answers do not confirm."""
+    for task, cached in queued.items():
+        is_open = cached.state not in {"done", "dropped"}
+        if cached.unknown or is_open != (task in open_tasks):
+            yield task
+    for task, question in questions.items():
+        is_open = not (question.is_done or question.is_replaced)
+        if is_open != (task in open_tasks):
+            yield task
 
 
 def _list_candidates_to_land(queues: Queues) -> set[str]:

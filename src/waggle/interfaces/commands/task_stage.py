@@ -25,6 +25,8 @@ IN_PROGRESS_STAGES: tuple[TaskStage, ...] = (
     "running", "claimed", "unjudged", "ready", "waiting", "held", "stopped",
 )  # fmt: skip
 FINISHED_STAGES: tuple[TaskStage, ...] = ("accepted", "landed", "answered", "done")
+ENDED_STAGES = frozenset({*FINISHED_STAGES, "conflict", "dropped", "removed"})
+"""The stages in which no work is left on a task, and nothing waits for it."""
 _PROBLEM_STAGES = frozenset({"failed", "refused", "in doubt", "conflict", "contested"})
 _QUIET_STAGES = frozenset({"waiting", "ready", "unjudged", "held", "dropped", "removed"})
 

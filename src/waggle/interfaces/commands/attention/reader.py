@@ -50,13 +50,13 @@ from waggle.interfaces.commands.queue_state import Queues, explain_unknown_state
 from waggle.interfaces.commands.queue_summary import summarize_queue
 from waggle.interfaces.commands.routine_status import list_routine_statuses
 from waggle.interfaces.commands.shared_files.doubts import find_doubts_or_warn
+from waggle.interfaces.commands.stage_reader import map_unfinished_tasks
 from waggle.interfaces.commands.untrusted_candidates import count_untrusted_candidates
 from waggle.workqueue.integration.worker_notes import read_worker_notes
 from waggle.workqueue.scheduling.status_cache import is_worker_running
 
 if TYPE_CHECKING:
     from waggle.core.log.journal.quarantine import QuarantinedEntry
-    from waggle.workqueue.scheduling.status_cache import CachedTask
 
 
 class Attention(Struct, frozen=True):
@@ -167,7 +167,7 @@ def _add_progress(
     """Return `facts` with the unfinished tasks, what they wait for and who has them."""
     db = space.refresh_view()
     queued = queues.merge_tasks()
-    unfinished = _map_unfinished_tasks(space, queued, questions)
+    unfinished = map_unfinished_tasks(space, queues, questions)
     for goal in facts.goals:
         if goal.state != "met":  # it has yet to be checked, even if its question has an answer
             unfinished.setdefault(goal.task, ())
@@ -187,30 +187,6 @@ def _add_progress(
         stuck_tasks=[item for item in _iter_stuck_tasks(space) if item.task.id in unfinished],
         interrupted_races=_read_interrupted_races(space, unfinished),
     )
-
-
-def _map_unfinished_tasks(
-    space: LocalSpace, queued: Mapping[str, CachedTask], questions: Mapping[str, QuestionState]
-) -> dict[str, tuple[str, ...]]:
-    """Return what each unfinished task waits for, even if its stored state has yet to follow."""
-    db = space.refresh_view()
-    unfinished = task_lists.map_open_tasks_to_blockers(db)
-    finished = {task for task, item in questions.items() if item.is_done or item.is_replaced}
-    reopened = [task for task in questions if task not in finished and task not in unfinished]
-    for task in list_tasks_by_id(db, reopened):
-        if task.visible and task.state == "done":
-            unfinished[task.id] = task.body.depends
-    for task_id, item in queued.items():
-        if item.state in {"done", "dropped"}:
-            finished.add(task_id)
-        else:
-            unfinished[task_id] = item.waits_for
-    for task_id in finished.intersection(unfinished):
-        del unfinished[task_id]
-    for task_id, waits in unfinished.items():
-        if not finished.isdisjoint(waits):
-            unfinished[task_id] = tuple(other for other in waits if other not in finished)
-    return unfinished
 
 
 def _iter_stuck_tasks(space: LocalSpace) -> Iterator[StuckTask]:
