@@ -173,7 +173,9 @@ def test_the_budget_stops_a_goal_until_a_worker_has_some_again(pursuit):
 def test_a_met_goal_stays_met_after_landing_without_being_asked_again(pursuit):
     pursuit.finish_round()
     pursuit.answer("ANSWER: yes")
+    assert [notice.state for notice in send_notifications(pursuit.space)] == ["met"]
     pursuit.land()
+    assert send_notifications(pursuit.space) == []
     pursuit.edit(pursuit.goal.tasks[0], priority=1)  # loads one task, and leaves the other settled
     written = pursuit.space.last_written
     assert pursuit.work().state == "met"

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec import Struct
+
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import sanitize_line
 from waggle.core.log.space import LocalSpace
@@ -18,8 +20,19 @@ GOAL_NEWS_MS = 24 * 3600 * 1000
 """A worker that starts with `--notify` does not report the goals that were met before this."""
 
 
-def iter_met_goal_notifications(space: LocalSpace) -> Iterator[tuple[str, Notification]]:
-    """Yield a notification for each goal that was met recently, with its subject in the log."""
+class MetGoal(Struct, frozen=True, kw_only=True):
+    """The news that a goal is met."""
+
+    subject: str
+    """What the log records once a device has sent `notification`."""
+    notification: Notification
+    device: str
+    """The device that found it to be met."""
+    at_ms: int
+
+
+def iter_met_goals(space: LocalSpace) -> Iterator[MetGoal]:
+    """Yield the news of each goal that was met recently."""
     view, now_ms = space.read_snapshot(), space.runtime.now_ms()
     for goal in list_goals(view):
         latest = find_latest_report(view, goal.question)
@@ -40,4 +53,9 @@ def iter_met_goal_notifications(space: LocalSpace) -> Iterator[tuple[str, Notifi
             text=end,
             state=report.state,
         )
-        yield f"goal {goal.question} {report.state} {report.limit} {report.chosen}", notification
+        yield MetGoal(
+            subject=f"goal {goal.question} {report.state} {report.limit} {report.chosen}",
+            notification=notification,
+            device=latest.replica,
+            at_ms=timestamp_to_millis(latest.at),
+        )

@@ -110,28 +110,32 @@ class RecordedGoalReport(Struct, frozen=True):
     """A report as stored in the view."""
 
     at: int
+    replica: str
     body: GoalReport
 
 
-def _list_entries(view: ViewSnapshot, kind: type[B], question: str = "") -> list[tuple[int, B]]:
-    """Return the entries of `kind` on `question`, or on all, with their times, oldest first."""
+def _list_entries(
+    view: ViewSnapshot, kind: type[B], question: str = ""
+) -> list[tuple[int, str, B]]:
+    """Return the time, device and body of each `kind` on `question`, or on all, oldest first."""
     condition = "question = ?3" if question else "?3 = ''"
     rows = view.db.execute(
-        "SELECT at, body FROM goal_entry WHERE replica IN (SELECT value FROM json_each(?1))"
+        "SELECT at, replica, body FROM goal_entry"
+        " WHERE replica IN (SELECT value FROM json_each(?1))"
         f" AND kind = ?2 AND {condition} ORDER BY at, replica",
         (encode_json_array(view.deciders), kind.KIND, question),
     )
-    return [(at, decode_json(body, kind)) for at, body in rows]
+    return [(at, replica, decode_json(body, kind)) for at, replica, body in rows]
 
 
 def list_rounds(view: ViewSnapshot) -> list[GoalRound]:
     """Return the rounds of all goals, oldest first."""
-    return [body for _, body in _list_entries(view, GoalRound)]
+    return [body for _, _, body in _list_entries(view, GoalRound)]
 
 
 def list_checks(view: ViewSnapshot, question: str) -> list[GoalCheck]:
     """Return the checks of the round that ends in `question`, oldest first."""
-    return [body for _, body in _list_entries(view, GoalCheck, question)]
+    return [body for _, _, body in _list_entries(view, GoalCheck, question)]
 
 
 def find_latest_report(view: ViewSnapshot, question: str) -> RecordedGoalReport | None:

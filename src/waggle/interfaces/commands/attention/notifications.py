@@ -58,10 +58,19 @@ def compute_due_ms(
         due_ms = min(history.seen_ms, item.since_ms or history.seen_ms)
     else:
         due_ms = history.seen_ms + SETTLE_MS
-    return max(due_ms + turn * TURN_MS, compute_retry_ms(history))
+    return max(due_ms + turn * TURN_MS, _compute_retry_ms(history))
 
 
-def compute_retry_ms(history: NoticeHistory) -> int:
+def compute_news_due_ms(at_ms: int, history: NoticeHistory, turn: int) -> int | None:
+    """Return when this device reports what happened at `at_ms`, or None if some device has."""
+    if history.sent_ms:
+        return None
+    # Another device's clock may be ahead, and a short run must still get its turn.
+    start_ms = min(at_ms, history.seen_ms)
+    return max(start_ms + turn * TURN_MS, _compute_retry_ms(history))
+
+
+def _compute_retry_ms(history: NoticeHistory) -> int:
     """Return the time before which a failed notification is not tried again, or 0."""
     if not history.failures:
         return 0

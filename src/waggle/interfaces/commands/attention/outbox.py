@@ -30,7 +30,7 @@ from waggle.interfaces.commands.attention.reader import Attention, read_attentio
 from waggle.interfaces.commands.attention.task_items import WORKER_REACTION_MS
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effect_doubts import list_doubts, reread_ledger
-from waggle.workqueue.monitoring.goal_news import iter_met_goal_notifications
+from waggle.workqueue.monitoring.goal_news import iter_met_goals
 from waggle.workqueue.monitoring.notifier import NOTIFY_TIMEOUT_S, Notification
 from waggle.workqueue.records.notices import NoticeSent, read_notice_times
 
@@ -104,10 +104,12 @@ class Outbox:
                     item, public_url, is_reminder=is_reminder
                 )
                 pending.append(_Pending(subject, message, due_ms))
-        for subject, message in () if space.is_enrolled else iter_met_goal_notifications(space):
-            history = histories[subject] = self._read_history(space, subject)
-            if not history.sent_ms:
-                pending.append(_Pending(subject, message, notifications.compute_retry_ms(history)))
+        for goal in () if space.is_enrolled else iter_met_goals(space):
+            history = histories[goal.subject] = self._read_history(space, goal.subject)
+            turn = notifications.count_devices_before(space.replica, goal.device, senders)
+            due_ms = notifications.compute_news_due_ms(goal.at_ms, history, turn)
+            if due_ms is not None:
+                pending.append(_Pending(goal.subject, goal.notification, due_ms))
         # What was sent is kept, in case the log lacks it and its item returns.
         sent = {subject: item for subject, item in self._histories.items() if item.sent_ms}
         self._histories = sent | histories

@@ -176,6 +176,21 @@ def test_when_a_notification_is_due(blocks, history, turn, due_ms):
     assert notifications.compute_due_ms(item, history, turn, is_exiting=False) == due_ms
 
 
+@pytest.mark.parametrize(
+    ("at_ms", "history", "turn", "due_ms"),
+    [
+        (50, {}, 0, 50),
+        (50, {}, 1, 50 + notifications.TURN_MS),
+        (900, {}, 0, 100),  # the other device's clock is ahead
+        (50, {"sent_ms": 60}, 1, None),
+        (50, {"failures": 1, "failed_ms": 5000}, 0, 15_000),
+    ],
+)
+def test_when_a_met_goal_is_reported(at_ms, history, turn, due_ms):
+    history = NoticeHistory(seen_ms=100, **history)
+    assert notifications.compute_news_due_ms(at_ms, history, turn) == due_ms
+
+
 @given(st.sets(st.sampled_from("abcd"), min_size=1), st.sampled_from(["a", "b", "z", None]))
 def test_devices_take_turns_and_the_origin_of_an_item_goes_first(senders, origin):
     turns = {name: notifications.count_devices_before(name, origin, senders) for name in senders}
