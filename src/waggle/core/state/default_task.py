@@ -10,7 +10,7 @@ from waggle.base.errors import WaggleError
 from waggle.core.log.view.registry import ExtensionPoint
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.tasks import Task, find_default_task, find_task
-from waggle.core.votes.candidates import exist_for_task
+from waggle.core.votes.candidates import exist_for_task, list_newest
 
 FIND_TASK_IN_PROGRESS = ExtensionPoint[Callable[[sqlite3.Connection, str, int], str | None]](
     "task_in_progress"
@@ -26,7 +26,7 @@ def select_default_task(view: ViewSnapshot, *, with_candidates: bool) -> Task:
     task.
     """
     task = None
-    if with_candidates:
+    if with_candidates and list_newest(view.db, 1):  # otherwise it would read a whole backlog
         task = find_default_task(view, partial(exist_for_task, view.db))
     task = task or find_default_task(view)
     if task is None:

@@ -260,14 +260,13 @@ def find_default_task(
     newest_at = -1
     for condition in ("visible = 1", f"visible = 0 AND NOT {fields.build_removed_by_sql('?1')}"):
         rows = view.db.execute(
-            f"SELECT {COLUMNS} FROM task INDEXED BY task_at WHERE {condition} AND at > ?2"
+            f"SELECT id, by FROM task INDEXED BY task_at WHERE {condition} AND at > ?2"
             " ORDER BY at DESC, id DESC",
             (trusted_json, newest_at),
         )
-        for row in rows:
-            task_id, by = row[:2]
+        for task_id, by in rows:
             if view.trusts(by) and (accepts is None or accepts(task_id)):
-                newest = row_to_task(view.db, row)
+                (newest,) = list_tasks_by_id(view.db, [task_id])
                 newest_at = newest.at
                 break
     if newest or accepts:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from functools import partial
 
 import msgspec
@@ -163,13 +163,8 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
     view = context.space.read_snapshot()
     now_ms = context.runtime.now_ms()
     states = {task_id: item.state for task_id, item in cached.tasks.items()}
-    # Tasks that have landed are only counted, and in time they are nearly all of them.
     to_land = frozenset(cached.results)
-    shown = {
-        task_id: item
-        for task_id, item in cached.tasks.items()
-        if item.state != "done" or item.result in to_land
-    }
+    shown = {task: item for task, item in cached.tasks.items() if _is_shown(item, to_land)}
     titles = {item.id: item.body.title for item in list_tasks_by_id(view.db, shown)}
     candidates = [task.result for task in shown.values() if task.result]
     verdicts = read_verdicts(view, candidates)
@@ -220,6 +215,15 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
             read_forge_links(context.space).keys() & {task.task for task in results}
         ),
     )
+
+
+def _is_shown(task: CachedTask, to_land: Container[str | None]) -> bool:
+    """Return whether a summary may name `task`. A backlog and what has landed are only counted."""
+    if task.state == "done":
+        return task.result in to_land
+    if task.state in {"ready", "waiting"}:
+        return bool(task.result or task.progress)
+    return True
 
 
 def _count_queue_stages(

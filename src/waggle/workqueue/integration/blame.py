@@ -11,7 +11,6 @@ from msgspec.structs import replace
 
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.votes.verdicts import NAMES_MAX
-from waggle.testrunner.ecosystems.inspection.runners import has_reported_tests_in_file
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 
@@ -60,6 +59,9 @@ def _covers_skip(queued: QueuedCandidate, name: str) -> bool:
         return queued.approved
     if not (queued.approved or verdict.approved_by or verdict.kind == "needs_review"):
         return False
+    # Imported lazily, because it loads every ecosystem, and `status` may rebuild the queue.
+    from waggle.testrunner.ecosystems.inspection.runners import has_reported_tests_in_file
+
     return (
         name in verdict.changed_expectations
         or len(verdict.changed_expectations) == NAMES_MAX  # it could not list them all
