@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.support.attention import send_notifications
+from tests.support.attention import open_context, send_notifications
 from tests.support.queue.answering import answer_question
 from tests.support.queue.project_life import WORKER, ProjectLife
 
@@ -19,6 +19,7 @@ from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.rulings import Rejection
 from waggle.core.winners.chosen_answers import hash_task_text
 from waggle.core.winners.samples import append_sample, build_sample
+from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.goal_status import list_goal_statuses
 from waggle.workqueue.effects.facts import FactReader, list_needed_tasks
 from waggle.workqueue.effects.rule import explain_unmet_dependency
@@ -194,6 +195,17 @@ def test_a_rejected_change_takes_the_yes_back_and_its_replacement_asks_again(pur
     pursuit.publish(task)
     assert pursuit.work().state == "working"
     assert pursuit.read_state(pursuit.goal.question) == "ready"
+
+
+def test_a_goal_that_has_an_answer_waits_for_whoever_acts_on_its_reopened_task(pursuit):
+    rejected, _ = pursuit.finish_round()
+    pursuit.answer("ANSWER: yes")
+    task = pursuit.goal.tasks[0]
+    pursuit.decide(Rejection, task=task, candidate=rejected, reason="wrong")
+    pursuit.edit(task, review=True)
+    pursuit.publish(task)
+    (actor,) = read_attention(open_context(pursuit.space)).next_actors
+    assert (actor.who, {*actor.tasks}) == ("you", {task, pursuit.goal.question})
 
 
 def test_a_paused_goal_starts_nothing_and_a_late_check_does_not_lift_the_pause(pursuit):

@@ -39,6 +39,14 @@ def index_goals_by_question(space: LocalSpace) -> dict[str, GoalStatus]:
     return indexed
 
 
+def list_goal_tasks(space: LocalSpace, question: str) -> list[str]:
+    """Return the tasks of all rounds of the goal that has `question`."""
+    from waggle.workqueue.integration.goal_chains import list_goals  # slow to load
+
+    goals = list_goals(space.read_snapshot())
+    return [task for goal in goals if question in goal.questions for task in goal.tasks]
+
+
 def format_goals(
     goals: Sequence[GoalStatus], waits: Mapping[str, str] | None = None
 ) -> Iterator[str]:

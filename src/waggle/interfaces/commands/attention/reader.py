@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -42,7 +42,7 @@ from waggle.interfaces.commands.attention.rule import list_attention_items
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effect_doubts import list_doubts
 from waggle.interfaces.commands.effect_status import list_effect_tasks
-from waggle.interfaces.commands.goal_status import list_goal_statuses
+from waggle.interfaces.commands.goal_status import list_goal_statuses, list_goal_tasks
 from waggle.interfaces.commands.last_sync import is_removed_remote
 from waggle.interfaces.commands.question_state import QuestionState, read_question_states
 from waggle.interfaces.commands.queue_notices import list_older_devices, list_queue_notices
@@ -57,6 +57,7 @@ from waggle.workqueue.scheduling.status_cache import is_worker_running
 
 if TYPE_CHECKING:
     from waggle.core.log.journal.quarantine import QuarantinedEntry
+    from waggle.workqueue.scheduling.status_cache import CachedTask
 
 
 class Attention(Struct, frozen=True):
@@ -169,8 +170,9 @@ def _add_progress(
     queued = queues.merge_tasks()
     unfinished = map_unfinished_tasks(space, queues, questions)
     for goal in facts.goals:
-        if goal.state != "met":  # it has yet to be checked, even if its question has an answer
-            unfinished.setdefault(goal.task, ())
+        # It has yet to be checked, even if its question has an answer.
+        if goal.state != "met" and goal.task not in unfinished:
+            unfinished[goal.task] = _list_awaited_tasks(space, goal.task, unfinished, queued)
     for effect in facts.effects:
         if effect.state == "waiting":  # unlike an agent, it cannot build on a change in review
             unfinished[effect.task] = tuple(task for task in effect.needs if task in unfinished)
@@ -187,6 +189,16 @@ def _add_progress(
         stuck_tasks=[item for item in _iter_stuck_tasks(space) if item.task.id in unfinished],
         interrupted_races=_read_interrupted_races(space, unfinished),
     )
+
+
+def _list_awaited_tasks(
+    space: LocalSpace, question: str, unfinished: Container[str], queued: Mapping[str, CachedTask]
+) -> tuple[str, ...]:
+    """Return the tasks that must end before the goal of `question` is checked again."""
+    # A goal goes on without a task that has failed or was stopped.
+    given_up = {task for task, item in queued.items() if item.state in {"failed", "stopped"}}
+    tasks = list_goal_tasks(space, question)
+    return tuple(task for task in tasks if task in unfinished and task not in given_up)
 
 
 def _iter_stuck_tasks(space: LocalSpace) -> Iterator[StuckTask]:
