@@ -103,7 +103,8 @@ def check_actions(world: World) -> None:
 def _find_command(action: str) -> list[str] | None:
     for quoted in action.split("`")[1::2]:
         command = quoted.removeprefix("waggle ")
-        if command != quoted and not command.startswith(NOT_FOLLOWED):
+        needs_choice = "TASK" in command.split()  # only the user knows which one it should be
+        if command != quoted and not command.startswith(NOT_FOLLOWED) and not needs_choice:
             return shlex.split(command)
     return None
 

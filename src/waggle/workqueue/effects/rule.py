@@ -185,7 +185,10 @@ def explain_unmet_dependency(
     task: str, dependencies: Sequence[Dependency], onto: str
 ) -> EffectDecision | None:
     """Return how `dependencies` keep the effect of `task` from running on `onto`, if they do."""
-    rewire = f"`waggle task edit {shorten_id(task)} --depends TASK` changes what it needs"
+    edit = f"waggle task edit {shorten_id(task)}"
+    rewire = (
+        f"`{edit} --depends TASK` changes what it needs, and `{edit} --state dropped` gives it up"
+    )
     for dependency_state, (state, template) in _DEPENDENCY_RULES.items():
         for dependency in dependencies:
             if dependency.state == dependency_state:
