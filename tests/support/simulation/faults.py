@@ -67,6 +67,7 @@ def pass_days(world: World, _user: str, rng: Random) -> None:
 
 
 def delete_caches(world: World, user: str, space: Space, _rng: Random) -> None:
+    read_shown_tasks(space)  # reading an open question fetches entries, which change what is shown
     before = read_shown_tasks(space)
     for name in ("branch.json", "states/branch.json", "shown.json", "refreshed.json"):
         (world.root / user / ".git/waggle" / name).unlink(missing_ok=True)
