@@ -13,7 +13,7 @@ from waggle import Space
 from waggle.interfaces import system
 from waggle.interfaces.cli.main import run_command_line
 
-from . import faults
+from . import actors, faults
 from .promises import FINISHED
 from .world import World
 
@@ -25,6 +25,8 @@ NOT_ABOUT_A_STAGE = frozenset({"goal", "dependency", "task conflict"})
 """The kinds of items whose task can have any stage."""
 NOT_FOLLOWED = ("show", "choose", "task show", "verify", "held", "race", "work", "vote", "sync")
 """These commands only explain, or need an agent, a voter or a remote that works."""
+RETRY_WAIT_S = 3600
+"""Longer than a worker waits before it tries a failed effect again."""
 
 
 def check_list(world: World, space: Space, *, has_running_worker: bool) -> None:
@@ -41,12 +43,12 @@ def check_list(world: World, space: Space, *, has_running_worker: bool) -> None:
             oracle.require("no-false-alarm", is_needed, f"{stage}: {item.summary}")
     # One task of a step stands for the others.
     listed = {tasks[item.task].title for item in status.attention if item.task in tasks}
-    actors = {task: actor.who for actor in status.next_actors for task in actor.tasks}
+    next_actors = {task: actor.who for actor in status.next_actors for task in actor.tasks}
     for task in tasks.values():
         if task.stage in WAITS_FOR_PERSON and not has_running_worker:
             oracle.require("listed", task.title in listed, f"{task.title}: {task.stage}")
         if task.stage not in FINISHED | {"conflict"}:
-            oracle.require("next-actor", task.id in actors, f"{task.title}: {task.stage}")
+            oracle.require("next-actor", task.id in next_actors, f"{task.title}: {task.stage}")
 
 
 def check_nothing_stalls_unlisted(world: World, space: Space) -> None:
@@ -95,9 +97,21 @@ def check_actions(world: World) -> None:
             if "`waggle ledger restore`" in output:  # a user follows the error, and tries again
                 _run_command(world, "a", ["ledger", "restore"])
                 output = _run_command(world, "a", command)
+            if item.action.endswith("then tries it again"):
+                _retry_effect(world, item)
             remaining = [other for other in space.status().attention if other.id == identity]
             is_gone = all(other.summary != item.summary for other in remaining)
             world.oracle.require("action-works", is_gone, f"{item.summary} -> {output}")
+
+
+def _retry_effect(world: World, item) -> None:
+    """Run a worker on the device that has reported the failure, as its action says."""
+    faults.sync_everyone(world)
+    for name, device in world.devices.items():
+        if item.effect.device in device.replicas:
+            world.clock.advance(RETRY_WAIT_S)
+            actors.run_worker(world, name)
+    faults.sync_everyone(world)
 
 
 def _find_command(action: str) -> list[str] | None:

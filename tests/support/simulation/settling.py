@@ -143,7 +143,9 @@ def _list_stuck_tasks(space: Space) -> list:
 
 
 def _unfinished(tasks: list) -> list:
-    return [task for task in tasks if task.stage not in FINISHED - {"dropped"}]
+    # A question whose answers conflict still has one that stands.
+    done = FINISHED - {"dropped"} | {"conflict"}
+    return [task for task in tasks if task.stage not in done]
 
 
 def _check_chain_finishes(world: World, space: Space) -> None:

@@ -132,6 +132,7 @@ def test_effect_task_needs_attention_until_it_is_approved(workspace: Workspace) 
     workspace.json("init")
     (workspace.repo_root / ".git/waggle/effects.toml").write_text('[deploy]\nrun = ["true"]\n')
     workspace.json("task", "add", "go live", "--assignee", "deploy")
+    assert [actor["who"] for actor in workspace.json("status")["next_actors"]] == ["nobody"]
     assert workspace.waggle("work").status == 0
     need = collect_items(workspace)["effect"]
     assert need.title == "go live"

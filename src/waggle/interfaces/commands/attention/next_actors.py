@@ -115,7 +115,7 @@ class _ActorRules:
         if facts.unfinished[task]:
             return None
         if task in facts.assignees and not facts.block:
-            return Actor("agent", sanitize_line(facts.assignees[task], 40))
+            return self._find_assignee(facts.assignees[task])
         return self._find_starter(task)
 
     def _name_agent(self, writer: str) -> Actor:
@@ -128,6 +128,15 @@ class _ActorRules:
             return _name_worker(get_writer_replica(writer))
         return _WORKER if self._facts.has_worker else _NO_WORKER  # a killed one leaves its claims
 
+    def _find_assignee(self, name: str) -> Actor:
+        if name in self._facts.offered_effects:  # and no worker has reported on its task yet
+            return self._find_effect_runner()
+        return Actor("agent", sanitize_line(name, 40))
+
+    def _find_effect_runner(self) -> Actor:
+        """Return who runs the effects that this device offers."""
+        return _WORKER if self._facts.has_worker or self._facts.has_daemon else _NO_WORKER
+
     def _find_effect_actor(self, task: str) -> Actor:
         effect, facts = self._effects[task], self._facts
         if effect.state == "running":
@@ -136,7 +145,7 @@ class _ActorRules:
             return _YOU
         if effect.device != facts.replica:
             return _name_worker(effect.device)
-        return _WORKER if facts.has_worker or facts.has_daemon else _NO_WORKER
+        return self._find_effect_runner()
 
     def _find_starter(self, task: str) -> Actor:
         """Return who starts `task`, which waits for nothing else."""

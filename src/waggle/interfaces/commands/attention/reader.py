@@ -176,12 +176,14 @@ def _add_progress(
     for effect in facts.effects:
         if effect.state == "waiting":  # unlike an agent, it cannot build on a change in review
             unfinished[effect.task] = tuple(task for task in effect.needs if task in unfinished)
+    assignees = {task.id: task.body.assignee for task in task_lists.list_open_assigned_tasks(db)}
     working = claims.read_working_claims(db, facts.now_ms)
     return replace(
         facts,
         unfinished=unfinished,
         holders={task: claim.by for task, claim in working.items() if task in unfinished},
-        assignees={task.id: task.body.assignee for task in task_lists.list_open_assigned_tasks(db)},
+        assignees=assignees,
+        offered_effects=_list_offered_effects(space) if assignees else (),
         start_times_ms={task: item.ready_ms for task, item in queued.items() if item.ready_ms},
         running=list_running_agents(space),
         unknown=explain_unknown_states(space, queues, unfinished),
@@ -189,6 +191,12 @@ def _add_progress(
         stuck_tasks=[item for item in _iter_stuck_tasks(space) if item.task.id in unfinished],
         interrupted_races=_read_interrupted_races(space, unfinished),
     )
+
+
+def _list_offered_effects(space: LocalSpace) -> list[str]:
+    from waggle.core.ledger.requests import list_offered_names  # slow to load
+
+    return list_offered_names(space)
 
 
 def _list_awaited_tasks(

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.base.utils.text import format_epoch_ms, format_truncated_list, shorten_id
-from waggle.core.log.format.device_labels import label_writer
+from waggle.core.log.format.device_labels import format_device, label_writer
 from waggle.core.state.edit_rules import format_depends_command
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.votes.finding_text import list_choices
@@ -206,8 +206,20 @@ def _build_effect_item(effect: EffectTask) -> AttentionItem:
         action = f"remove that cause, and it is tried again; {_format_drop_step(effect.task)}"
         subject = effect.key if kind == "in doubt" else effect.task
         item = build_item_from_reason(kind, subject, effect.title, f"{name}: {effect.why}", action)
+        if kind == "failed" and item.action != action:
+            item = _add_retry_step(item, effect.device)
     return replace(
         item, task=effect.task, device=effect.device, since_ms=effect.since_ms, effect=effect
+    )
+
+
+def _add_retry_step(item: AttentionItem, device: str) -> AttentionItem:
+    """Say that the failed effect `item` stays listed until `device` has tried it again."""
+    step = f"a worker on device {format_device(device)} then tries it again"
+    return replace(
+        item,
+        action=f"{item.action.rstrip('.')}; {step}",
+        summary=f"{item.summary.rstrip('.')}; {step}",
     )
 
 

@@ -139,6 +139,8 @@ def test_a_hold_is_identified_by_its_action_and_keeps_its_text():
         (replace(FACTS, holders={A: f"{THERE}/worker-1"}), "worker"),
         (replace(FACTS, holders={A: f"{THERE}/ann"}), "agent"),
         (replace(FACTS, assignees={A: "ann"}), "agent"),
+        (replace(FACTS, assignees={A: "mail"}, offered_effects=["mail"]), "nobody"),
+        (with_worker(replace(FACTS, assignees={A: "mail"}, offered_effects=["mail"])), "worker"),
         (replace(FACTS, notices=(VOTE,)), "you"),
         (replace(FACTS, unknown={A: "a file is missing"}), "unknown"),
         (replace(FACTS, unfinished={A: (C,), B: (A,), C: (B,)}), "you"),
