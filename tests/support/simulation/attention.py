@@ -64,8 +64,8 @@ def check_notifications(world: World) -> None:
     """Check that each item is notified once in the whole fleet, and that nothing else is."""
     oracle = world.oracle
     with world.use("a") as space:
+        notified = _list_notified_items(space)  # it reads the ledger, which can add an item
         items = {item.id for item in space.status().attention}
-        notified = _list_notified_items(space)
         text = f"{sorted(items)} are listed, but {sorted(notified)} were notified"
         oracle.require("notified", sorted(items) == sorted(notified), text)
         oracle.require("notified-once", not _list_notified_items(space), "after a restart")
@@ -85,23 +85,26 @@ def _list_notified_items(space: Space) -> list[str]:
 
 def check_actions(world: World) -> None:
     """Follow the action of each item literally, and check that the item is then gone."""
-    with world.use("a") as space:
-        for identity in [item.id for item in space.status().attention]:
-            # An earlier action may have settled or changed it.
-            item = next((item for item in space.status().attention if item.id == identity), None)
-            command = _find_command(item.action) if item else None
-            if command is None:
-                continue
-            world.oracle.count(f"the action of {item.kind} is followed")
+    for identity in _map_items(world):
+        # An earlier action may have settled or changed it.
+        item = _map_items(world).get(identity)
+        command = _find_command(item.action) if item else None
+        if command is None:
+            continue
+        world.oracle.count(f"the action of {item.kind} is followed")
+        output = _run_command(world, "a", command)
+        if "`waggle ledger restore`" in output:  # a user follows the error, and tries again
+            _run_command(world, "a", ["ledger", "restore"])
             output = _run_command(world, "a", command)
-            if "`waggle ledger restore`" in output:  # a user follows the error, and tries again
-                _run_command(world, "a", ["ledger", "restore"])
-                output = _run_command(world, "a", command)
-            if item.action.endswith("then tries it again"):
-                _retry_effect(world, item)
-            remaining = [other for other in space.status().attention if other.id == identity]
-            is_gone = all(other.summary != item.summary for other in remaining)
-            world.oracle.require("action-works", is_gone, f"{item.summary} -> {output}")
+        if item.action.endswith("then tries it again"):
+            _retry_effect(world, item)
+        remaining = _map_items(world).get(identity)
+        is_gone = remaining is None or remaining.summary != item.summary
+        world.oracle.require("action-works", is_gone, f"{item.summary} -> {output}")
+
+
+def _map_items(world: World) -> dict:
+    return {item.id: item for item in world.get_space("a").status().attention}
 
 
 def _retry_effect(world: World, item) -> None:

@@ -127,6 +127,8 @@ def _list_stuck_tasks(space: Space) -> list:
     def is_explained(task) -> bool:
         if task.stage in WAITS_FOR_PERSON or task.assignee == "space.decide":
             return True
+        if task.stage == "running":  # a killed worker seems alive, because it had this process's id
+            return False
         if task.stage == "held":  # its candidate builds on one that needs approval
             return any(item.stage == "in review" for item in for_person)
         needed = [tasks[item] for item in task.depends if item in tasks]
