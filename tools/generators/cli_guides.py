@@ -46,7 +46,8 @@ _GUIDES: dict[str, tuple[str, dict[str, str]]] = {
             "Queue rules": "queue-rules.md",
             "forges": "forges.md",
             "effects": f"{_RUN_ONCE}#deploy-from-the-queue",
-            "goals and routines": "goal-rules.md",
+            "goals": "goal-rules.md",
+            "routines": "routine-rules.md",
         },
     ),
     "next": (
