@@ -33,3 +33,32 @@ def test_waiters_are_served_by_rank_whichever_are_canceled(seed):
 
     asyncio.run(compete())
     assert served == sorted({*ranks} - {*canceled})
+
+
+def test_resizing_admits_waiters_and_takes_no_slot_from_a_holder():
+    async def count_holders():
+        slots, holders, ends = OrderedSlots(1), set(), [asyncio.Event() for _ in range(4)]
+
+        async def use_slot(rank):
+            async with slots.hold(rank):
+                holders.add(rank)
+                await ends[rank].wait()
+                holders.remove(rank)
+
+        async def settle():
+            for _ in range(5):
+                await asyncio.sleep(0)
+            return sorted(holders)
+
+        jobs = [asyncio.create_task(use_slot(rank)) for rank in range(4)]
+        assert await settle() == [0]
+        slots.resize(3)
+        assert await settle() == [0, 1, 2]
+        slots.resize(1)
+        ends[0].set()
+        assert await settle() == [1, 2]
+        for end in ends:
+            end.set()
+        await asyncio.gather(*jobs)
+
+    asyncio.run(count_holders())

@@ -130,6 +130,8 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
     report: Callable[[EventName, str], object]
     attempts: int | None = None
     """The most samples that the caller allows a lead, in place of the task's own number."""
+    may_ask: Callable[[str], bool] = lambda _judge: True
+    """Whether a judge, given as its command, may be asked now. If not, the question stays open."""
 
     async def decide(self) -> RuleProposal:
         """Take the question as far as its samples allow, and return what it needs next.
@@ -149,6 +151,8 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
             ):  # no other conclusion has won without it
                 raise QuestionStalledError(error.code, error.message, error.next_step)
         if judges := self.judges.select(decision, self.space.replica):
+            if not all(map(self.may_ask, judges.values())):
+                return proposal
             await self._hold_ballot(decision, judges)
             task, decision = self._read_question()
             proposal = decision.propose(is_sampling_over=True)

@@ -17,6 +17,7 @@ parsing         reading and parsing outside input within limits
 polling         growing intervals for what cannot send a notification
 ports           free ports of the loopback interface
 process         subprocesses
+repeats         saying the same thing at most once a day
 shared_input    standard input that both a command and its caller may want
 spelling        file names on disks that ignore case or Unicode normalization
 sqlite          SQLite connections, disposable databases, inter-process locks

@@ -31,6 +31,7 @@ from waggle.base.utils.parsing import (
     read_limited,
 )
 from waggle.base.utils.process import start_once_file_exists, terminate_process
+from waggle.base.utils.repeats import limit_repeats
 from waggle.core.ledger import effects, factory
 from waggle.core.ledger.command import read_tail
 from waggle.core.log.format.entry import Agent
@@ -335,8 +336,7 @@ class Coordinator:
         self._space = space
         self._sync_logs = sync_logs
         self._environ = dict(environ)
-        self._report = report
-        self._reported: set[str] = set()
+        self._report = limit_repeats(report, space.runtime.now_ms)
         self._finished: set[str] = set()
         """The requests whose effect is done, which is final."""
         self._refused: set[str] = set()
@@ -450,10 +450,8 @@ class Coordinator:
         self._backoffs[request.id] = self._space.runtime.now_ms() + backoff_ms, backoff_ms
 
     def report_once(self, message: str) -> None:
-        """Report `message` unless it has been reported before."""
-        if message not in self._reported:
-            self._reported.add(message)
-            self._report(message)
+        """Report `message` unless it has been reported within the last day."""
+        self._report(message)
 
     def detach(self) -> None:
         """Stop following the running effects. Their commands keep running."""

@@ -323,6 +323,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """The candidate that only has to be reviewed, in a plan without an agent."""
     resting_agents: tuple[str, ...] = ()
     """The worker's agents that are at a usage limit, in a plan that decides a question."""
+    may_pay_judges: bool = True
+    """Whether the budgets allow such a plan to ask judges that cost money."""
     based_on: tuple[str, ...] = ()
     """The candidates of the task's dependencies that the base contains."""
     initial_change: tuple[str, str] | None = None

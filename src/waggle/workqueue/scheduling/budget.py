@@ -1,5 +1,7 @@
 """What the agents have spent, as it counts against a budget.
 
+The daily budget applies to a window from one local noon to the next, so that no night is split.
+
 A client may report its cost only when it exits, so a run that is in progress, has crashed or was
 killed has tokens but no price. The budget must not treat such a run as free, so it estimates one.
 The estimate is never stored or shown as a cost.
@@ -9,13 +11,39 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from datetime import date, time, timedelta
 
 from waggle.agents import command_lines
 from waggle.agents.records.query_costs import list_query_usage
 from waggle.agents.records.runs import Usage, list_run_usage
 from waggle.base.errors import WaggleError
+from waggle.base.utils.local_time import find_last_time, find_next_time, read_local_clock
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.isolation.clients import get_client
+
+WINDOW_START = time(12)
+
+
+def find_window_start_ms(now_ms: int) -> int:
+    """Return when the window of the daily budget that contains `now_ms` began."""
+    return find_last_time(WINDOW_START, now_ms)
+
+
+def find_window_end_ms(now_ms: int) -> int:
+    """Return when the daily budget next starts again."""
+    return find_next_time(WINDOW_START, now_ms)
+
+
+def find_window_date(at_ms: int) -> date:
+    """Return the local date on which the window that contains `at_ms` began."""
+    return (read_local_clock(at_ms / 1000) - timedelta(hours=WINDOW_START.hour)).date()
+
+
+def is_free(agent: str) -> bool:
+    """Return whether `agent` is known to cost nothing. One that reports no cost may have one."""
+    endpoint = command_lines.resolve_agent_spec(agent).endpoint
+    price = endpoint.price if endpoint else None
+    return price is not None and price.input == price.output == 0
 
 
 def compute_budget_use(view: ViewSnapshot, *, since_ms: int = 0, task: str | None = None) -> int:

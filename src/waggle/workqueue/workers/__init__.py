@@ -14,6 +14,7 @@ ordered_slots       tests the oldest attempt first
 background          jobs whose exceptions must not be lost
 worker_setup        a worker's options and dependencies
 start_conditions    whether a worker may start agents, and on which tasks
+wait_reports        says what a worker waits for, once for each wait
 shutdown            stops a worker in time and hands its tasks over
 finished_runs       keeps an agent's finished work for the next worker to judge
 worker_checkpoints  when a worker pushes its agents' checkpoints
@@ -30,6 +31,7 @@ reviewers           whose turn it is to review, and the record of their failures
 owed_reviews        gives the reviews and comparisons that are still owed
 plans               what a worker will do by itself, for `status` and notifications
 question_retries    when a failed judge or check is tried again
+unjudged_tasks      when finished work that could not be judged is tried again
 idle_refresh        skips a rebuild of the branches that would change nothing
 background_sync     syncs quietly beside a worker, a race or a landing
 untrusted_tasks     the restrictions on work for tasks from a forge

@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Mapping
-from functools import cache, partial
+from functools import partial
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.repeats import limit_repeats
 from waggle.base.utils.text import (
     format_count,
     format_test_names,
@@ -151,7 +152,7 @@ class BranchTester:
         self._landing_delay_s = RETRY_DELAY_S
         self._settled_ms = space.runtime.now_ms()
         """A landing without an outcome that started after this may still be under way."""
-        self._warn_once = cache(partial(self._notify, "warning"))
+        self._warn = limit_repeats(partial(self._notify, "warning"), space.runtime.now_ms)
         self._context = context
         self._transfers = transfers
         self._sync_barrier = SyncBarrier(transfers)
@@ -290,9 +291,7 @@ class BranchTester:
         self._pace.record_finished_run(snapshot)
         if self._pace.is_too_fast and snapshot.branch.commits:
             name = snapshot.target.name
-            self._warn_once(
-                f"{name} keeps moving while the tests run. {explain_moving_target(name)}"
-            )
+            self._warn(f"{name} keeps moving while the tests run. {explain_moving_target(name)}")
 
     def _advance_branch(
         self, snapshot: Snapshot, environ: Mapping[str, str] | None, urgency: Urgency
@@ -508,7 +507,7 @@ class BranchTester:
             candidates=snapshot.branch.candidates,
             open_space=self._context.open_space,
             send_log=self._context.send,
-            warn=self._warn_once,
+            warn=self._warn,
             is_unattended=True,
         )
         try:

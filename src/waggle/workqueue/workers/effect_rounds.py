@@ -11,6 +11,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from waggle.base.errors import InvalidError
+from waggle.base.utils.repeats import limit_repeats
 from waggle.base.utils.waiting import wait_at_most
 from waggle.core.ledger.requests import list_offered_names
 from waggle.core.log.space import LocalSpace
@@ -33,7 +34,7 @@ class EffectRounds:
         self._wakeup = wakeup
         self._job: asyncio.Task[None] | None = None
         self._stopped = asyncio.Event()
-        self._last_warning = ""
+        self._warn = limit_repeats(lambda text: context.notify("warning", text, ""), context.now_ms)
         self._wanted: Hashable = None
         """The summary of the worker's latest snapshot."""
         self._settled: Hashable = None
@@ -110,10 +111,7 @@ class EffectRounds:
         try:
             return await asyncio.get_running_loop().run_in_executor(thread, poll)
         except InvalidError as error:  # a mistake in effects.toml must not stop running agents
-            warning = f"no effect starts: {error.message}. {error.next_step}"
-            if warning != self._last_warning:
-                self._last_warning = warning
-                self._context.notify("warning", warning, "")
+            self._warn(f"no effect starts: {error.message}. {error.next_step}")
             return False
 
 

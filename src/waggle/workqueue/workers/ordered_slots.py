@@ -11,8 +11,14 @@ class OrderedSlots:
     """A semaphore that gives each free slot to the waiter with the lowest rank."""
 
     def __init__(self, count: int) -> None:
-        self._free = count
+        self._count = self._free = count
         self._waiters: dict[asyncio.Event, int] = {}
+
+    def resize(self, count: int) -> None:
+        """Change the number of slots. Those who hold one keep it."""
+        self._free += count - self._count
+        self._count = count
+        self._grant_free_slots()
 
     @contextlib.asynccontextmanager
     async def hold(
@@ -21,7 +27,7 @@ class OrderedSlots:
         """Occupy a slot until the block ends. Call `on_wait` first if none is free."""
         granted = asyncio.Event()
         self._waiters[granted] = rank
-        self._grant_free_slot()
+        self._grant_free_slots()
         try:
             if not granted.is_set():
                 on_wait()
@@ -31,10 +37,10 @@ class OrderedSlots:
             self._waiters.pop(granted, None)
             if granted.is_set():
                 self._free += 1
-                self._grant_free_slot()
+                self._grant_free_slots()
 
-    def _grant_free_slot(self) -> None:
-        if self._free and self._waiters:
+    def _grant_free_slots(self) -> None:
+        while self._free > 0 and self._waiters:
             first = min(self._waiters, key=self._waiters.__getitem__)
             del self._waiters[first]
             self._free -= 1

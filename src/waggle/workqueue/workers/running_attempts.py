@@ -23,13 +23,12 @@ from waggle.workqueue.workers.question_retries import QuestionRetries
 from waggle.workqueue.workers.reservations import Reserver
 from waggle.workqueue.workers.shared_only_tasks import finish_if_shared_only
 from waggle.workqueue.workers.task_runner import AttemptContext, AttemptProgress, NotJudgedError
+from waggle.workqueue.workers.unjudged_tasks import UnjudgedTasks
 from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
 ERRORS_MAX = 3
 """The worker stops when this many attempts at a task in a row cannot be run."""
 ERROR_PAUSE_S = 30.0
-UNJUDGED_TASKS_MAX = 2
-"""The worker stops when the finished work of this many tasks cannot be judged."""
 ATTEMPTS_PER_JOB_MAX = 3
 """No agent starts while this many attempts per job are running, being judged or waiting for it."""
 _BASE_RANK = -1
@@ -93,8 +92,7 @@ class RunningAttempts:
         self, context: WorkerContext, options: WorkerOptions, wakeup: asyncio.Event
     ) -> None:
         """Store the dependencies. `wakeup` is set whenever a slot becomes free."""
-        self.unjudged: dict[str, WaggleError] = {}
-        """The tasks whose finished work this worker could not judge, and does not take again."""
+        self.unjudged = UnjudgedTasks(has_end_time=options.until_ms is not None)
         self.questions = QuestionRetries(has_end_time=options.until_ms is not None)
         self.keeps_reservations = False
         """Set when the worker exits. Its handover releases them, and has a deadline for that."""
@@ -116,6 +114,20 @@ class RunningAttempts:
 
     def __len__(self) -> int:
         return len(self._by_claim)
+
+    def follow_options(self, options: WorkerOptions) -> None:
+        """Apply new `options`, whose number of jobs may have changed with the policy's agents."""
+        self._test_slots.resize(options.jobs * options.race)
+
+    def list_given_up(self) -> set[str]:
+        """Return the tasks that this worker must not take now, because of its errors on them."""
+        return self.unjudged.list_held(self._context.now_ms()) | self.questions.abandoned.keys()
+
+    def forget_finished_tasks(self, snapshot: Snapshot) -> None:
+        """Forget the errors on tasks that have ended since, so that they do not add up."""
+        tasks = snapshot.tasks.values()
+        unfinished = {item.task for item in tasks if item.state not in {"done", "dropped"}}
+        self.unjudged.forget_all_but(unfinished)
 
     def list_tasks(self) -> set[str]:
         """Return the tasks of all attempts."""
@@ -188,8 +200,7 @@ class RunningAttempts:
         """Raise an error that the worker cannot continue with, or must not exit without."""
         fatal = [*self._crashes]
         fatal += [errors[-1] for errors in self._errors.values() if len(errors) >= ERRORS_MAX]
-        if is_exiting or len(self.unjudged) >= UNJUDGED_TASKS_MAX:
-            fatal += self.unjudged.values()
+        fatal += self.unjudged.list_fatal_errors(self._context.now_ms(), is_exiting=is_exiting)
         if is_exiting:
             fatal += self.questions.abandoned.values()
         if fatal:
@@ -217,6 +228,7 @@ class RunningAttempts:
                     await attempts.choose_result(plans[0])
                 await finish_if_shared_only(attempts, plans[0], claim)
             self._errors.pop(task, None)
+            self.unjudged.record_success(task)
             self.questions.record_success(task)
         except QuestionStalledError as error:
             self._retry_question_later(task, error)
@@ -244,10 +256,14 @@ class RunningAttempts:
         self._context.notify("warning", message, task)
 
     async def _record_error(self, task: str, error: WaggleError, *, is_stopped: bool) -> None:
-        self._context.notify("warning", f"{error.message}. {error.next_step}", task)
+        message = f"{error.message}. {error.next_step}"
         if isinstance(error, NotJudgedError):
-            self.unjudged[task] = WaggleError(error.code, error.message, error.next_step)
+            plain = WaggleError(error.code, error.message, error.next_step)
+            if due_ms := self.unjudged.record_failure(task, plain, self._context.now_ms()):
+                message += f" Trying again at {format_local_time(due_ms)}."
+            self._context.notify("warning", message, task)
             return
+        self._context.notify("warning", message, task)
         errors = self._errors.setdefault(task, [])
         errors.append(error)
         # The network may recover. But the worker is waiting for an attempt that it has stopped.

@@ -8,6 +8,7 @@ from functools import partial
 from waggle.core.state.start_gate import require_usable_log
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.integration.target import reread_target
+from waggle.workqueue.scheduling.budget import find_window_end_ms
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.scheduling.target_queue import FetchedTarget
 from waggle.workqueue.workers.idle_refresh import QueueRefresher
@@ -24,11 +25,13 @@ class SnapshotSource:
         self._refresher = QueueRefresher(self._space, context.environ)
         self._last: tuple[WorkerOptions, FetchedTarget, Snapshot] | None = None
         self._reviewed_heads: object = None
+        self._window_end_ms = 0
+        """When the budget that applied to the last snapshot starts again."""
 
     @property
     def expires_ms(self) -> int:
-        """When a claim, a delay or a round of the latest snapshot ends without a new entry."""
-        return self._refresher.expires_ms
+        """When a claim, a delay, a round or the budget's window ends without a new entry."""
+        return min(self._refresher.expires_ms, self._window_end_ms)
 
     def take(self, options: WorkerOptions, merges: MergeCache, fetched: FetchedTarget) -> Snapshot:
         """Return the current snapshot on the target, as far as that has been `fetched`."""
@@ -38,6 +41,7 @@ class SnapshotSource:
             if (snapshot := self._find_current_snapshot(options, fetched)) is not None:
                 self._refresher.update_status_time()
                 return snapshot
+            self._window_end_ms = find_window_end_ms(self._context.now_ms())
             environ = self._context.environ
             take = partial(take_snapshot, self._space, merges, options.onto, options.tests, environ)
             snapshot = self._refresher.refresh(partial(take, is_complete=False, fetched=fetched))
@@ -51,7 +55,8 @@ class SnapshotSource:
     def _find_current_snapshot(
         self, options: WorkerOptions, fetched: FetchedTarget
     ) -> Snapshot | None:
-        if self._last is None:
+        # Goals and the worker's plans depend on the budget, and follow only a new snapshot.
+        if self._last is None or self._context.now_ms() >= self._window_end_ms:
             return None
         last_options, last_fetched, snapshot = self._last
         checked = snapshot.remote_checks & fetched.checked

@@ -15,7 +15,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.assignees import find_start_obstacle
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.model import QueuedTask, QueueState
-from waggle.workqueue.scheduling.budget import compute_budget_use
+from waggle.workqueue.scheduling import budget
 from waggle.workqueue.scheduling.endpoint_turns import EndpointTurns
 from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -41,21 +41,23 @@ class StartConditions(Struct, frozen=True):
     taken: Collection[str] = ()
     """The tasks that count towards the worker's `max_tasks`."""
     unjudged: Collection[str] = ()
-    """The tasks whose finished work the worker could not judge."""
+    """The tasks that the worker leaves for now, because it could not judge their results."""
     has_baseline: bool = True
     """Whether the target has been tested, without which only answers can be worked on."""
     started_ms: int = 0
     """When the worker was started."""
 
     def explain_start_blocked(self, snapshot: Snapshot) -> str:
-        """Return why no agent may start now, or "" if they may."""
+        """Return why the worker's agents may not start now, or "" if they may."""
+        return self.explain_halt(snapshot) or self.explain_spent_budget()
+
+    def explain_halt(self, snapshot: Snapshot) -> str:
+        """Return why not even work that costs nothing may start on a task, or "" if it may."""
         space = self.space
         if self.policy_error:
             return self.policy_error
         if block := find_start_block(space):
             return block.reason
-        if self.is_budget_spent():
-            return "the budget is used up; see `waggle cost` for details"
         if shutil.disk_usage(space.store_dir).free < DISK_BYTES_MIN:
             return "this disk has less than 1 GB free"
         return self.explain_target_failure(snapshot)
@@ -73,7 +75,13 @@ class StartConditions(Struct, frozen=True):
         )
 
     def may_take_task(self, task: QueuedTask) -> bool:
-        """Return whether a task is trusted, is meant for this worker and is within the limits."""
+        """Return whether `task` is for this worker, and its own budget lets an agent start."""
+        if not self.is_task_for_worker(task):
+            return False
+        return self._has_free_agent(task) or not self.is_task_budget_spent(task)
+
+    def is_task_for_worker(self, task: QueuedTask) -> bool:
+        """Return whether `task` is trusted and is meant for this worker, whatever it has cost."""
         if self.has_taken_enough() and task.id not in self.taken:
             return False
         if (
@@ -84,17 +92,7 @@ class StartConditions(Struct, frozen=True):
             or not _filter_suitable_agents(task, self.options.agents)
         ):
             return False
-        if task.is_from_forge and not self.allows_forge_tasks:
-            return False
-        return not self._is_task_budget_spent(task)
-
-    def _is_task_budget_spent(self, task: QueuedTask) -> bool:
-        limit = self.options.task_microusd
-        return limit is not None and self._compute_budget_use(task=task.id) >= limit
-
-    def is_over_budget(self, task: QueuedTask | None) -> bool:
-        """Return whether a budget keeps agents off `task`, or off a new one if it is None."""
-        return self.is_budget_spent() or (task is not None and self._is_task_budget_spent(task))
+        return self.allows_forge_tasks or not task.is_from_forge
 
     def has_taken_enough(self) -> bool:
         """Return whether the worker has taken as many tasks as it may."""
@@ -174,14 +172,48 @@ class StartConditions(Struct, frozen=True):
             return None
         return self.explain_start_blocked(snapshot) or None
 
-    def is_budget_spent(self) -> bool:
-        """Return whether the agents' cost has reached the budget."""
-        limit = self.options.budget_microusd
-        return limit is not None and self._compute_budget_use(self.options.since_ms) >= limit
+    # --- budgets ---------------------------------------------------------------------------------
 
-    def _compute_budget_use(self, since_ms: int = 0, task: str | None = None) -> int:
-        view = self.space.read_snapshot()
-        return compute_budget_use(view, since_ms=since_ms, task=task)
+    def is_budget_spent(self) -> bool:
+        """Return whether the agents' cost in the current window has reached the daily budget."""
+        limit = self.options.budget_microusd
+        if limit is None:
+            return False
+        since_ms = budget.find_window_start_ms(self.now_ms())
+        return budget.compute_budget_use(self.space.read_snapshot(), since_ms=since_ms) >= limit
+
+    def explain_spent_budget(self) -> str:
+        """Return until when the daily budget is used up, or "" if it is not."""
+        if not self.is_budget_spent():
+            return ""
+        text = "the budget is used up"
+        if self.options.budget_microusd:  # a budget of zero does not come back
+            text += f" until {format_local_time(budget.find_window_end_ms(self.now_ms()))}"
+        if any(map(budget.is_free, self.options.agents)):
+            text += ", so only free agents start"
+        return f"{text}; see `waggle cost` for details"
+
+    def is_task_budget_spent(self, task: QueuedTask) -> bool:
+        """Return whether the cost of `task` has reached the budget for one task."""
+        limit = self.options.task_microusd
+        if limit is None:
+            return False
+        return budget.compute_budget_use(self.space.read_snapshot(), task=task.id) >= limit
+
+    def may_pay_for(self, task: QueuedTask) -> bool:
+        """Return whether both budgets allow an author, a reviewer or a judge that costs money."""
+        return not (self.is_budget_spent() or self.is_task_budget_spent(task))
+
+    def is_over_budget(self, task: QueuedTask | None) -> bool:
+        """Return whether a budget keeps all agents off `task`, or off a new one if it is None."""
+        if task is None:  # it may be a change, which no free agent can make
+            return self.is_budget_spent()
+        return not (self._has_free_agent(task) or self.may_pay_for(task))
+
+    def _has_free_agent(self, task: QueuedTask) -> bool:
+        return any(map(budget.is_free, _filter_suitable_agents(task, self.options.agents)))
+
+    # --- agents ----------------------------------------------------------------------------------
 
     def list_available_agents(self, queue_state: QueueState) -> list[str]:
         """Return the agents that are not at a usage limit on this device."""

@@ -46,6 +46,7 @@ from waggle.workqueue.integration.model import LEASE_S, AttemptPlan, QueueState
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.records.forge import read_issue_links, read_revision_runs
 from waggle.workqueue.records.forge_entries import ForgeRevision
+from waggle.workqueue.scheduling.budget import is_free
 from waggle.workqueue.scheduling.rivals import (
     group_rivals_by_task,
     is_lead_substantial,
@@ -374,6 +375,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             report=lambda event, text: self.listen(
                 Event(event=event, task=plan.task, message=text)
             ),
+            may_ask=lambda judge: plan.may_pay_judges or is_free(judge),
         )
         with contextlib.ExitStack() as stack:
             await self._hold_environment(plan.base, stack, jury.judges.list_specs().values())

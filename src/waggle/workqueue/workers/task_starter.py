@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 from itertools import islice
 from typing import Protocol
@@ -18,7 +18,7 @@ from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, QueuedTask
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.records.targets import TargetAssign
-from waggle.workqueue.scheduling import checkpoint_sync, joining
+from waggle.workqueue.scheduling import budget, checkpoint_sync, joining
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start
 from waggle.workqueue.scheduling.other_work import describe_other_tasks
@@ -88,7 +88,10 @@ class TaskStarter:
 
     def has_pending_task(self, snapshot: Snapshot) -> bool:
         """Return whether this worker can still take some task, or must wait for its worker."""
-        return any(self._is_task_pending(snapshot, task) for task in snapshot.tasks)
+        tasks: Iterable[str] = snapshot.tasks
+        if self._worker.conditions.is_budget_spent():
+            tasks = (task for task in tasks if self._has_free_step(snapshot, task))
+        return any(self._is_task_pending(snapshot, task) for task in tasks)
 
     def will_advance(self, snapshot: Snapshot, task: str) -> bool:
         """Return whether this worker can be expected to get `task` further without a person."""
@@ -104,10 +107,33 @@ class TaskStarter:
             return False
         has_work = scheduled.state == "ready" or self.find_review_turn(snapshot, task) is not None
         has_work = has_work or (scheduled.state == "waiting" and scheduled.round is not None)
-        queued = snapshot.queue.tasks[task]
-        if not (has_work and self._worker.conditions.may_take_task(queued)):
+        queued, conditions = snapshot.queue.tasks[task], self._worker.conditions
+        if not (has_work and conditions.is_task_for_worker(queued)):
+            return False
+        if conditions.is_task_budget_spent(queued) and not self._has_free_step(snapshot, task):
             return False
         return not is_prompt_overdue(self._worker.attempts.space, queued, self._now_ms())
+
+    def _has_free_step(self, snapshot: Snapshot, task: str) -> bool:
+        """Return whether this worker can get `task` further without paying any agent."""
+        current = snapshot.tasks[task].round
+        can_decide = current is not None and self._can_decide(snapshot, current)
+        if can_decide or self.find_review_turn(snapshot, task):
+            return self._is_judging_free(snapshot, task)
+        if snapshot.tasks[task].state != "ready":
+            return False
+        agents = self._worker.conditions.list_allowed_agents(snapshot.queue.tasks[task], current)
+        return any(map(budget.is_free, agents))
+
+    def _is_judging_free(self, snapshot: Snapshot, task: str) -> bool:
+        """Return whether choosing or reviewing a result of `task` needs no agent that is paid."""
+        if task in snapshot.queue.answers:
+            return all(map(budget.is_free, self._select_judges(snapshot, task).values()))
+        return all(map(budget.is_free, self._worker.attempts.delivery.reviewers.list_suitable([])))
+
+    def _can_afford_judging(self, snapshot: Snapshot, task: str) -> bool:
+        may_pay = self._worker.conditions.may_pay_for(snapshot.queue.tasks[task])
+        return may_pay or self._is_judging_free(snapshot, task)
 
     def awaits_files(self, task: QueuedTask) -> bool:
         """Return whether `task` needs files or commits that are still on their way."""
@@ -149,7 +175,8 @@ class TaskStarter:
 
     def _find_due_review(self, snapshot: Snapshot, task: str) -> str | None:
         """Return the candidate whose review `task` waits for, if this worker can give it now."""
-        if self._is_due(self._find_single_turn(snapshot, task)):
+        is_due = self._is_due(self._find_single_turn(snapshot, task))
+        if is_due and self._can_afford_judging(snapshot, task):
             return snapshot.review_branch.due_reviews[task]
         return None
 
@@ -169,10 +196,15 @@ class TaskStarter:
         attempts = self._worker.attempts
         if not may_decide(attempts.space, find_task(attempts.space.refresh_view(), current.task)):
             return False
-        if not current.hold:
-            return True
+        return not current.hold or bool(self._select_judges(snapshot, current.task))
+
+    def _select_judges(self, snapshot: Snapshot, task: str) -> dict[str, str]:
+        """Return the commands of the judges that this worker would now ask on `task`, by name."""
+        decision, attempts = snapshot.queue.answers.get(task), self._worker.attempts
+        if decision is None:
+            return {}
         judges = attempts.list_judges(self._list_resting_agents(snapshot))
-        return bool(judges.select(decision, attempts.space.replica))
+        return judges.select(decision, attempts.space.replica)
 
     def _list_resting_agents(self, snapshot: Snapshot) -> tuple[str, ...]:
         available = self._worker.conditions.list_available_agents(snapshot.queue)
@@ -195,12 +227,14 @@ class TaskStarter:
         current = scheduled.round
         if current is None or scheduled.state not in {"ready", "waiting"}:
             return False
-        if not self._worker.conditions.may_take_task(snapshot.queue.tasks[scheduled.task]):
+        if not self._worker.conditions.is_task_for_worker(snapshot.queue.tasks[scheduled.task]):
             return False
         is_early = self._running.questions.is_waiting(scheduled.task, self._now_ms())
         if is_early or not self._can_decide(snapshot, current):
             return False
-        if self._needs_paused_judge(snapshot, scheduled.task):
+        judges = self._select_judges(snapshot, scheduled.task)
+        is_paused = self._running.questions.is_any_judge_paused(judges, self._now_ms())
+        if is_paused or not self._can_afford_judging(snapshot, scheduled.task):
             return False
         lacks_agent = current.has_free_place and not current.hold
         if lacks_agent and self._list_agents_for(snapshot, scheduled):
@@ -208,15 +242,6 @@ class TaskStarter:
         has_room = len(self._running) <= self._worker.options.jobs
         is_free = has_room and scheduled.task not in self._running.list_tasks()
         return is_free and self._can_claim_now(snapshot.queue.tasks[scheduled.task])
-
-    def _needs_paused_judge(self, snapshot: Snapshot, task: str) -> bool:
-        decision = snapshot.queue.answers.get(task)
-        if decision is None:
-            return False
-        attempts = self._worker.attempts
-        judges = attempts.list_judges(self._list_resting_agents(snapshot))
-        due = judges.select(decision, attempts.space.replica)
-        return self._running.questions.is_any_judge_paused(due, self._now_ms())
 
     async def _claim_and_decide(self, task: QueuedTask) -> Snapshot:
         """Choose the result of a round under a claim, so that only one worker pays for votes."""
@@ -231,11 +256,16 @@ class TaskStarter:
             and current
             and current.is_complete
             and [*current.claims] == [claim]
+            and self._can_afford_judging(snapshot, task.id)
         ):
             start = find_start_point(snapshot, scheduled)
-            base = start.commit if start else snapshot.target.commit
-            resting = self._list_resting_agents(snapshot)
-            plan = AttemptPlan(task=task.id, agent="", base=base, resting_agents=resting)
+            plan = AttemptPlan(
+                task=task.id,
+                agent="",
+                base=start.commit if start else snapshot.target.commit,
+                resting_agents=self._list_resting_agents(snapshot),
+                may_pay_judges=self._worker.conditions.may_pay_for(task),
+            )
             self._running.start(attempts, [plan], claim)
         else:
             self._withdraw_claim(claim)
@@ -259,8 +289,9 @@ class TaskStarter:
         is_taken = (holder and holder.is_worker) or task in self._running.list_tasks()
         if is_taken or snapshot.tasks[task].round or len(self._running) > self._worker.options.jobs:
             return False
-        is_pending = self._is_task_pending(snapshot, task)
-        return is_pending and self._can_claim_now(snapshot.queue.tasks[task])
+        if not (self._is_task_pending(snapshot, task) and self._can_afford_judging(snapshot, task)):
+            return False
+        return self._can_claim_now(snapshot.queue.tasks[task])
 
     def _withdraw_claim(self, claim: str) -> None:
         self._worker.attempts.release_claim(claim)
@@ -345,9 +376,10 @@ class TaskStarter:
         usable = set(conditions.list_available_agents(snapshot.queue))
         if scheduled.round and not scheduled.round.tally:
             usable -= {plan.agent for plan in self._running.list_plans(scheduled.task).values()}
-        allowed = conditions.list_allowed_agents(
-            snapshot.queue.tasks[scheduled.task], scheduled.round
-        )
+        task = snapshot.queue.tasks[scheduled.task]
+        if not conditions.may_pay_for(task):
+            usable = set(filter(budget.is_free, usable))
+        allowed = conditions.list_allowed_agents(task, scheduled.round)
         agents = [agent for agent in allowed if agent in usable]
         plans = (attempt.plan for attempt in self._running.list_working())
         busy_elsewhere = {plan.agent for plan in plans if plan.task != scheduled.task}
@@ -452,6 +484,7 @@ class TaskStarter:
                 task
                 for task in joinable_tasks
                 if find_start_point(snapshot, task)
+                and self._list_agents_for(snapshot, task)
                 and self._can_claim_now(queue_state.tasks[task.task])
             ]
             if not joinable_tasks:

@@ -20,6 +20,7 @@ from waggle.core.events import EventName
 from waggle.core.state import claims
 from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
 from waggle.workqueue.integration.target import Target
+from waggle.workqueue.scheduling import budget
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
 from waggle.workqueue.scheduling.review_turns import ReviewTurn
@@ -38,6 +39,7 @@ from waggle.workqueue.workers.task_dirs import DiskCleaner
 from waggle.workqueue.workers.task_sources import TaskSources
 from waggle.workqueue.workers.task_starter import TaskStarter
 from waggle.workqueue.workers.transfers import SyncBarrier, Transfers
+from waggle.workqueue.workers.wait_reports import WaitReporter
 from waggle.workqueue.workers.worker_checkpoints import CheckpointPusher
 from waggle.workqueue.workers.worker_setup import (
     WorkerConfig,
@@ -50,6 +52,8 @@ CLOSING_RUNS = 2
 """Agents stop this many test runs before the end time: the one in progress, and that of the tip."""
 CLOSING_MARGIN_MS = 5000
 """The time that those runs need beyond their commands, for checkouts and syncing."""
+POLICY_RETRY_MS = 600_000
+"""A policy that needs something which this device lacks is loaded again after this long."""
 
 
 class Worker:
@@ -81,10 +85,8 @@ class Worker:
         """The target commit whose policy was last loaded."""
         self._policy_error = ""
         """Why that policy prevents agents from starting, or ""."""
-        self._reported_skipped = ""
-        self._reported_delays: set[tuple[str, str]] = set()
-        self._reported_block_reason = ""
-        """The last reported reason that no agents start."""
+        self._policy_retry_ms: int | None = None
+        self._waits = WaitReporter(context)
         self._companion = CompanionRunner(context, self.wakeup)
         self._effects = EffectRounds(context, attempts.space, self.wakeup)
         self._sources = TaskSources(self)
@@ -128,8 +130,9 @@ class Worker:
 
     async def _act_on(self, snapshot: Snapshot) -> None:
         """Start and stop what `snapshot` calls for."""
+        self.running.forget_finished_tasks(snapshot)
         self.running.raise_fatal_error()
-        self._plans.publish(snapshot, self.conditions, self._reported_block_reason)
+        self._plans.publish(snapshot, self.conditions, self._waits.block_reason)
         await self._remove_old_environments(snapshot)
         if self.options.land or not self._has_finished_its_tasks(snapshot):
             push_environ = self.context.environ if self.options.land else None
@@ -314,7 +317,7 @@ class Worker:
         is_blocking = any(find_start_point(snapshot, task) is None for task in ready)
         if is_blocking or self._waits_for_verdicts(snapshot):
             return Urgency()
-        will_start = ready and not self._reported_block_reason
+        will_start = ready and not self._waits.block_reason
         return assess_urgency(
             snapshot,
             self.options,
@@ -341,25 +344,34 @@ class Worker:
         snapshot = await self._refresh_and_reload_config()
         if self._policy_commit != policy_commit:
             self.wakeup.set()  # the new target needs its baseline
-        is_blocked = bool(self.conditions.explain_start_blocked(snapshot))
+        is_blocked = bool(self.conditions.explain_halt(snapshot))
         return snapshot, self.attempts is attempts and not is_blocked
 
     async def _refresh_and_reload_config(self) -> Snapshot:
         """Refresh the snapshot and reload `.waggle.toml` if the target moved."""
         snapshot = await self.refresh()
-        while snapshot.target.commit != self._policy_commit:
+        while self._is_policy_outdated(snapshot):
             self._policy_commit, self._policy_error = snapshot.target.commit, ""
+            self._policy_retry_ms = None
             try:
                 config = await self.context.reload_config(self._policy_commit)
             except WaggleError as error:
                 self._policy_error = f"{error.message}. {error.next_step}"
+                if error.code == "environment":  # installing a program does not move the target
+                    self._policy_retry_ms = self.context.now_ms() + POLICY_RETRY_MS
                 break
             if config is not None:
                 await self.branch_tester.tests.runner.environments.shared_checkout.remove()
                 self.options, self.attempts = config.options, config.attempts
                 self.branch_tester.tests = config.tests
+                self.running.follow_options(config.options)
                 snapshot = await self.refresh()  # with the new test commands
         return snapshot
+
+    def _is_policy_outdated(self, snapshot: Snapshot) -> bool:
+        retry_ms = self._policy_retry_ms
+        is_retry_due = retry_ms is not None and self.context.now_ms() >= retry_ms
+        return is_retry_due or snapshot.target.commit != self._policy_commit
 
     async def _refresh_and_prepare(self) -> Snapshot:
         """Return a new snapshot, after making ready what its tasks need before they can start."""
@@ -371,10 +383,7 @@ class Worker:
         if self.branch_tester.has_first_baseline or _needs_baseline(snapshot, self.conditions):
             await self.branch_tester.follow_target(snapshot)
             _require_startable_tests(self.branch_tester.tests.start_error, self.options)
-        skipped = self.conditions.explain_skipped_tasks(snapshot)
-        if skipped and skipped != self._reported_skipped:
-            self._notify("warning", skipped)
-        self._reported_skipped = skipped
+        self._waits.report_skipped_tasks(self.conditions.explain_skipped_tasks(snapshot))
         if not self._has_reached_end_time():
             self._sources.follow_queue(snapshot)  # what it adds wakes the loop again
         return snapshot
@@ -410,7 +419,7 @@ class Worker:
         if self.options.until_ms is not None and not conditions.has_taken_enough():
             return False
         is_pending = self._starter.has_pending_task(snapshot)
-        return not is_pending or bool(conditions.explain_start_blocked(snapshot))
+        return not is_pending or bool(conditions.explain_halt(snapshot))
 
     def _has_reached_end_time(self) -> bool:
         end_ms = self.options.until_ms
@@ -438,10 +447,7 @@ class Worker:
         if has_finished and not self.options.land:
             return True  # the next worker or `land` tests the branch
         may_start = not (
-            has_finished
-            or self._policy_error
-            or self.conditions.is_budget_spent()
-            or self.conditions.explain_target_failure(snapshot)
+            has_finished or self._policy_error or self.conditions.explain_target_failure(snapshot)
         )
         if may_start and self._starter.has_pending_task(snapshot):
             return False
@@ -472,7 +478,7 @@ class Worker:
             self._policy_error,
             self.attempts.forge_guard.is_engaged,
             self._starter.taken,
-            {*self.running.unjudged, *self.running.questions.abandoned},
+            self.running.list_given_up(),
             has_baseline=self.branch_tester.has_first_baseline,
             started_ms=self._started_ms,
         )
@@ -490,20 +496,20 @@ class Worker:
     async def _start_agents(self, snapshot: Snapshot) -> None:
         """Start what is due, or report why nothing can start."""
         self._starter.is_interrupted = False
-        blocked = self.conditions.explain_start_blocked(snapshot)
-        reason = blocked or self.conditions.explain_usage_limit(snapshot.queue, self.options.agents)
-        if not blocked and self._starter.has_pending_task(snapshot):
-            reason = self._explain_closing(snapshot) or reason
+        halt = self.conditions.explain_halt(snapshot)
+        obstacle = halt or self.conditions.explain_usage_limit(snapshot.queue, self.options.agents)
+        if not halt and self._starter.has_pending_task(snapshot):
+            obstacle = self._explain_closing(snapshot) or obstacle
             if not self._explain_closing(snapshot):
                 snapshot = await self._starter.start_decisions(snapshot)
             postpone_sleep()  # work continues after a usage limit or another worker's task
+        spent = "" if halt else self.conditions.explain_spent_budget()
+        reason, now_ms = spent or obstacle, self.context.now_ms()
         blocker = reason or ("" if self.has_free_slot(snapshot) else "all job slots are in use")
-        log_waiting_tasks(snapshot, self.context.now_ms(), blocker, self.conditions.may_take_task)
-        if reason != self._reported_block_reason:
-            self._reported_block_reason = reason
-            self._notify("warning" if reason else "going_on", reason or "agents can start again")
+        log_waiting_tasks(snapshot, now_ms, blocker, self.conditions.may_take_task)
+        if self._waits.report_block(reason, budget.find_window_start_ms(now_ms) if spent else 0):
             self.wakeup.set()  # a test of the branch may be waiting for those agents
-        if reason:
+        if obstacle or (spent and not any(map(budget.is_free, self.options.agents))):
             return
         await self._starter.start_agents(snapshot)
 
@@ -533,7 +539,7 @@ class Worker:
 
     def _report_delays(self, snapshot: Snapshot) -> None:
         """Say once what an idle worker is waiting for, since it would otherwise seem to hang."""
-        if self.running or self._reported_block_reason:
+        if self.running or self._waits.block_reason:
             return
         delays = self.conditions.explain_delays(snapshot)
         for task, turn in self._list_later_reviews(snapshot).items():
@@ -542,10 +548,7 @@ class Worker:
         for task, item in self._starter.list_eligible_tasks(snapshot).items():
             if item.state == "ready" and self._starter.awaits_files(snapshot.queue.tasks[task]):
                 delays[task] = "its files are still on their way from another device"
-        for task, reason in delays.items():
-            if (task, reason) not in self._reported_delays:
-                self._reported_delays.add((task, reason))
-                self._notify("waiting", reason, task)
+        self._waits.report_delays(delays)
 
     def _notify(self, event: EventName, message: str, task: str = "") -> None:
         self.context.notify(event, message, task)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from datetime import time
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -12,7 +11,6 @@ from waggle.agents.races.run_planning import anchor_command_paths
 from waggle.agents.runs.client_sandbox import create_login_manager
 from waggle.agents.runs.run_context import RunOptions
 from waggle.agents.runs.time_limits import choose_request_timeout_s
-from waggle.base.utils.local_time import find_last_time
 from waggle.core.events import Event
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import LocalSpace
@@ -94,7 +92,6 @@ class WorkerFactory:
         self._resolve_tests = resolve_tests
         self._open_brokers = open_brokers
         self._listen = listen
-        self._now_ms = now_ms
         self._started_ms = now_ms()
         self._loaded_policy = LoadedPolicy(policy=WorkPolicy())
         self._effective_policy = self._loaded_policy.policy
@@ -120,11 +117,12 @@ class WorkerFactory:
         if loaded_policy == self._loaded_policy and has_same_files:
             return None
         effective_policy = self._resolve_policy(loaded_policy)
-        if changes := describe_policy_changes(self._effective_policy, effective_policy):
-            message = f"{policy.POLICY_FILE} has changed: {changes}"
-            self._listen(Event(event="policy", task="", message=message))
+        changes = describe_policy_changes(self._effective_policy, effective_policy)
         announced = _list_network_warnings(self.test_env.sandbox)
         config = self.build_config(loaded_policy, effective_policy, target_commit)
+        if changes:  # only now, because a policy that cannot be applied is tried repeatedly
+            message = f"{policy.POLICY_FILE} has changed: {changes}"
+            self._listen(Event(event="policy", task="", message=message))
         for warning in _list_network_warnings(self.test_env.sandbox):
             if warning not in announced:
                 self._listen(Event(event="warning", task="", message=warning))
@@ -174,7 +172,6 @@ class WorkerFactory:
             jobs=arguments.jobs or len(effective_policy.agents) or 1,
             budget_microusd=_to_microusd(effective_policy.budget.night),
             task_microusd=_to_microusd(effective_policy.budget.task),
-            since_ms=_get_last_noon_ms(self._now_ms()),
         )
         reviewers = Reviewers(
             self._space,
@@ -231,8 +228,3 @@ def _list_network_warnings(sandbox: Sandbox) -> list[str]:
 
 def _to_microusd(dollars: float | None) -> int | None:
     return None if dollars is None else int(dollars * 1_000_000)
-
-
-def _get_last_noon_ms(now_ms: int) -> int:
-    """Return the most recent local noon, at which the daily budget period starts."""
-    return find_last_time(time(12), now_ms)

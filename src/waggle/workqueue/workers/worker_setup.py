@@ -49,11 +49,9 @@ class WorkerOptions(Struct, frozen=True, kw_only=True):
     land: bool = False
     """Whether the target moves whenever the branch passes."""
     budget_microusd: int | None = None
-    """The spending limit across all devices, based on the costs that clients report."""
+    """The daily spending limit across all devices, based on the costs that clients report."""
     task_microusd: int | None = None
     """The spending limit for all attempts at one task."""
-    since_ms: int = 0
-    """The start of the budget period."""
 
     @property
     def has_coding_agent(self) -> bool:

@@ -11,12 +11,14 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.process import start_daemon_thread
+from waggle.base.utils.repeats import limit_repeats
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.events import Event
 from waggle.core.log.format.entry import Agent
@@ -196,7 +198,7 @@ class OutboxThread:
         self._has_news = threading.Event()
         self._is_ending = threading.Event()
         self._sends_last = False
-        self._last_warning = ""
+        self._warn = limit_repeats(partial(context.emit, "warning"), context.runtime.now_ms)
         self._thread = start_daemon_thread(self._run)
 
     def wrap_listener(self, listen: Callable[[Event], None]) -> Callable[[Event], None]:
@@ -251,10 +253,7 @@ class OutboxThread:
             reason = error.message if isinstance(error, WaggleError) else str(error)
         except Exception as error:  # noqa: BLE001 - a bug must not end notifications in silence
             reason = f"waggle failed with {type(error).__name__}: {error}"
-        warning = f"notifications are delayed: {reason}"
-        if warning != self._last_warning:
-            self._last_warning = warning
-            self._context.emit("warning", warning)
+        self._warn(f"notifications are delayed: {reason}")
         return context.runtime.now_ms() + notifications.RETRY_DELAYS_MS[0]
 
 

@@ -6,11 +6,12 @@ import sqlite3
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import closing
-from functools import cache, partial
+from functools import partial
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.process import start_daemon_thread
+from waggle.base.utils.repeats import limit_repeats
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces.commands.context import Context
 
@@ -28,7 +29,7 @@ def start_routines(
 ) -> Callable[[], None]:
     """Start a thread that keeps routines once there are any, and return its stop function."""
     stopped = threading.Event()
-    warn_once = cache(partial(context.emit, "warning"))
+    warn = limit_repeats(partial(context.emit, "warning"), context.runtime.now_ms)
 
     def run() -> None:
         with closing(context.open_space()) as space:
@@ -43,9 +44,9 @@ def start_routines(
                         service.poll()
                         interval_s = POLL_INTERVAL_S
                 except WaggleError as error:
-                    warn_once(f"routines are delayed: {error.message}. {error.next_step}")
+                    warn(f"routines are delayed: {error.message}. {error.next_step}")
                 except (OSError, sqlite3.Error) as error:  # may be temporary, such as a full disk
-                    warn_once(f"routines are delayed: {error}")
+                    warn(f"routines are delayed: {error}")
 
     thread = start_daemon_thread(run)
 

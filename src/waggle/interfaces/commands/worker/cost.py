@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from datetime import UTC, datetime, time, timedelta
+from datetime import datetime, time, timedelta
 from typing import Annotated
 
 from waggle.agents.records import costs, query_costs
@@ -19,6 +19,7 @@ from waggle.base.utils.text import format_dollars, format_truncated_list, saniti
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
+from waggle.workqueue.scheduling.budget import find_window_date
 
 _RELATIVE_TIME = re.compile(r"(\d{1,6})([mhd])")
 _UNKNOWN = "?"
@@ -161,8 +162,7 @@ def _sort_by_cost(rows: Sequence[CostRow]) -> list[CostRow]:
 
 def _get_billing_day(usage: Usage) -> str:
     """Return the local date of the noon-to-noon day in which a run ended."""
-    ended = datetime.fromtimestamp(timestamp_to_millis(usage.at) / 1000, UTC).astimezone()
-    return (ended - timedelta(hours=12)).date().isoformat()
+    return find_window_date(timestamp_to_millis(usage.at)).isoformat()
 
 
 def _parse_since(text: str, now_ms: int) -> int:

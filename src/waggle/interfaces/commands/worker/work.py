@@ -14,7 +14,7 @@ from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
 from waggle.base.utils.local_time import find_next_time, list_instants
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, sanitize_line
+from waggle.base.utils.text import format_count, format_dollars, format_local_time, sanitize_line
 from waggle.core.events import Event
 from waggle.core.log.space import LocalSpace
 from waggle.core.membership import enrollment
@@ -77,13 +77,19 @@ from waggle.workqueue.monitoring.notifier import Notifier
 from waggle.workqueue.project import allow_list
 from waggle.workqueue.project.detection import announce_unrun_checks
 from waggle.workqueue.project.precedence import build_environment, resolve_test_config
+from waggle.workqueue.scheduling.budget import find_window_end_ms
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.workers.reservations import build_reservation_callbacks
 from waggle.workqueue.workers.shutdown import Shutdown
 from waggle.workqueue.workers.worker import Worker
 from waggle.workqueue.workers.worker_factory import WorkerFactory
-from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerSummary, acquire_worker_name
+from waggle.workqueue.workers.worker_setup import (
+    WorkerContext,
+    WorkerOptions,
+    WorkerSummary,
+    acquire_worker_name,
+)
 
 NO_END_MS = 2**53
 """The end time of a worker that runs until it is stopped."""
@@ -306,6 +312,15 @@ def _warn_about_target(context: Context, onto: target.Target, *, is_requested: b
         context.emit("warning", f"{unused}. {config.advise_on_unused_settings()}")
 
 
+def _announce_next_budget(context: Context, options: WorkerOptions) -> None:
+    """Warn if a worker with a fixed end spans two budgets, since it looks as if it had one."""
+    renewal_ms = find_window_end_ms(context.runtime.now_ms())
+    if options.budget_microusd and renewal_ms < (options.until_ms or 0) < NO_END_MS:
+        amount, renewal = format_dollars(options.budget_microusd), format_local_time(renewal_ms)
+        message = f"the budget starts again at {renewal}, so this worker can spend {amount} again"
+        context.emit("warning", message)
+
+
 def _wrap_listener_with_titles(context: Context) -> Callable[[Event], None]:
     """Return the context's listener, wrapped so that each event carries its task's title."""
     listen, titles = context.on_event, dict[str, str]()
@@ -382,6 +397,7 @@ async def _run_worker(
     announce_unrun_checks(
         context.checkout, config.tests.branch_commands, effective_policy.setup, effective_policy
     )
+    _announce_next_budget(context, config.options)
     worker = Worker(worker_context, config, onto)
     has_remote = bool(context.space.list_log_remotes())
     shutdown = Shutdown(
