@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from types import MappingProxyType
 
 import msgspec
@@ -63,6 +63,8 @@ class AgentRun:
 
     on_finished: Callable[[], None] | None = None
     """Called when the agent has exited and has no news to get, before its final checkpoint."""
+    check_no_change: Callable[[], Awaitable[str]] | None = None
+    """Set if a reply that no change is needed completes the task. Returns any objection to it."""
     _memory = SharedMemory()
     """The facts and shared files that there were when the agent last started."""
     continued_work = ContinuedWork()
@@ -394,7 +396,9 @@ class AgentRun:
         if exceeds_context:  # this comes first, so that truncation cannot hide it
             note = f"{_CONTEXT_EXCEEDED.format(len(self.prompt))}\n{note}"
         offered = reports.find_offered_answer(self.space, self.run) if self._question else None
-        if offered:
+        if offered and self.check_no_change:
+            note = f"found nothing to change: {' '.join(offered.offered_text.split())}"
+        elif offered:
             note = reports.format_answer_note(offered)
         elif self._question:
             question_note = reports.format_question_note(self.task.id, self._question)

@@ -130,7 +130,7 @@ class AttemptRunner(AgentRun):
             and status == "done"
             and (text := _find_unrequested_answer(report, message))
         ):
-            self._end_with_unrequested_answer(text, report, process_end)
+            await self._end_with_unrequested_answer(text, report, process_end)
             return
         question = await asyncio.to_thread(
             self._find_question, report, message, status, full_commit
@@ -195,10 +195,13 @@ class AttemptRunner(AgentRun):
             run_answers.record_failed_sample(self, "the agent's output was empty")
         self._record_failure("empty", process_end, "gave no answer: its output was empty")
 
-    def _end_with_unrequested_answer(
+    async def _end_with_unrequested_answer(
         self, text: str, report: AgentReport, process_end: ProcessEnd
     ) -> None:
         """Offer `text` to the person, because another attempt would only repeat it."""
+        if self.check_no_change and (objection := await self.check_no_change()):
+            self._record_failure("empty", process_end, f"made no changes, but {objection}")
+            return
         candidate = None
         if self.run.base is not None:  # in a race, a candidate would compete with the changes
             try:

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state.tasks import find_task, read_task_fields
 from waggle.core.votes import rulings
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.workqueue.integration.model import Attempt, QueuedTask
+from waggle.workqueue.records.routines import filter_routine_tasks
 
 
 def apply_chosen_answers(
@@ -43,3 +46,33 @@ def apply_answer_outcome(
     if rejection := rulings.find_rejection(db, attempt.task, answer):
         note = f"the operator rejected it: {rejection.reason}"
     return replace(attempt, is_rejected=True, note=note)
+
+
+def mark_no_change_replies(view: ViewSnapshot, attempts: Sequence[Attempt]) -> tuple[Attempt, ...]:
+    """Return `attempts`, with the replies that complete a task of a routine marked as such.
+
+    A person who asks for one change expects it, but a chore often has nothing to do.
+    """
+    replied = {attempt.task for attempt in attempts if attempt.question}
+    in_routine = filter_routine_tasks(view, replied)
+    return tuple(
+        replace(attempt, no_change_reply=_find_no_change_reply(view.db, attempt))
+        if attempt.task in in_routine
+        else attempt
+        for attempt in attempts
+    )
+
+
+def _find_no_change_reply(db: sqlite3.Connection, attempt: Attempt) -> str | None:
+    reply = attempt.question
+    if attempt.outcome != "asked" or reply is None or not reply.is_answer:
+        return None
+    # Each of these shows that a person wants to decide: insisting, `--review` and reopening.
+    if reply.answer is not None or find_task(db, attempt.task).body.review:
+        return None
+    state = read_task_fields(db, attempt.task, "state")["state"].latest_head
+    if state.id != attempt.task and state.at > reply.at:
+        return None
+    if reply.candidate and rulings.find_rejection(db, attempt.task, reply.candidate):
+        return None
+    return reply.candidate

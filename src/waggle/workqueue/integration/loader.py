@@ -33,7 +33,11 @@ from waggle.core.votes.candidates import LandableCandidate, WorkerStatus
 from waggle.core.votes.choices import read_race_winners
 from waggle.core.votes.verdicts import Verdict, read_verdicts
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.workqueue.integration.answer_tasks import apply_answer_outcome, apply_chosen_answers
+from waggle.workqueue.integration.answer_tasks import (
+    apply_answer_outcome,
+    apply_chosen_answers,
+    mark_no_change_replies,
+)
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
 from waggle.workqueue.integration.effect_holds import hold_effect_tasks
 from waggle.workqueue.integration.forge_state import (
@@ -487,7 +491,7 @@ def _load_attempts(
             attempts[-1] = apply_answer_outcome(
                 view.db, attempts[-1], run.candidate, answers[run.task]
             )
-    return tuple(attempts)
+    return mark_no_change_replies(view, attempts)
 
 
 def _describe_rejection(candidate: QueuedCandidate) -> str:

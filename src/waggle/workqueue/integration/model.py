@@ -287,6 +287,8 @@ class Attempt(Struct, frozen=True, kw_only=True, gc=False):
     edits_checkpoint: str | None = None
     """The commit with its edits to shared files so far."""
     question: AgentQuestion | None = None
+    no_change_reply: str | None = None
+    """Its agent's reply that no change is needed, if that is a result and not a `question`."""
     is_unfinished: bool = False
     """Whether its agent crashed or ran out of time."""
     is_rejected: bool = False

@@ -5,7 +5,7 @@ A routine's tasks are never stored here. Each device reads them from `.waggle.to
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Annotated, ClassVar
 
 import msgspec
@@ -178,3 +178,26 @@ def find_failure_reason(view: ViewSnapshot, task_set: str) -> str:
         (encode_json_array(view.deciders), task_set),
     ).fetchone()
     return row[0] if row else ""
+
+
+def list_sets_with_open_tasks(view: ViewSnapshot) -> list[str]:
+    """Return the sets of all routines that have an open task."""
+    rows = view.db.execute(
+        f"SELECT task_set FROM routine_period WHERE {_BY_DECIDER} AND task_set IN ("
+        "SELECT m.id FROM task t JOIN task_set_member m ON m.task = t.id"
+        " WHERE t.state = 'open' AND t.visible = 1)",
+        (encode_json_array(view.deciders),),
+    )
+    return [task_set for (task_set,) in rows]
+
+
+def filter_routine_tasks(view: ViewSnapshot, tasks: Collection[str]) -> set[str]:
+    """Return those of `tasks` that a routine has added."""
+    if not (tasks and view.has_entries(ROUTINE_FOLD.name)):
+        return set()
+    rows = view.db.execute(
+        "SELECT m.task FROM routine_period JOIN task_set_member m ON m.id = task_set"
+        f" WHERE {_BY_DECIDER} AND m.task IN (SELECT value FROM json_each(?2))",
+        (encode_json_array(view.deciders), encode_json_array(tasks)),
+    )
+    return {task for (task,) in rows}

@@ -108,7 +108,8 @@ def find_open_round(
     agents = set()
     for attempt in attempts:
         author = f"{attempt.replica}/{attempt.agent}"
-        if attempt.outcome == "spent" and attempt.is_for(task, based_on):
+        has_ended = attempt.outcome == "spent" or attempt.no_change_reply
+        if has_ended and attempt.is_for(task, based_on):
             ended_ms_by_author[author] = attempt.ended_ms
         if author in ended_ms_by_author:
             agents.add((attempt.replica, attempt.command))

@@ -33,6 +33,7 @@ REBASE_DELAY_MS = 60_000
 concurrent rebases would conflict with each other.
 """
 _STOPPED_REASON = "`waggle remark {} TEXT` continues it"
+_NO_CHANGE_REASON = "its agent found nothing to change; `waggle work` or `waggle up` completes it"
 
 TEXT_CHANGED_REASON = (
     "it was edited or got a message or a new answer, so its candidate needs a revision"
@@ -66,6 +67,8 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     """Whether it has failed only as the target does, and so is retried once that changes."""
     round: AttemptRound | None = None
     """Its independent attempts, until one of their results is chosen."""
+    no_change_reply: str | None = None
+    """The reply with which it is about to be completed, because it needs no change."""
 
     @property
     def progress(self) -> str:
@@ -290,8 +293,8 @@ def _compute_unblocked_task_state(
         return ScheduledTask(task=task.id, state="running", reason=holder.writer, failures=failures)
     if owed := _explain_owed_review(queue_state, branch, task.id):
         return ScheduledTask(task=task.id, state="waiting", reason=owed)
-    if question := _find_open_question(task, attempts):
-        return ScheduledTask(task=task.id, state="needs_input", reason=question, failures=failures)
+    if replied := _compute_state_after_reply(task, attempts, relevant):
+        return replace(replied, failures=failures)
     excluded = sorted(
         (queue_state.candidates[item] for item in candidate_ids if item in branch.excluded),
         key=lambda item: item.at,
@@ -317,6 +320,25 @@ def _compute_unblocked_task_state(
         ready_ms=retries.compute_retry_time_ms(failed, attempts) if to_rebase is None else 0,
         failures=failures,
         candidate_to_rebase=to_rebase,
+    )
+
+
+def _compute_state_after_reply(
+    task: QueuedTask, attempts: Sequence[Attempt], relevant: Sequence[Attempt]
+) -> ScheduledTask | None:
+    """Return the state of `task` if an agent has asked something or found nothing to change."""
+    if question := _find_open_question(task, attempts):
+        return ScheduledTask(task=task.id, state="needs_input", reason=question)
+    replies = (attempt for attempt in relevant if attempt.no_change_reply)
+    first = min(replies, key=lambda attempt: (attempt.at, attempt.replica), default=None)
+    if first is None:
+        return None
+    # It is done only once its state names the reply, from where its dependents get that.
+    return ScheduledTask(
+        task=task.id,
+        state="waiting",
+        reason=_NO_CHANGE_REASON,
+        no_change_reply=first.no_change_reply,
     )
 
 
@@ -380,7 +402,8 @@ def _find_held_candidate(
 
 def _find_open_question(task: QueuedTask, attempts: Iterable[Attempt]) -> str:
     """Return the unanswered questions of `task`. Editing the task answers them too."""
-    questions = (attempt.question for attempt in attempts if attempt.outcome == "asked")
+    asking = (attempt for attempt in attempts if attempt.outcome == "asked")
+    questions = (attempt.question for attempt in asking if not attempt.no_change_reply)
     unanswered = (
         question.text
         for question in questions

@@ -5,14 +5,19 @@ from __future__ import annotations
 from collections.abc import Container
 from typing import cast
 
+from msgspec.structs import replace
+
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.task_lists import read_task_states
-from waggle.core.state.tasks import read_task_fields
+from waggle.core.state.tasks import build_state_edit, read_task_fields
 from waggle.core.winners.answer_states import record_answer_states
 from waggle.workqueue.scheduling.snapshot import Snapshot
+
+_ACCEPTOR = Agent(name="routine")
+"""Not a worker's name, so that every version passes the reply on as if a person had accepted it."""
 
 
 def mark_tasks_done_or_reopened(space: LocalSpace, worker: Agent, snapshot: Snapshot) -> bool:
@@ -22,7 +27,26 @@ def mark_tasks_done_or_reopened(space: LocalSpace, worker: Agent, snapshot: Snap
     """
     has_written_answers = record_answer_states(space)
     has_written_changes = record_change_states(space, worker, snapshot, snapshot.tasks)
-    return has_written_answers or has_written_changes
+    has_written_replies = accept_no_change_replies(space, snapshot)
+    return has_written_answers or has_written_changes or has_written_replies
+
+
+def accept_no_change_replies(space: LocalSpace, snapshot: Snapshot) -> bool:
+    """Complete the tasks that need no change, and return whether there were any."""
+    replies = {
+        task: item.no_change_reply for task, item in snapshot.tasks.items() if item.no_change_reply
+    }
+    if not replies or space.is_enrolled:
+        return False
+    db = space.refresh_view()
+    edits = [
+        replace(build_state_edit(db, task, "done"), result=replies[task])
+        for task, state in read_task_states(db, replies).items()
+        if state == "open"
+    ]
+    if edits:
+        space.append_all([Draft(body=edit) for edit in edits], _ACCEPTOR)
+    return bool(edits)
 
 
 def record_change_states(

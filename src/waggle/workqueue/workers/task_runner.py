@@ -55,6 +55,7 @@ from waggle.workqueue.scheduling.rivals import (
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
+from waggle.workqueue.workers.no_change import build_no_change_check
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, run_owed_review
 from waggle.workqueue.workers.revision_prompts import build_revision_prompt_and_work
 from waggle.workqueue.workers.start_files import prepare_start_commit
@@ -208,6 +209,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         )
         attempt.submits_when_stopped = False
         attempt.other_tasks = plan.other_tasks
+        attempt.check_no_change = build_no_change_check(self.delivery.tests, task, base)
         if not task.body.wants_answer:  # nobody joins a question
             attempt.on_finished = delivery.announce_finished_agent
         if plan.rebases or start_commit:
