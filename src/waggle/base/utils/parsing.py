@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
     T = TypeVar("T")
 
+_UNIT_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 24 * 3600}
 NESTING_MAX = 100
 """The maximum depth of lists, tables and elements in a document."""
 YAML_CHARS_MAX = 200_000
@@ -56,6 +57,13 @@ def read_limited(file: BinaryIO, bytes_max: int) -> bytes:
     if known_size > bytes_max or len(data := file.read(bytes_max + 1)) > bytes_max:
         raise InputLimitError(f"it is larger than the limit of {format_byte_limit(bytes_max)}")
     return data
+
+
+def parse_duration_s(text: str) -> float:
+    """Parse a duration such as 24h into seconds, as a plain number is. Raise ValueError."""
+    if unit_s := _UNIT_SECONDS.get(text[-1:]):
+        return float(text[:-1]) * unit_s
+    return float(text)
 
 
 def parse_toml(text: str) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 from waggle.base import errors
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
+from waggle.base.utils.parsing import parse_duration_s
 from waggle.core.ledger.effects import Effect, format_resolve_commands
 from waggle.core.ledger.locks import LEASE_S, LEASE_S_MAX, Lock
 from waggle.core.ledger.once import OnceRequest, compute_command_digest, read_cached_done_effect
@@ -23,8 +24,6 @@ if TYPE_CHECKING:
     from waggle.core.ledger.command import EffectCommandResult
     from waggle.core.log.space import LocalSpace
 
-HOUR_S = 3600
-_UNIT_SECONDS = {"s": 1, "m": 60, "h": HOUR_S, "d": 24 * HOUR_S}
 WaitOption = Annotated[
     float, opt("seconds to wait if another device is running it or holds the lock", "S", minimum=0)
 ]
@@ -183,12 +182,11 @@ def _build_once_result(key: str, effect: Effect, *, ran: bool, note: str = "") -
 
 
 def _parse_duration(text: str | None) -> float:
-    """Parse a duration such as 24h into seconds. A plain number means seconds."""
+    """Return the seconds that an option gives as `text`, or raise `usage`."""
     if text is None:
         return 0.0
-    unit = _UNIT_SECONDS.get(text[-1:], 0)
     with suppress(ValueError):  # reported below
-        return float(text[:-1]) * unit if unit else float(text)
+        return parse_duration_s(text)
     raise WaggleError(
         "usage",
         f"{text!r} is not a valid duration",
