@@ -8,10 +8,11 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import TYPE_CHECKING, Literal
 
+from waggle.agents.records.costs import Cost
 from waggle.base.errors import InvalidError
 from waggle.base.utils.files import read_file
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.base.utils.text import format_count, format_dollars, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.workqueue.records.routines import ROUTINE_FOLD, list_versions
 from waggle.workqueue.settings.policy_file import POLICY_FILE, may_have_schedules
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from waggle.workqueue.routines.schedules import Schedule
 
 PERIODS_MAX = 100
+COST_DAYS = 30
 ROWS_MAX = 5
 LINE_CHARS_MAX = 300
 _NOT_RUN = ("missed", "skipped")
@@ -37,6 +39,10 @@ class PeriodStatus(Model, frozen=True, kw_only=True):
     reason: str = ""
     tasks: tuple[str, ...] = ()
     open_tasks: tuple[str, ...] = ()
+    is_manual: bool = False
+    """Whether a person has run it outside the schedule."""
+    cost_microusd: int | None = None
+    """What its agents have reported, in millionths of a dollar. None if none has."""
 
 
 class RoutineStatus(Model, frozen=True, kw_only=True):
@@ -56,6 +62,8 @@ class RoutineStatus(Model, frozen=True, kw_only=True):
     """Its latest periods, newest first."""
     last_done_ms: int = 0
     """When the latest period began that has succeeded, or 0 if none has."""
+    cost: Cost | None = None
+    """What its agents have cost in the last 30 days. None if none has run."""
 
 
 def list_routine_statuses(space: LocalSpace) -> tuple[RoutineStatus, ...]:
@@ -63,16 +71,18 @@ def list_routine_statuses(space: LocalSpace) -> tuple[RoutineStatus, ...]:
     if not _may_have_routines(space):
         return ()
     # These load the cron library and the readers of task lists.
-    from waggle.workqueue.routines.discovery import find_target_with_schedules
+    from waggle.workqueue.integration.target import read_primary_target
     from waggle.workqueue.routines.schedules import describe_problem, read_schedules
+    from waggle.workqueue.routines.versions import add_mistyped_schedules
 
-    target = find_target_with_schedules(space.repository)
+    target = read_primary_target(space.repository)
     if target is None:
         return ()
     try:
         schedules = read_schedules(space.repository, target.commit)
     except InvalidError as error:
         return (RoutineStatus(name="", problem=f"no routine runs: {error.message}"),)
+    schedules = add_mistyped_schedules(target, schedules, list_versions(space.read_snapshot()))
     invalid = (
         RoutineStatus(name=name, problem=describe_problem(name, problem))
         for name, problem in schedules.problems.items()
@@ -90,7 +100,8 @@ def _may_have_routines(space: LocalSpace) -> bool:
 
 
 def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineStatus:
-    from waggle.workqueue.routines import history
+    from waggle.workqueue.routines import drops, history
+    from waggle.workqueue.routines.spending import read_spending
     from waggle.workqueue.scheduling.task_outcomes import list_refused_tasks
 
     refused = list_refused_tasks(space)
@@ -100,8 +111,15 @@ def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineSta
     periods = history.list_periods(view, schedule, since_ms or now_ms, now_ms, PERIODS_MAX)
     next_ms = timing.find_next_ms(now_ms)
     last_done = history.find_last_done_period(view, schedule.name)
+    spending = read_spending(
+        view,
+        schedule.name,
+        recent_ms=now_ms - COST_DAYS * 24 * 3_600_000,
+        oldest_ms=periods[-1].start_ms if periods else now_ms,
+    )
     return RoutineStatus(
         name=schedule.name,
+        cost=spending.recent,
         last_done_ms=last_done.start_ms if last_done else 0,
         cron=timing.cron,
         timezone=timing.zone.key,
@@ -115,9 +133,11 @@ def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineSta
                 state="refused"
                 if any(task.id in refused for task in period.tasks)
                 else period.state,
-                reason=period.failure,
+                reason=period.failure or drops.explain_drop(view, period),
                 tasks=tuple(task.id for task in period.tasks),
                 open_tasks=tuple(task.id for task in period.list_open_tasks()),
+                is_manual=period.is_manual,
+                cost_microusd=spending.microusd_by_period.get(period.start_ms),
             )
             for period in periods
         ),
@@ -129,7 +149,8 @@ def format_routines(routines: Sequence[RoutineStatus]) -> Iterator[str]:
         if routine.problem:
             yield f"routine  {routine.problem}"
             continue
-        yield f"routine  {routine.name}: {describe_last_and_next(routine)}"
+        parts = filter(None, (describe_last_and_next(routine), describe_cost(routine)))
+        yield f"routine  {routine.name}: {'; '.join(parts)}"
         yield from (f"  {sanitize_line(note, LINE_CHARS_MAX)}" for note in list_notes(routine))
     if len(routines) > ROWS_MAX:
         yield f"… {len(routines) - ROWS_MAX} more routines: `waggle status --json`"
@@ -147,6 +168,14 @@ def describe_last_and_next(routine: RoutineStatus) -> str:
     return f"{result}; next {routine.next or 'never'}"
 
 
+def describe_cost(routine: RoutineStatus) -> str:
+    """Return what `routine` has cost lately, or "" if no agent has reported a price."""
+    if routine.cost is None or routine.cost.cost_microusd is None:
+        return ""
+    bound = "at least " if routine.cost.unpriced else ""
+    return f"{bound}{format_dollars(routine.cost.cost_microusd)} in {COST_DAYS} days"
+
+
 def list_notes(routine: RoutineStatus) -> list[str]:
     """Return what has gone wrong with `routine` lately, and what it waits for."""
     if not routine.is_started:
@@ -157,6 +186,9 @@ def list_notes(routine: RoutineStatus) -> list[str]:
         notes.append(last.reason)
     if last and last.open_tasks and last.state == "unfinished":
         notes.append(f"task {shorten_id(last.open_tasks[0])} is open: `waggle task list`")
+    runs = [period for period in routine.periods if period.tasks]
+    if runs[1:] and runs[1].state == "dropped" and runs[1].reason and last and last.open_tasks:
+        notes.append(f"{runs[1].time} was dropped: {runs[1].reason}")
     if routine.periods and routine.periods[0].state == "due":
         notes.append(
             f"{routine.periods[0].time} is due, and no `waggle work` or `waggle up` has added it"

@@ -35,7 +35,13 @@ def _prepare_sync(context: Context) -> GitSync:
 
 def send_task(context: Context, task: Task, verb: str = "added") -> None:
     """Send a task with several attempts, so that any device's worker can be the first."""
-    if not _involves_other_devices(context, task):
+    if _involves_other_devices(context, task):
+        send_log(context, f"the task was {verb}")
+
+
+def send_log(context: Context, done: str) -> None:
+    """Send this device's log if it trusts others. A warning says what was `done` but not sent."""
+    if not _trusts_other_devices(context):
         return
     from waggle.core.sync.upkeep import upload_content  # slow to load
 
@@ -47,7 +53,7 @@ def send_task(context: Context, task: Task, verb: str = "added") -> None:
     except WaggleError as error:
         reasons = [error.message]
     for reason in reasons:
-        context.emit("warning", f"the task was {verb} but not sent ({reason}); run `waggle sync`")
+        context.emit("warning", f"{done} but not sent ({reason}); run `waggle sync`")
 
 
 def fetch_attempts(context: Context, task: Task) -> list[str]:

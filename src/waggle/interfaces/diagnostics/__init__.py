@@ -17,6 +17,7 @@ protection     what the sandbox protects on this machine
 client_logins  whether each installed client is logged in inside the sandbox
 connected_clients  whether a client's own settings still lead to this repository
 settings       whether the project's settings can judge a change, by running them
+routines       when each schedule runs next, and whether anyone does its tasks
 baseline       the findings of that run
 ci_steps       the state of every step of the project's CI
 presets        how the services' presets differ from the project's servers

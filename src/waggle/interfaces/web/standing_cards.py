@@ -47,6 +47,7 @@ class RoutineCard(Struct, frozen=True):
     status: RoutineStatus
     last: PeriodStatus | None
     notes: list[str]
+    cost: str
 
 
 def list_goal_cards(attention: Attention) -> list[GoalCard]:
@@ -79,6 +80,11 @@ def find_goal_page(space: LocalSpace, task: Task, attention: Attention) -> GoalP
 
 def list_routine_cards(attention: Attention) -> list[RoutineCard]:
     return [
-        RoutineCard(item, routine_status.find_last_run(item), routine_status.list_notes(item))
+        RoutineCard(
+            item,
+            routine_status.find_last_run(item),
+            routine_status.list_notes(item),
+            routine_status.describe_cost(item),
+        )
         for item in attention.facts.routines
     ]

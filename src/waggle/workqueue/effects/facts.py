@@ -37,6 +37,7 @@ from waggle.workqueue.effects.answers import (
 )
 from waggle.workqueue.effects.dependency_holds import explain_unclear_dependencies
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
+from waggle.workqueue.effects.routine_holds import find_routine_hold
 from waggle.workqueue.effects.rule import (
     FOREIGN_WRITER,
     CommitRequest,
@@ -49,6 +50,7 @@ from waggle.workqueue.effects.unreviewed_prose import describe_unreviewed_prose
 from waggle.workqueue.integration.goal_outcomes import list_needed_work, list_unmet_questions
 from waggle.workqueue.records.branch import read_landing_records
 from waggle.workqueue.records.forge import list_pulls
+from waggle.workqueue.routines.lapses import LapseReader
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
 _CONFIRMING_OPTIONS: dict[Field, str] = {
@@ -130,6 +132,7 @@ class FactReader:
         self._snapshot = snapshot
         self._pending = pending
         self._finder = ChangeFinder(space.repository, merge_cache, snapshot.target.commit)
+        self._lapses = LapseReader(space, snapshot.target)
 
     def read_facts(
         self, task: Task, offer: OfferedEffect, records: Mapping[str, Effect], failure: str
@@ -167,6 +170,7 @@ class FactReader:
             has_pending_revert=self._has_pending_revert(),
             block=find_start_block(self._space),
             is_stopped=snapshot.queue.tasks[task.id].is_stopped,
+            routine_hold=find_routine_hold(self._lapses, task),
             failure=failure,
             running_key=next(running, ""),
             terms=terms,

@@ -123,6 +123,8 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     block: StartBlock | None = None
     """Why neither agents nor effects start."""
     is_stopped: bool = False
+    routine_hold: EffectDecision | None = None
+    """Why the period of a routine that the task belongs to is no longer wanted."""
     failure: str = ""
     """Why the ledger cannot be read, or why a try failed too recently for another."""
     running_key: str = ""
@@ -161,7 +163,12 @@ def decide_effect(facts: EffectFacts, now_ms: int) -> EffectDecision:
         )
     if record is not None and record.state == "running":
         return EffectDecision("running", f"it was started on device {shorten_id(record.runner)}")
-    decision = _check_dependencies(facts) or _check_queue(facts) or _check_request(facts, now_ms)
+    decision = (
+        _check_dependencies(facts)
+        or facts.routine_hold
+        or _check_queue(facts)
+        or _check_request(facts, now_ms)
+    )
     if record is None or record.state == "open":
         return decision
     if facts.can_resolve_doubt and decision.action == "start":

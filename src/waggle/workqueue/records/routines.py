@@ -17,6 +17,7 @@ from waggle.core.log.format.entry import Body, BranchName, Entry, Id, Millis, Oi
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, encode_json_array
 from waggle.core.state.task_entries import Name, SupersededIds
+from waggle.workqueue.records.task_sets import list_sets_by_id, list_sets_of_tasks
 
 _RUN_ROUTINES = "run routines"
 _BY_DECIDER = "replica IN (SELECT value FROM json_each(?1))"
@@ -180,24 +181,42 @@ def find_failure_reason(view: ViewSnapshot, task_set: str) -> str:
     return row[0] if row else ""
 
 
-def list_sets_with_open_tasks(view: ViewSnapshot) -> list[str]:
-    """Return the sets of all routines that have an open task."""
-    rows = view.db.execute(
-        f"SELECT task_set FROM routine_period WHERE {_BY_DECIDER} AND task_set IN ("
-        "SELECT m.id FROM task t JOIN task_set_member m ON m.task = t.id"
-        " WHERE t.state = 'open' AND t.visible = 1)",
-        (encode_json_array(view.deciders),),
+class AddedPeriod(Struct, frozen=True):
+    """A period for which a device has added tasks."""
+
+    name: str
+    start_ms: int
+    version: str
+    task_set: str
+
+
+def list_periods_of_sets(view: ViewSnapshot, sets: Collection[str]) -> list[AddedPeriod]:
+    """Return the periods for which one of `sets` was added, newest first."""
+    return _query_added(
+        view, "task_set IN (SELECT value FROM json_each(?2))", encode_json_array(sets)
     )
-    return [task_set for (task_set,) in rows]
+
+
+def _query_added(view: ViewSnapshot, condition: str, parameter: str) -> list[AddedPeriod]:
+    rows = view.db.execute(
+        f"SELECT name, period_ms, version, task_set FROM routine_period WHERE {_BY_DECIDER}"
+        f" AND {condition} ORDER BY period_ms DESC, id",
+        (encode_json_array(view.deciders), parameter),
+    )
+    return [AddedPeriod(*row) for row in rows]
+
+
+def map_tasks_to_periods(view: ViewSnapshot, name: str) -> dict[str, int]:
+    """Return when the period of each task of the routine `name` began, even of withdrawn ones."""
+    added = _query_added(view, "name = ?2 AND task_set IS NOT NULL", name)
+    starts = {period.task_set: period.start_ms for period in added}
+    return {task: starts[item.id] for item in list_sets_by_id(view, starts) for task in item.tasks}
 
 
 def filter_routine_tasks(view: ViewSnapshot, tasks: Collection[str]) -> set[str]:
     """Return those of `tasks` that a routine has added."""
     if not (tasks and view.has_entries(ROUTINE_FOLD.name)):
         return set()
-    rows = view.db.execute(
-        "SELECT m.task FROM routine_period JOIN task_set_member m ON m.id = task_set"
-        f" WHERE {_BY_DECIDER} AND m.task IN (SELECT value FROM json_each(?2))",
-        (encode_json_array(view.deciders), encode_json_array(tasks)),
-    )
-    return {task for (task,) in rows}
+    sets = {item.id: item for item in list_sets_of_tasks(view, tasks)}
+    periods = list_periods_of_sets(view, sets)
+    return {task for period in periods for task in sets[period.task_set].tasks if task in tasks}

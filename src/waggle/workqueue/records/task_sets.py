@@ -126,6 +126,12 @@ def list_sets_of_slot(view: ViewSnapshot, slot: str) -> list[TaskSet]:
     return _query_sets(view, "slot = ?2", slot)
 
 
+def list_sets_of_tasks(view: ViewSnapshot, tasks: Collection[str]) -> list[TaskSet]:
+    """Return the sets that have one of `tasks`."""
+    ids = "SELECT id FROM task_set_member WHERE task IN (SELECT value FROM json_each(?2))"
+    return _query_sets(view, f"id IN ({ids})", encode_json_array(tasks))
+
+
 def list_following_sets(view: ViewSnapshot) -> list[TaskSet]:
     """Return the sets that were made from the result of a task."""
     return _query_sets(view, "follows IS NOT NULL")

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state.task_lists import map_open_tasks_to_blockers
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.workqueue.integration.surplus_sets import find_kept_set, find_surplus_sets
 from waggle.workqueue.records import routines, task_sets
@@ -17,9 +18,12 @@ from waggle.workqueue.records.routines import RoutineVersion
 from waggle.workqueue.routines.schedules import Schedule
 
 RECENT_PERIODS = 8
-"""Devices that were apart can leave an unfinished period before the latest one."""
+"""Devices that were apart can each have a say on a period before the latest one."""
 PeriodState = Literal["due", "unfinished", "done", "failed", "dropped", "skipped", "missed"]
-"""`due` is the latest period until a device adds it. It is `missed` once the next one begins."""
+"""`due` is the latest period until a device adds it. It is `missed` once the next one begins,
+or `max_delay` has passed.
+"""
+_MANUAL_MARK = " now "
 
 
 class Period(Struct, frozen=True, kw_only=True):
@@ -30,9 +34,29 @@ class Period(Struct, frozen=True, kw_only=True):
     task_set: str = ""
     tasks: tuple[Task, ...] = ()
     failure: str = ""
+    is_manual: bool = False
+    """Whether a person has asked for it, outside the schedule."""
 
     def list_open_tasks(self) -> list[Task]:
         return [task for task in self.tasks if task.visible and task.state == "open"]
+
+
+class OpenPeriod(Struct, frozen=True):
+    """A period with an open task, and the routine and the version that it belongs to."""
+
+    name: str
+    version: str
+    period: Period
+
+
+def name_slot(schedule: Schedule, start_ms: int) -> str:
+    """Return the name that all devices give to the period of `schedule` at `start_ms`."""
+    return f"routine {schedule.name} {schedule.timing.name_period(start_ms)}"
+
+
+def name_manual_slot(name: str, token: str) -> str:
+    """Return the name of the period of the routine `name` that a person asks for with `token`."""
+    return f"routine {name}{_MANUAL_MARK}{token}"
 
 
 def list_current_versions(
@@ -71,6 +95,23 @@ def list_recent_periods(view: ViewSnapshot, name: str) -> list[Period]:
     return [*(period for period in latest if period.state == "skipped"), *added]
 
 
+def list_open_periods(view: ViewSnapshot) -> list[OpenPeriod]:
+    """Return the periods of all routines that have an open task, however old, newest first."""
+    if not view.has_entries(routines.ROUTINE_FOLD.name):
+        return []
+    sets = task_sets.list_sets_of_tasks(view, map_open_tasks_to_blockers(view.db))
+    if not sets:
+        return []
+    surplus = find_surplus_sets(view)
+    kept = {item.id: item for item in sets if find_kept_set([item], surplus)}
+    return [
+        OpenPeriod(
+            item.name, item.version, _read_added_period(view, item.start_ms, kept[item.task_set])
+        )
+        for item in routines.list_periods_of_sets(view, kept)
+    ]
+
+
 def find_last_done_period(view: ViewSnapshot, name: str) -> Period | None:
     """Return the latest period of the routine `name` whose tasks are all done."""
     added = iter_recorded_periods(view, name, only_added=True)
@@ -90,7 +131,12 @@ def _read_added_period(view: ViewSnapshot, start_ms: int, task_set: task_sets.Ta
         else:
             state = "dropped"
     return Period(
-        start_ms=start_ms, state=state, task_set=task_set.id, tasks=tasks, failure=failure
+        start_ms=start_ms,
+        state=state,
+        task_set=task_set.id,
+        tasks=tasks,
+        failure=failure,
+        is_manual=_MANUAL_MARK in task_set.slot.removeprefix("routine "),
     )
 
 
@@ -100,9 +146,10 @@ def list_periods(
     """Return the latest periods of `schedule`, newest first, with those that no device has seen."""
     recorded = islice(iter_recorded_periods(view, schedule.name), limit)
     periods = {item.start_ms: item for item in recorded}
-    begun = islice(schedule.timing.iter_past_ms(since_ms, now_ms), limit)
-    for index, start_ms in enumerate(begun):
-        periods.setdefault(start_ms, Period(start_ms=start_ms, state="missed" if index else "due"))
+    for start_ms in islice(schedule.timing.iter_past_ms(since_ms, now_ms), limit):
+        is_latest = all(other <= start_ms or other > now_ms for other in periods)
+        is_due = is_latest and not schedule.is_too_late(start_ms, now_ms)
+        periods.setdefault(start_ms, Period(start_ms=start_ms, state="due" if is_due else "missed"))
     return sorted(periods.values(), key=lambda period: -period.start_ms)[:limit]
 
 

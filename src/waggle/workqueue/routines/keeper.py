@@ -6,24 +6,22 @@ process can be killed at any point. The queue runs the tasks like any others.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from contextlib import suppress
-from functools import cache, lru_cache, partial
+from functools import lru_cache, partial
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import BusyError, HeldError, InvalidError, LimitError
 from waggle.base.utils.clock import DRIFT_MS_MAX
+from waggle.base.utils.repeats import limit_repeats
 from waggle.base.utils.sqlite import hold_lock
 from waggle.base.utils.text import WITHHELD_TEXT, format_count, sanitize_line, truncate_text
-from waggle.core.log.format.entry import Agent, Body
-from waggle.core.log.space import Draft, LocalSpace, build_draft_id
-from waggle.core.state.fences import update_fences
-from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.log.format.entry import Body
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.accepted_vector import join_accepted_head_ids
 from waggle.core.state.start_gate import find_start_block
-from waggle.core.state.task_entries import TaskAdd
-from waggle.core.state.tasks import build_state_edit
 from waggle.workqueue.integration.surplus_sets import (
     may_fill_slot,
     withdraw_surplus_sets,
@@ -36,10 +34,12 @@ from waggle.workqueue.records.routines import (
     RoutineVersion,
     list_versions,
 )
-from waggle.workqueue.records.task_sets import TaskSetAdd
-from waggle.workqueue.routines import history, rule
+from waggle.workqueue.routines import drops, history, rule
+from waggle.workqueue.routines.effect_progress import read_effect_progress
 from waggle.workqueue.routines.history import Period
-from waggle.workqueue.routines.period_text import describe_period
+from waggle.workqueue.routines.lapses import LapseReader
+from waggle.workqueue.routines.leftovers import Leftovers, divide_open_tasks
+from waggle.workqueue.routines.period_writer import KEEPER, NewPeriod, add_period
 from waggle.workqueue.routines.schedules import (
     Schedule,
     Schedules,
@@ -47,33 +47,39 @@ from waggle.workqueue.routines.schedules import (
     read_schedules,
 )
 from waggle.workqueue.routines.versions import (
+    add_mistyped_schedules,
     build_version,
     find_changed_schedules,
     is_target_newer,
+    may_target_be_behind,
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.task_outcomes import OutcomeReader
-from waggle.workqueue.taskfile.list_plan import ImportStep
-from waggle.workqueue.taskfile.set_import import build_set_drafts
 
 RETRY_MS = 60_000
 """What one sync did not settle must not cause another immediately."""
+LAPSE_INTERVAL_MS = 10_000
+"""How often the open periods are compared with the clock while nothing else changes."""
 MISSED_COUNT_MAX = 1000
-_KEEPER = Agent(name=f"{WORKER_NAME_PREFIX}routines")
+LOCK = "routines"
 
 TakeSnapshot = Callable[[Collection[str]], Snapshot]
 """Returns a snapshot of the target that has the states of these open tasks."""
 
 
-class _DuePeriod(Struct, frozen=True):
-    schedule: Schedule
-    version: str
-    start_ms: int
+class _DuePeriod(NewPeriod, frozen=True, kw_only=True):
     since_ms: int
 
 
+class _DueDrop(Struct, frozen=True):
+    name: str
+    start_ms: int
+    cause: rule.DropCause
+    tasks: tuple[str, ...]
+
+
 class RoutineKeeper:
-    """Records the schedules of a target, and adds or skips their periods."""
+    """Records the schedules of a target, and adds, skips or drops their periods."""
 
     def __init__(
         self,
@@ -86,13 +92,15 @@ class RoutineKeeper:
         """Store the dependencies. A process that is about to exit must not be `is_staggered`."""
         self._space = space
         self._notify = notify
-        self._warn_once = cache(warn)
+        self._warn_once = limit_repeats(warn, space.runtime.now_ms)
         self._is_staggered = is_staggered
         self._read_schedules = lru_cache(1)(partial(read_schedules, space.repository))
         self._refused: dict[str, str] = {}
         """Why the log has refused the tasks of a schedule, by its digest."""
         self._left_undone: tuple[Hashable, int] = None, 0
         """What was still due after the last `advance`, and when that was."""
+        self._known_drops: tuple[Hashable, tuple[_DueDrop, ...]] = None, ()
+        """The drops that were due when this last looked, with the circumstances."""
 
     def load_schedules(self, target: Target) -> Schedules | None:
         """Return the schedules that this device runs on `target`, or None if it runs none."""
@@ -114,7 +122,8 @@ class RoutineKeeper:
             if schedule.digest in self._refused
         }
         valid = {name: item for name, item in schedules.valid.items() if name not in refused}
-        return Schedules(valid, {**schedules.problems, **refused})
+        schedules = replace(schedules, valid=valid, problems={**schedules.problems, **refused})
+        return add_mistyped_schedules(target, schedules, self._list_versions())
 
     def summarize_due_work(self, target: Target) -> Hashable:
         """Return what `advance` would decide, for which the caller should sync first; or None."""
@@ -126,6 +135,7 @@ class RoutineKeeper:
             (name, target.commit, *(item.id for item in current))
             for name, current in find_changed_schedules(target, schedules, versions).items()
         ]
+        due += self._recall_due_drops(target, schedules)
         for period in self._list_latest_periods(target, schedules, versions):
             # Whether an earlier period is unfinished only decides between adding and skipping.
             facts = self._read_facts(period, self._read_periods(period.schedule))
@@ -147,7 +157,7 @@ class RoutineKeeper:
         return min((start_ms + stagger_ms for start_ms in starts if start_ms), default=None)
 
     def advance(self, target: Target, take_snapshot: TakeSnapshot, *, is_fetched: bool) -> None:
-        """Record changed schedules, and add or skip each latest period.
+        """Record changed schedules, drop the unwanted periods, and add or skip each latest one.
 
         `is_fetched` says whether `target` has been fetched since `summarize_due_work`.
         """
@@ -155,19 +165,36 @@ class RoutineKeeper:
         if schedules is None:
             return
         # Another process in this clone is doing the same, and the caller will ask again.
-        with suppress(BusyError), hold_lock(self._space.store_dir, "routines", wait_ms=0):
-            self._record_versions(target, schedules, is_fetched=is_fetched and not target.is_stale)
+        with suppress(BusyError), hold_lock(self._space.store_dir, LOCK, wait_ms=0):
+            self.catch_up(target, schedules, is_fetched=is_fetched)
             for period in self._list_latest_periods(target, schedules, self._list_versions()):
-                self._advance_period(target, period, take_snapshot)
+                self._advance_period(target, schedules, period, take_snapshot)
         self._left_undone = None, 0
         self._left_undone = self.summarize_due_work(target), self._space.runtime.now_ms()
 
+    def catch_up(self, target: Target, schedules: Schedules, *, is_fetched: bool) -> None:
+        """Record changed schedules and drop the unwanted periods. The caller holds `LOCK`."""
+        self._record_versions(target, schedules, is_fetched=is_fetched and not target.is_stale)
+        for drop in list(self._iter_due_drops(target, schedules)):
+            drops.drop_tasks(self._space, drop.tasks, drop.cause)
+            schedule = schedules.valid.get(drop.name)
+            period = f" for {schedule.timing.format_time(drop.start_ms)}" if schedule else ""
+            self._notify(
+                f"{drop.name}: dropped {format_count(len(drop.tasks), 'unfinished task')}{period}, "
+                f"because {drops.REASON_BY_CAUSE[drop.cause]}"
+            )
+
     def tidy_up(self, target: Target) -> None:
-        """Name the invalid schedules, and withdraw the periods that another device added too."""
-        schedules = self.load_schedules(target) or Schedules()
+        """Name the invalid schedules, and settle what devices did to a period while apart."""
+        schedules = self.load_schedules(target)
+        withdraw_surplus_sets(self._space, KEEPER)
+        if schedules is None:
+            return
         for name, problem in schedules.problems.items():
             self._warn_once(describe_problem(name, problem))
-        withdraw_surplus_sets(self._space, _KEEPER)
+        for name in sorted({version.body.name for version in self._list_versions()}):
+            for period in history.list_recent_periods(self._space.read_snapshot(), name):
+                drops.undo_mistaken_drops(self._space, period)
 
     def record_failures(self, target: Target, snapshot: Snapshot) -> None:
         """Record the periods that have failed as of `snapshot`."""
@@ -196,6 +223,8 @@ class RoutineKeeper:
                 is_newer=is_target_newer(space, target, current),
                 is_fetched=is_fetched,
                 has_recorded_commit=target.commit in own_commits,
+                is_removal=name not in schedules.valid,
+                may_be_behind=may_target_be_behind(space, target, current),
             )
             if not rule.may_replace_version(facts):
                 self._warn_once(
@@ -209,6 +238,29 @@ class RoutineKeeper:
                 self._notify(f"{name}: it is no longer on {target.name}")
             elif next_ms := schedule.timing.find_next_ms(now_ms):
                 self._notify(f"{name}: its next period is {schedule.timing.format_time(next_ms)}")
+
+    # --- drops -----------------------------------------------------------------------------------
+
+    def _recall_due_drops(self, target: Target, schedules: Schedules) -> tuple[_DueDrop, ...]:
+        """Return the due drops, without reading every open period in each turn of a loop."""
+        space = self._space
+        interval = space.runtime.now_ms() // LAPSE_INTERVAL_MS
+        circumstances = target.commit, join_accepted_head_ids(space.refresh_view()), interval
+        if self._known_drops[0] != circumstances:
+            self._known_drops = circumstances, tuple(self._iter_due_drops(target, schedules))
+        return self._known_drops[1]
+
+    def _iter_due_drops(self, target: Target, schedules: Schedules) -> Iterator[_DueDrop]:
+        lapses = LapseReader(self._space, target, schedules)
+        for item in lapses.periods:
+            cause = rule.decide_drop(lapses.read_facts(item))
+            if cause is None:
+                continue
+            # A command that is running cannot be called back, so its task records how it ends.
+            running = {task for task, effect in lapses.effects.items() if effect.is_running}
+            tasks = [task.id for task in item.period.list_open_tasks() if task.id not in running]
+            if tasks:
+                yield _DueDrop(item.name, item.period.start_ms, cause, tuple(tasks))
 
     # --- periods ---------------------------------------------------------------------------------
 
@@ -229,7 +281,14 @@ class RoutineKeeper:
             since_ms = history.find_start_ms(current, schedule) or 0
             until_ms = self._space.runtime.now_ms() - self._compute_stagger_ms()
             if start_ms := next(schedule.timing.iter_past_ms(since_ms, until_ms), None):
-                periods.append(_DuePeriod(schedule, current[0].id, start_ms, since_ms))
+                period = _DuePeriod(
+                    schedule=schedule,
+                    version=current[0].id,
+                    start_ms=start_ms,
+                    slot=history.name_slot(schedule, start_ms),
+                    since_ms=since_ms,
+                )
+                periods.append(period)
         return periods
 
     def _read_periods(self, schedule: Schedule) -> list[Period]:
@@ -242,34 +301,39 @@ class RoutineKeeper:
         # A period far ahead comes from a wrong clock, and must not stop the routine until then.
         horizon_ms = space.runtime.now_ms() + DRIFT_MS_MAX
         is_overtaken = any(due.start_ms < item.start_ms <= horizon_ms for item in recorded)
-        if is_overtaken or not may_fill_slot(view, _name_slot(due)):
+        if is_overtaken or not may_fill_slot(view, due.slot):
             return rule.PeriodFacts(is_added=True)
         earlier = [item for item in recorded if item.tasks and item.start_ms < due.start_ms]
+        is_skipped = any(item.start_ms == due.start_ms for item in recorded)
         return rule.PeriodFacts(
             is_blocked=find_start_block(space) is not None,
-            is_skipped=any(item.start_ms == due.start_ms for item in recorded),
-            had_earlier_ended=not any(
-                item.list_open_tasks() or history.read_last_change_ms(view, item) > due.start_ms
-                for item in earlier
-            ),
+            is_too_late=due.schedule.is_too_late(due.start_ms, space.runtime.now_ms()),
+            is_skipped=is_skipped,
+            had_earlier_ended=not is_skipped
+            or all(self._had_ended(item, due.start_ms) for item in earlier),
         )
 
-    def _advance_period(self, target: Target, due: _DuePeriod, take_snapshot: TakeSnapshot) -> None:
+    def _had_ended(self, period: Period, before_ms: int) -> bool:
+        """Return whether `period` had ended by `before_ms`, apart from an effect that failed."""
+        view = self._space.read_snapshot()
+        if history.read_last_change_ms(view, period) > before_ms:
+            return False
+        open_tasks = period.list_open_tasks()
+        effects = read_effect_progress(view, open_tasks).values()
+        return not open_tasks or any(effect.has_failed for effect in effects)
+
+    def _advance_period(
+        self, target: Target, schedules: Schedules, due: _DuePeriod, take_snapshot: TakeSnapshot
+    ) -> None:
         schedule = due.schedule
         recorded = self._read_periods(schedule)
         facts = self._read_facts(due, recorded)
         if not rule.decide_period(facts):
             return  # no snapshot is needed
-        earlier = [item for item in recorded if item.list_open_tasks()]
-        outcomes = {}
-        if earlier:
-            tasks = [task.id for item in earlier for task in item.list_open_tasks()]
-            snapshot = take_snapshot(tasks)
-            reader = OutcomeReader(self._space, snapshot)
-            self._record_failures(schedule, earlier, reader)
-            outcomes = {task: reader.read_outcome(task).state for task in tasks}
-        is_unfinished = "unfinished" in outcomes.values()
-        action = rule.decide_period(replace(facts, is_earlier_unfinished=is_unfinished))
+        lapses = LapseReader(self._space, target, schedules)
+        leftovers = self.read_leftovers(schedule, lapses, take_snapshot)
+        facts = replace(facts, is_earlier_unfinished=bool(leftovers.unfinished))
+        action = rule.decide_period(facts)
         time = schedule.timing.format_time(due.start_ms)
         if action == "skip":
             self._append(
@@ -279,48 +343,33 @@ class RoutineKeeper:
                 f"{schedule.name}: skipped {time}, because an earlier period is unfinished"
             )
         elif action == "add":
-            stopped = [task for task, state in outcomes.items() if state == "stopped"]
-            self._add_period(target, due, recorded, stopped)
+            self._add_period(target, due, recorded, leftovers.stopped)
+
+    def read_leftovers(
+        self, schedule: Schedule, lapses: LapseReader, take_snapshot: TakeSnapshot
+    ) -> Leftovers:
+        """Return what the earlier periods of `schedule` have left, and record their failures."""
+        earlier = [item for item in lapses.periods if item.name == schedule.name]
+        if not earlier:
+            return Leftovers()
+        periods = [item.period for item in earlier]
+        snapshot = take_snapshot([task.id for item in periods for task in item.list_open_tasks()])
+        reader = OutcomeReader(self._space, snapshot)
+        leftovers = divide_open_tasks(earlier, lapses, reader, snapshot)
+        self._record_failures(schedule, periods, reader)
+        return leftovers
 
     def _add_period(
         self, target: Target, due: _DuePeriod, recorded: Sequence[Period], stopped: Sequence[str]
     ) -> None:
-        """Add the tasks of `due`, and drop the `stopped` ones, whose results would come late."""
-        space, schedule, slot = self._space, due.schedule, _name_slot(due)
-
-        def build_template(step: ImportStep) -> TaskAdd:
-            return TaskAdd(
-                title=step.item.title,
-                base=target.commit,
-                onto=target.name,
-                tests=() if step.item.wants_answer else step.item.tests,
-                wants_answer=step.item.wants_answer,
-                orders_effect=bool(step.item.agent),  # a person has approved the target's file
-            )
-
-        context = describe_period(space, schedule, due.start_ms)
-        drafts = build_set_drafts(schedule.steps, slot, build_template, context)
-        count = len(drafts)
-        bodies: list[Body] = [
-            TaskSetAdd(slot=slot, tasks=tuple(map(build_draft_id, range(count)))),
-            RoutinePeriod(
-                name=schedule.name,
-                period_ms=due.start_ms,
-                version=due.version,
-                set=build_draft_id(count),
-            ),
-            *(build_state_edit(space.refresh_view(), task, "dropped") for task in stopped),
-        ]
+        schedule = due.schedule
         try:
-            written = space.append_linked(
-                [*drafts, *(Draft(body=body) for body in bodies)], _KEEPER
-            )
+            tasks = add_period(self._space, target, due, stopped)
         except (HeldError, InvalidError, LimitError) as error:
             self._refused[schedule.digest] = f"tasks: {error.message}"
             return
-        update_fences(space, [item.id for item in written[:count]])
         time = schedule.timing.format_time(due.start_ms)
-        message = f"{schedule.name}: added {format_count(count, 'task')} for {time}"
+        message = f"{schedule.name}: added {format_count(len(tasks), 'task')} for {time}"
         if missed := _count_missed_periods(due, recorded):
             message += f"; {format_count(missed, 'earlier period')} did not run"
         self._notify(message)
@@ -342,11 +391,7 @@ class RoutineKeeper:
             self._notify(f"{schedule.name}: {time} has failed: {reason}")
 
     def _append(self, body: Body) -> None:
-        self._space.append(Draft(body=body), _KEEPER)
-
-
-def _name_slot(due: _DuePeriod) -> str:
-    return f"routine {due.schedule.name} {due.schedule.timing.name_period(due.start_ms)}"
+        self._space.append(Draft(body=body), KEEPER)
 
 
 def _count_missed_periods(due: _DuePeriod, recorded: Sequence[Period]) -> int:

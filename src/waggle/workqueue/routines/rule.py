@@ -1,4 +1,4 @@
-"""When a device records a version of a schedule, and what it does with a period. Pure."""
+"""When a device records a version of a schedule, adds a period, or gives one up. Pure."""
 
 from __future__ import annotations
 
@@ -20,12 +20,17 @@ class VersionFacts(Struct, frozen=True, kw_only=True):
     """Whether the target was fetched after those versions had arrived."""
     has_recorded_commit: bool
     """Whether this device has already recorded a version for its target's commit."""
+    is_removal: bool = False
+    may_be_behind: bool = False
+    """Whether its target may only lag behind the one from which those versions were recorded."""
 
 
 def may_replace_version(facts: VersionFacts) -> bool:
     """Return whether the device records its own version. If not, it runs no period of either."""
     if facts.is_newer:
         return True
+    if facts.is_removal and facts.may_be_behind:  # a removal drops tasks, so it must be certain
+        return False
     # The branch was rewritten, or the devices do not share it. Insisting would fill both logs.
     return facts.is_fetched and not facts.has_recorded_commit
 
@@ -37,15 +42,16 @@ class PeriodFacts(Struct, frozen=True, kw_only=True):
     """Whether it or a later one has tasks already."""
     is_blocked: bool = False
     """Whether work is paused, or entries of a trusted device are held back."""
+    is_too_late: bool = False
     is_skipped: bool = False
     is_earlier_unfinished: bool = False
     had_earlier_ended: bool = True
-    """Whether all tasks of earlier periods were closed before it began."""
+    """Whether each earlier period had ended before it began, or has a failed effect."""
 
 
 def decide_period(facts: PeriodFacts) -> Literal["add", "skip", ""]:
     """Return what to do with the latest period."""
-    if facts.is_added or facts.is_blocked:
+    if facts.is_added or facts.is_blocked or facts.is_too_late:
         return ""
     # A skip is final, unless its device had not heard that the earlier period was over.
     if facts.is_skipped and not facts.had_earlier_ended:
@@ -53,6 +59,48 @@ def decide_period(facts: PeriodFacts) -> Literal["add", "skip", ""]:
     if facts.is_earlier_unfinished:
         return "" if facts.is_skipped else "skip"
     return "add"
+
+
+RoutineListing = Literal["listed", "removed", "disputed"]
+"""Whether a routine still exists. It is `disputed` while the target and the log disagree."""
+DropCause = Literal["removed", "late", "replaced"]
+HoldCause = Literal["disputed", "late", "overtaken"]
+
+
+class LapseFacts(Struct, frozen=True, kw_only=True):
+    """Everything that decides whether a period that has tasks is still wanted."""
+
+    listing: RoutineListing = "listed"
+    is_late: bool = False
+    """Whether its `max_delay` has passed."""
+    is_replaced: bool = False
+    """Whether a later period has begun, and the schedule says `overlap = "replace"`."""
+    has_started: bool = False
+    """Whether one of its effects has, or may have, done something."""
+
+
+def decide_drop(facts: LapseFacts) -> DropCause | None:
+    """Return why the open tasks of a period are dropped, or None if they stay."""
+    if facts.listing == "removed":
+        return "removed"
+    if facts.has_started:  # only a person can say what to do about half a deployment
+        return None
+    if facts.is_late:
+        return "late"
+    return "replaced" if facts.is_replaced else None
+
+
+def decide_hold(facts: LapseFacts, *, is_overtaken: bool) -> HoldCause | None:
+    """Return why an effect of a period that stays waits for a person, or None if it need not.
+
+    It `is_overtaken` if it has failed, the routine has gone on, and nobody has asked for a retry.
+    """
+    if facts.listing == "disputed":
+        return "disputed"
+    if facts.is_late:
+        return "late"
+    # Otherwise a week of old messages would go out together when a server comes back.
+    return "overtaken" if is_overtaken else None
 
 
 def compute_stagger_ms(replica: str, devices: frozenset[str]) -> int:

@@ -15,10 +15,28 @@ from waggle.workqueue.records.routines import (
     RoutineVersion,
 )
 from waggle.workqueue.routines import history
+from waggle.workqueue.routines.rule import RoutineListing
 from waggle.workqueue.routines.schedules import (
     Schedule,
     Schedules,
 )
+
+
+def add_mistyped_schedules(
+    target: Target, schedules: Schedules, versions: Sequence[RoutineVersion]
+) -> Schedules:
+    """Return `schedules`, with each routine that a typo hides as invalid and not as removed."""
+    if not schedules.typo:
+        return schedules
+    absent = {version.body.name for version in versions} - schedules.valid.keys()
+    hidden = {
+        name: schedules.typo
+        for name in sorted(absent)
+        if any(
+            item.body.digest for item in history.list_current_versions(versions, target.name, name)
+        )
+    }
+    return replace(schedules, problems={**hidden, **schedules.problems})
 
 
 def find_changed_schedules(
@@ -44,6 +62,32 @@ def is_target_newer(space: LocalSpace, target: Target, current: Sequence[Routine
     if commits == {target.commit}:
         return False
     return all(git.find_commit(item) and git.is_ancestor(item, target.commit) for item in commits)
+
+
+def may_target_be_behind(
+    space: LocalSpace, target: Target, current: Sequence[RoutineVersion]
+) -> bool:
+    """Return whether `target`, which is not newer than `current`, may be old and not rewritten."""
+    others = [version.body.commit for version in current if version.replica != space.replica]
+    if not others:
+        return False
+    # A branch without a remote moves only when someone updates it in this clone.
+    git = open_common_git(space.repository)
+    return target.remote is None or not all(map(git.find_commit, others))
+
+
+def read_listing(
+    space: LocalSpace, target: Target, current: Sequence[RoutineVersion], *, is_on_target: bool
+) -> RoutineListing:
+    """Return whether the routine with the `current` versions exists, given the target's file."""
+    live = [version for version in current if version.body.digest]
+    if is_on_target:
+        return "listed" if live else "disputed"
+    if not live or is_target_newer(space, target, live):
+        return "removed"
+    if target.remote is None and may_target_be_behind(space, target, live):
+        return "listed"
+    return "disputed"
 
 
 def build_version(

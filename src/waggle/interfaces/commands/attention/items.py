@@ -105,6 +105,8 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The device on which it arose."""
     routine: str | None = None
     """The routine that has failed, is skipped or is invalid."""
+    notice_id: str | None = None
+    """Items that share this get one notification, such as a routine's failures in a row."""
     verdict: Verdict | None = None
     """The verdict on `candidate`."""
     finding: RankingFinding = RankingFinding()

@@ -96,7 +96,9 @@ class Outbox:
             items = [item for item in items if item.device == space.replica]
         histories, pending = {}, []
         for item in items:
-            subject = f"item {item.id}"
+            subject = f"item {item.notice_id or item.id}"
+            if subject in histories:
+                continue
             history = histories[subject] = self._read_history(space, subject)
             turn = notifications.count_devices_before(space.replica, item.device, senders)
             due_ms = notifications.compute_due_ms(item, history, turn, is_exiting=is_exiting)

@@ -20,7 +20,7 @@ from waggle.interfaces.commands.attention.items import (
     build_item_id,
 )
 from waggle.interfaces.commands.attention.task_items import iter_task_items
-from waggle.interfaces.commands.routine_status import PeriodStatus, RoutineStatus, find_last_run
+from waggle.interfaces.commands.routine_status import PeriodStatus, RoutineStatus
 from waggle.workqueue.integration.task_targets import format_onto_option
 
 
@@ -93,15 +93,23 @@ def _find_latest_ms(facts: AttentionFacts, tasks: Iterable[str]) -> int | None:
 
 def _add_routine(items: list[AttentionItem], routine: RoutineStatus) -> list[AttentionItem]:
     """Return `items` with what is wrong with `routine`."""
-    open_tasks = [task for period in routine.periods for task in period.open_tasks]
-    causes = [item for item in items if item.task in open_tasks]
-    last = find_last_run(routine)
-    if last and last.state == "failed":
-        for item in causes:
-            if item.task in last.open_tasks and _is_failure(item):
-                others = [other for other in items if other is not item]
-                return [*others, _attribute_to_routine(item, routine, last)]
+    period_by_task = {task: period for period in routine.periods for task in period.open_tasks}
+    items = [
+        _attribute_to_routine(item, routine, period_by_task[item.task])
+        if item.task in period_by_task and _is_failure(item, period_by_task[item.task])
+        else item
+        for item in items
+    ]
+    failed = {item.task for item in items if item.routine == routine.name}
+    # A period with a failure is listed already, and keeps no later one from starting.
+    open_tasks = [
+        task
+        for period in routine.periods
+        if failed.isdisjoint(period.open_tasks)
+        for task in period.open_tasks
+    ]
     if open_tasks and routine.periods[0].state == "skipped":
+        causes = [item for item in items if item.task in open_tasks]
         causes += [item for item in items if item.kind in {"agent", "worker", "landing"}]
         return [*items, _build_skipped_routine_item(routine, open_tasks, causes)]
     return items
@@ -117,18 +125,24 @@ def _iter_invalid_routines(facts: AttentionFacts) -> Iterator[AttentionItem]:
         yield replace(item, summary=problem, routine=name)
 
 
-def _build_routine_id(routine: RoutineStatus) -> str:
-    """Return one id for all that goes wrong with `routine` until it next succeeds."""
-    return build_item_id("routine", routine.name, routine.last_done_ms)
+def _build_routine_id(routine: RoutineStatus, period: PeriodStatus) -> str:
+    """Return one id for all that goes wrong between the successes before and after `period`."""
+    successes = [other.start_ms for other in routine.periods if other.state == "done"]
+    successes.append(routine.last_done_ms)
+    last_ms = max((start_ms for start_ms in successes if start_ms < period.start_ms), default=0)
+    return build_item_id("routine", routine.name, last_ms)
 
 
 def _attribute_to_routine(
     item: AttentionItem, routine: RoutineStatus, period: PeriodStatus
 ) -> AttentionItem:
     """Return the failure `item` as that of `routine`, so that each period is not news again."""
-    cause = f"routine {routine.name}: {period.time} has failed: {period.reason}"
+    reason = f"{sanitize_line(item.title, 60)}: {item.cause}"
     return replace(
-        item, id=_build_routine_id(routine), routine=routine.name, summary=f"{cause}; {item.action}"
+        item,
+        notice_id=_build_routine_id(routine, period),
+        routine=routine.name,
+        summary=f"routine {routine.name}: {period.time} has failed: {reason}; {item.action}",
     )
 
 
@@ -150,12 +164,14 @@ def _build_skipped_routine_item(
     item = build_item("routine", routine.name, routine.name, cause, action)
     return replace(
         item,
-        id=_build_routine_id(routine),
+        id=_build_routine_id(routine, routine.periods[0]),
         routine=routine.name,
         since_ms=skipped[-1].start_ms,
         blocks=len(skipped),
     )
 
 
-def _is_failure(item: AttentionItem) -> bool:
+def _is_failure(item: AttentionItem, period: PeriodStatus) -> bool:
+    if item.kind == "on hold":  # as a failed effect is, once the routine has gone on
+        return period.state == "failed" and item.effect is not None
     return item.kind in {"failed", "in doubt"}

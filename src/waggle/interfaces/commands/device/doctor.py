@@ -27,7 +27,7 @@ from waggle.interfaces.commands.sandbox_options import (
     SandboxOpt,
     WritableOpt,
 )
-from waggle.interfaces.diagnostics import connected_clients, forge, settings
+from waggle.interfaces.diagnostics import connected_clients, forge, routines, settings
 from waggle.interfaces.diagnostics.device import run_checks
 from waggle.interfaces.diagnostics.findings import (
     Diagnoses,
@@ -151,6 +151,7 @@ def doctor(  # noqa: PLR0913 - one for each option
         )
         findings += sandbox_findings
         findings += _check_settings(context, options, sandbox_findings, runs_tests=runs_tests)
+        findings += _check_routines(context)
         findings += connected_clients.check_connected_clients(context.repository, context.environ)
         findings += forge.check_forge(context.checkout, context.runtime)
     is_healthy = all(item.severity != "error" for item in findings)
@@ -206,3 +207,10 @@ def _check_settings(
     trial = settings.BaselineTrial(lambda: context.space, context.run_async) if runs_tests else None
     yield from settings.verify_settings(context.checkout, content, options, trial)
     yield from settings.check_settings_apply(context.checkout, content)
+
+
+def _check_routines(context: Context) -> Diagnoses:
+    with suppress(WaggleError):  # other checks report a file or a store that cannot be read
+        space = context.space if has_store(context) else None
+        content = read_checkout_file(context.checkout)
+        yield from routines.check_routines(content, space, context.runtime.now_ms())

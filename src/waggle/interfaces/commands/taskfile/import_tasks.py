@@ -138,6 +138,9 @@ def import_queue(  # noqa: PLR0913 - the command's options
         bool, opt("write task numbers into a Markdown list, and keep it up to date")
     ] = False,
     onto: OntoOpt = None,
+    routine: Annotated[
+        str | None, opt("run this routine now: add its tasks, and read no file", "NAME")
+    ] = None,
 ) -> Imported:
     """Import tasks from a list, plan or export.
 
@@ -147,7 +150,17 @@ def import_queue(  # noqa: PLR0913 - the command's options
     waggle did not generate is left unchanged unless you pass --rewrite.
 
     If you trust other devices, their logs are fetched first.
+
+    With --routine, the operator adds the tasks of a routine in .waggle.toml outside its schedule.
     """
+    if routine is not None:
+        if path != QUEUE_FILE or any((test, status, optional, tag, rewrite, onto)):
+            raise WaggleError(
+                "usage",
+                "--routine takes its tasks from .waggle.toml as they are; nothing was added",
+                "Omit the file and the options for it.",
+            )
+        return _run_routine(context, routine, dry_run=dry_run)
     options = ImportOptions(
         dry_run=dry_run,
         rewrite=rewrite,
@@ -172,6 +185,20 @@ def import_queue(  # noqa: PLR0913 - the command's options
             f"the added tasks are for {onto}; `waggle task edit TASK --onto` moves earlier ones"
         )
     return imported
+
+
+def _run_routine(context: Context, name: str, *, dry_run: bool) -> Imported:
+    from waggle.interfaces.commands.taskfile import routine_runs  # slow to load
+
+    imported = Imported(
+        added=[], edited=[], removed=[], not_read=[], rendered=True, dry_run=dry_run
+    )
+    if dry_run:
+        return msgspec.structs.replace(imported, planned=routine_runs.preview_run(context, name))
+    added, notes = routine_runs.run_now(context, name)
+    return msgspec.structs.replace(
+        imported, added=added, notes=notes, durable=Durable(journal=True)
+    )
 
 
 def _has_store(context: Context) -> bool:
