@@ -122,6 +122,7 @@ from waggle.interfaces.commands.forge_links import (
     LinkedPullRequest,
     LinkedTask,
 )
+from waggle.interfaces.commands.goal_trial import GoalTrial
 from waggle.interfaces.commands.landing.combine import Combined
 from waggle.interfaces.commands.landing.land import Landed
 from waggle.interfaces.commands.landing.output import (
@@ -256,7 +257,7 @@ from waggle.workqueue.records.forge_entries import (
     ForgeRevision,
     ForgeTask,
 )
-from waggle.workqueue.records.goals import GoalCheck, GoalReport, GoalRound
+from waggle.workqueue.records.goals import GoalCheck, GoalEdit, GoalReport, GoalRound, GoalRun
 from waggle.workqueue.records.notices import NoticeSent
 from waggle.workqueue.records.routines import RoutineDefine, RoutineFailure, RoutinePeriod
 from waggle.workqueue.records.targets import TargetAssign, TargetMove, TargetSeen
@@ -394,9 +395,12 @@ __all__ = [
     "ForgeTask",
     "Fork",
     "GoalCheck",
+    "GoalEdit",
     "GoalReport",
     "GoalRound",
+    "GoalRun",
     "GoalStatus",
+    "GoalTrial",
     "Hear",
     "HeartbeatRecorded",
     "HeartbeatsExchanged",

@@ -95,9 +95,9 @@ FOLDS = (
     ),
     (
         "goals",
-        1,
+        2,
         "2ef1bec2",
-        "goal.check goal.report goal.round",
+        "goal.check goal.edit goal.report goal.round goal.run",
         "workqueue.records.goals:GOAL_FOLD",
     ),
     ("notices", 2, "7dda6970", "notice.sent", "workqueue.records.notices:NOTICE_FOLD"),
@@ -138,5 +138,6 @@ EXTENSIONS = (
     ("after_sync", "workqueue.workers.sync_upkeep:clean_up_after_sync", ""),
     ("after_archiving", "workqueue.scheduling.checkpoint_sync:delete_spent_checkpoint_refs", ""),
     ("poll_for_watchers", "workqueue.integration.remote_branches:poll_worker_targets", ""),
+    ("purpose", "workqueue.goals.briefing:describe_purpose", "goals"),
 )
 """The extension point, location and folds of each extension."""

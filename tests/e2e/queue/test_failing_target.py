@@ -108,3 +108,12 @@ def test_no_agent_starts_if_no_test_starts_unless_a_task_is_the_fix(project):
     assert not project.entries("candidate.publish")
     work(project, re.search(r"repeat this command with (--[\w-]+)", outcome.err)[1])
     assert project.git("show", "main:app.py").strip() == APP.strip()
+
+
+def test_a_later_fix_releases_a_held_change_even_if_only_prose_follows(project):
+    project.commit(FILES)
+    held = project.change(HARMLESS)
+    fix = project.change({"stock.py": "def worth():\n    return 6\n"}, "--depends", held)
+    project.change({"notes.md": "prose\n"}, "--depends", fix)
+    assert work(project).status == 0
+    assert "LIMIT" in project.git("show", "main:app.py")

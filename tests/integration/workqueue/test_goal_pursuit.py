@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 from tests.support.attention import open_context, send_notifications
 from tests.support.queue.answering import answer_question
 from tests.support.queue.project_life import WORKER, ProjectLife
 
 from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.agents.records.steering import AgentStop
+from waggle.agents.reviews.reviewer import load_task_text
 from waggle.core.ledger.requests import OfferedEffect
 from waggle.core.log.format.entry import Agent
 from waggle.core.state.pauses import WorkPause
@@ -16,20 +18,21 @@ from waggle.core.state.prompts import load_trusted_note
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.choices import ResultChosen
-from waggle.core.votes.rulings import Rejection
+from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.winners.chosen_answers import hash_task_text
 from waggle.core.winners.samples import append_sample, build_sample
 from waggle.interfaces.commands.attention.reader import read_attention
-from waggle.interfaces.commands.goal_status import list_goal_statuses
+from waggle.interfaces.commands.goal_status import describe_next_step, list_goal_statuses
 from waggle.workqueue.effects.facts import FactReader, list_needed_tasks
-from waggle.workqueue.effects.rule import explain_unmet_dependency
+from waggle.workqueue.effects.rule import decide_effect
 from waggle.workqueue.goals import rounds
 from waggle.workqueue.goals.pursuer import CHECKS_MAX, GoalPursuer
 from waggle.workqueue.goals.results import find_commit_to_check, find_harness_commit
 from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
 from waggle.workqueue.integration.goal_chains import list_goals
+from waggle.workqueue.integration.goal_runs import list_expected_failures
 from waggle.workqueue.integration.surplus_sets import build_removal
-from waggle.workqueue.records.goals import GoalCheck, list_checks
+from waggle.workqueue.records.goals import GoalCheck, GoalEdit, GoalRound, GoalRun, list_checks
 from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX
 from waggle.workqueue.taskfile.set_import import read_set_steps
 
@@ -43,6 +46,7 @@ class Pursuit(ProjectLife):
     def __init__(self, world, test=None):
         super().__init__(world)
         self.test_failure, self.is_over_budget = "", False
+        self.test_outcome = {}
         self.pursuer = GoalPursuer(self.space, lambda _message, _task: None)
         terms = rounds.GoalTerms(text="Describe the fruits", rounds_max=2, test=test)
         first = [self.add(), self.add()]
@@ -63,8 +67,29 @@ class Pursuit(ProjectLife):
             written, snapshot = self.space.last_written, self.refresh()
             for due in self.pursuer.advance(snapshot, lambda _task: self.is_over_budget):
                 commit = find_commit_to_check(snapshot, due.results, has_tests=False)
-                self.pursuer.record_check(due, commit, self.test_failure)
+                self.pursuer.record_check(due, commit, self.run_test(commit))
         return next(iter(list_goal_statuses(self.space)), None)
+
+    def run_test(self, commit, **outcome):
+        """Return the record of a run of the goal's test on `commit`, if it has a test."""
+        if not self.goal.test:
+            return None
+        return GoalRun(
+            question=self.goal.first_question,
+            terms=self.goal.test_terms.digest,
+            tree=self.git("rev-parse", f"{commit}^{{tree}}"),
+            passed=not self.test_failure,
+            failure=self.test_failure,
+            **{**self.test_outcome, **outcome},
+        )
+
+    def edit_goal(self, **terms):
+        self.append(GoalEdit(question=self.goal.first_question, **terms))
+
+    def close(self):
+        """Do as `task done` does for a person."""
+        self.edit(self.goal.question, state="done")
+        self.edit_goal(closes=True)
 
     def finish_round(self):
         candidates = [self.publish(task) for task in self.goal.rounds[-1].tasks]
@@ -88,14 +113,13 @@ class Pursuit(ProjectLife):
         return self.refresh().list_states()[task]
 
     def explain_effect_wait(self, task):
-        """Return which dependency the effect of `task` waits for, or "" if none."""
+        """Return what the effect of `task` waits for, or "" if it would be requested."""
         effect = self.read_task(task)
         needed = list_needed_tasks(self.space, [effect])
         snapshot = self.take_snapshot(is_read_only=True, is_complete=False, including=needed)
         reader = FactReader(self.space, self.merges, snapshot, {task})
         facts = reader.read_facts(effect, OfferedEffect(run=("true",)), {}, "")
-        decision = explain_unmet_dependency(task, facts.dependencies, "main")
-        return decision.reason if decision else ""
+        return decide_effect(replace(facts, order_problem=""), now_ms=0).reason
 
 
 @pytest.fixture
@@ -220,7 +244,7 @@ def test_a_paused_goal_starts_nothing_and_a_late_check_does_not_lift_the_pause(p
     snapshot = pursuit.refresh()
     (due,) = pursuit.pursuer.advance(snapshot, lambda _task: False)
     pursuit.append(AgentStop(task=pursuit.goal.question))
-    pursuit.pursuer.record_check(due, snapshot.tip, "")
+    pursuit.pursuer.record_check(due, snapshot.tip, None)
     assert pursuit.work().state == "paused"
 
 
@@ -371,7 +395,9 @@ def test_a_yes_with_a_failed_test_releases_nothing_until_a_person_closes_the_goa
     assert pursuit.read_state(announcement) == "waiting"
     assert "until the goal" in pursuit.explain_effect_wait(deployment)
 
-    pursuit.edit(question, state="done")
+    pursuit.edit(question, state="done")  # as an import or an older version may for any agent
+    assert pursuit.read_state(announcement) == "waiting"
+    pursuit.close()
     assert pursuit.read_state(announcement) == "ready"
     assert pursuit.explain_effect_wait(deployment) == ""
 
@@ -394,3 +420,133 @@ def test_an_agent_that_closes_an_unmet_goal_releases_nothing(pursuit):
     pursuit.edit(question, state="done", sandboxed=True)
     assert pursuit.explain_effect_wait(deployment)
     assert pursuit.read_state(announcement) == "waiting"
+
+
+def test_an_effect_runs_only_on_a_commit_on_which_the_goals_test_has_passed(world):
+    pursuit = Pursuit(world, test="sh goal.sh")
+    deployment = pursuit.add(assignee="deploy", depends=(pursuit.goal.question,))
+    pursuit.finish_round()
+    pursuit.answer("ANSWER: yes")
+    pursuit.land()
+    assert pursuit.explain_effect_wait(deployment) == ""
+
+    pursuit.publish(pursuit.add())
+    pursuit.land()
+    assert "to run the test of goal" in pursuit.explain_effect_wait(deployment)
+    pursuit.test_failure = "it exited with 1"
+    pursuit.append(pursuit.run_test("main"))
+    assert "fails the test of goal" in pursuit.explain_effect_wait(deployment)
+
+    pursuit.close()
+    assert pursuit.explain_effect_wait(deployment) == ""
+
+
+def test_an_older_versions_closing_ends_a_goal_that_it_began_but_waives_no_test(world, monkeypatch):
+    def build_older_round(**fields):
+        return replace(GoalRound(**fields), records_closing=False)
+
+    monkeypatch.setattr(rounds, "GoalRound", build_older_round)
+    pursuit = Pursuit(world, test="sh goal.sh")
+    announcement = pursuit.add(depends=(pursuit.goal.question,))
+    deployment = pursuit.add(assignee="deploy", depends=(pursuit.goal.question,))
+    for task in pursuit.goal.tasks:
+        pursuit.publish(task)
+    pursuit.land()
+    pursuit.edit(pursuit.goal.question, state="done")
+    assert (pursuit.work(), pursuit.read_state(announcement)) == (None, "ready")
+    assert "to run the test of goal" in pursuit.explain_effect_wait(deployment)
+    pursuit.append(pursuit.run_test("main"))
+    assert pursuit.explain_effect_wait(deployment) == ""
+
+
+def test_a_question_that_an_agent_marks_as_done_stops_its_goal_for_a_person(pursuit):
+    pursuit.finish_round()
+    pursuit.edit(pursuit.goal.question, state="done")
+    assert pursuit.work().cause == "marked_done"
+    pursuit.edit(pursuit.goal.question, state="open")
+    assert pursuit.work().state == "working"
+
+
+def test_failures_are_expected_until_the_goals_changes_have_landed(world):
+    pursuit = Pursuit(world, test="pytest")
+    pursuit.append(pursuit.run_test("main", is_first=True, failing=("test_goal.py",)))
+    pursuit.test_outcome = {"failing": ("what an agent's code has reported",)}
+    pursuit.finish_round()
+    assert pursuit.answer("ANSWER: yes").state == "met"
+    assert list_expected_failures(pursuit.space) == ("test_goal.py",)
+    pursuit.land()
+    assert list_expected_failures(pursuit.space) == ()
+
+
+def test_no_task_starts_until_the_test_can_on_some_device(world):
+    pursuit = Pursuit(world, test="pytset")
+    pursuit.append(pursuit.run_test("main", is_first=True, problem="the program is missing"))
+    assert pursuit.work().cause == "test_cannot_start"
+    assert {pursuit.read_state(task) for task in pursuit.goal.tasks} == {"waiting"}
+    pursuit.append(pursuit.run_test("main", is_first=True))
+    pursuit.append(pursuit.run_test("main", is_first=True, problem="it is missing elsewhere"))
+    assert {pursuit.read_state(task) for task in pursuit.goal.tasks} == {"ready"}
+
+
+def test_a_failure_that_no_agent_can_repair_adds_no_round_until_a_person_wants_one(world):
+    pursuit = Pursuit(world, test="make coverage")
+    pursuit.test_failure = "it exited with 1"
+    pursuit.test_outcome = {"uncounted": ("tests/test_[new].py",)}
+    pursuit.finish_round()
+    status = pursuit.answer(NO)
+    assert (status.state, status.round, status.cause) == ("stopped", 1, "uncounted_files")
+    assert "--work 'tests/test_[[]new].py'" in describe_next_step(status)
+    pursuit.edit_goal(rounds_max=2)
+    assert pursuit.work().round == 2
+
+
+def test_added_rounds_continue_a_goal_that_has_stopped_and_landed(pursuit):
+    for _ in range(2):
+        pursuit.finish_round()
+        pursuit.answer(NO)
+    pursuit.land()
+    assert "--rounds 3" in describe_next_step(pursuit.work())
+    pursuit.edit_goal(rounds_max=3)
+    status = pursuit.work()
+    assert (status.state, status.round, status.rounds_max) == ("working", 3, 3)
+
+
+def test_a_corrected_test_takes_the_yes_back_until_it_has_passed(world):
+    pursuit = Pursuit(world, test="true")
+    announcement = pursuit.add(depends=(pursuit.goal.question,))
+    pursuit.finish_round()
+    pursuit.answer("ANSWER: yes")
+    pursuit.land()
+    pursuit.edit_goal(test="make check")
+    assert pursuit.read_state(announcement) == "waiting"
+    pursuit.test_failure = "it exited with 2"
+    assert pursuit.work().state == "working"
+    assert pursuit.answer("ANSWER: yes").state == "stopped"
+
+
+def test_every_agent_gets_the_current_wording_and_the_failing_tests(world):
+    pursuit = Pursuit(world, test="pytest")
+    pursuit.test_failure = "failing: test_pears"
+    pursuit.test_outcome = {"failing": ("test_pears",), "output": "E assert 2 == 3"}
+    pursuit.finish_round()
+    pursuit.answer(NO)
+    pursuit.edit(pursuit.goal.question, prompt="Draw the plums\nin color")
+    text = load_task_text(pursuit.space, pursuit.read_task(pursuit.goal.tasks[-1]))
+    assert "Describe the fruits" not in text
+    for part in ("> Draw the plums\n> in color", "`pytest`", "test_pears", "E assert 2 == 3"):
+        assert part in text
+    assert pursuit.work().title == "Draw the plums"
+    assert "plums" not in load_task_text(pursuit.space, pursuit.read_task(pursuit.add()))
+
+
+def test_the_rounds_of_a_no_end_when_a_yes_wins(pursuit):
+    pursuit.finish_round()
+    question, space = pursuit.read_task(pursuit.goal.question), pursuit.space
+    assert pursuit.answer(NO).round == 2
+    (needless,) = pursuit.goal.rounds[1].tasks
+    body = build_sample(question, "ANSWER: yes", hash_task_text(space, question))
+    late_yes = append_sample(space, body, "ANSWER: yes", Agent(name="ann")).id
+    assert pursuit.work().round == 2  # a tie does not meet a goal
+    pursuit.decide(Ruling, task=question.id, candidate=late_yes, reason="")
+    status = pursuit.work()
+    assert (status.state, status.round, pursuit.read_state(needless)) == ("met", 1, "dropped")

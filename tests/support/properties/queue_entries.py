@@ -30,7 +30,7 @@ from waggle.workqueue.records.forge_entries import (
     ForgeRevision,
     ForgeTask,
 )
-from waggle.workqueue.records.goals import GoalCheck, GoalReport, GoalRound
+from waggle.workqueue.records.goals import GoalCheck, GoalEdit, GoalReport, GoalRound, GoalRun
 from waggle.workqueue.records.notices import NoticeSent
 from waggle.workqueue.records.routines import RoutineDefine, RoutineFailure, RoutinePeriod
 from waggle.workqueue.records.targets import TargetAssign, TargetMove, TargetSeen
@@ -158,6 +158,10 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     RoutineFailure: lambda world: RoutineFailure(set=world.task(), reason="it failed"),
     GoalRound: lambda world: GoalRound(set=world.task(), question=world.task()),
     GoalCheck: _goal_check,
+    GoalEdit: lambda world: GoalEdit(question=world.task(), test=world.random.choice((None, "t"))),
+    GoalRun: lambda world: GoalRun(
+        question=world.task(), terms="0" * 32, tree=world.random.choice(TREES)
+    ),
     GoalReport: lambda world: GoalReport(question=world.task(), state="met"),
     NoticeSent: lambda world: NoticeSent(subject=world.random.choice("ab")),
 }

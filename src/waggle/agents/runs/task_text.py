@@ -6,12 +6,15 @@ That text includes the answers of the task's dependencies, so a new answer acts 
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
+
+from msgspec import Struct
 
 from waggle.agents.runs import answer_budget
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX, ShownAnswer
 from waggle.agents.runs.prompt_parts import fence_as_data, load_prompt_with_note
+from waggle.core.log.view.registry import ExtensionPoint
 from waggle.core.state.prompts import require_whole_prompt
 from waggle.core.votes.markers import ANSWER_MARKER
 from waggle.core.winners.chosen_answers import AnswerReader, read_bare_answer
@@ -44,6 +47,25 @@ First reason step by step. Then end with a line that starts with `{ANSWER_MARKER
 bare conclusion, in as few words as the question allows."""
 
 
+class TaskPurpose(Struct, frozen=True, kw_only=True):
+    """What a task is for. It is not part of the task's text, so a change outdates no candidate."""
+
+    text: str = ""
+    titles: Mapping[str, str] = {}
+    """The current titles of questions that the task depends on, where theirs may be outdated."""
+
+
+DESCRIBE_PURPOSE = ExtensionPoint[Callable[["LocalSpace", "Task"], TaskPurpose | None]]("purpose")
+"""Returns the purpose of a task that is part of something larger, such as a goal."""
+
+
+def _find_purpose(space: LocalSpace, task: Task) -> TaskPurpose:
+    for describe_purpose in space.read_snapshot().load_extensions(DESCRIBE_PURPOSE):
+        if purpose := describe_purpose(space, task):
+            return purpose
+    return TaskPurpose()
+
+
 def load_prompt_with_answers(
     space: LocalSpace,
     task: Task,
@@ -51,7 +73,7 @@ def load_prompt_with_answers(
     *,
     given: Sequence[GivenAnswer] | None = None,
 ) -> str:
-    """Return the prompt of `task` with its note, and with the answers of its dependencies.
+    """Return the prompt of `task` with its note, its dependencies' answers and its purpose.
 
     Answers beyond `chars_max` are saved as files, which `list_answer_files` returns. A caller that
     has the answers already passes them as `given`. Raise `behind` if only the start of the prompt
@@ -59,13 +81,14 @@ def load_prompt_with_answers(
     """
     require_whole_prompt(space, task)
     text = load_prompt_with_note(space, task)
+    purpose = _find_purpose(space, task)
     if given is None or task.body.withholds_answers:
-        given = _read_given_answers(space, task)
+        given = _read_given_answers(space, task, purpose.titles)
     shown = _fit_given_answers(space, task, given, chars_max)
     for (title, _), answer in zip(given, shown, strict=True):
         exchange = f"{title}\n\n{answer.text}"
         text += _GIVEN_ANSWER.format(fence_as_data(exchange)) + answer.notice
-    return text + describe_answer_terms(task)
+    return text + purpose.text + describe_answer_terms(task)
 
 
 def describe_answer_terms(task: Task) -> str:
@@ -105,12 +128,15 @@ def fit_own_answers(space: LocalSpace, task: Task, texts: Sequence[str]) -> list
     return answer_budget.fit_and_save_answers(texts, directory, chars_max)
 
 
-def _read_given_answers(space: LocalSpace, task: Task) -> list[GivenAnswer]:
+def _read_given_answers(
+    space: LocalSpace, task: Task, titles: Mapping[str, str] | None = None
+) -> list[GivenAnswer]:
     if task.body.withholds_answers:
         return []
     given = AnswerReader(space).list_given_answers(task)
+    titles = titles or {}
     return [
-        (question.body.title, read_bare_answer(space, question, answer))
+        (titles.get(question.id, question.body.title), read_bare_answer(space, question, answer))
         for question, answer in given
     ]
 

@@ -67,6 +67,7 @@ SEGMENT_BYTES_MAX = 4 * 1024 * 1024
 AUTO_COMMIT_ENTRIES = SEGMENT_ENTRIES_MAX
 """An append commits the journal at this many uncommitted entries; a segment costs many fsyncs."""
 KEY_CHARS_MAX = 256
+GOAL_ROUNDS_MAX = 20
 SAMPLES_MAX = 100
 """The most attempts at a question with a lead."""
 NAME_CHARS_MAX = 128

@@ -485,10 +485,13 @@ class _Task:
         no_answer: bool = ...,
         attempts: int | None = ...,
         lead: int | None = ...,
+        rounds: int | None = ...,
+        goal_test: str | None = ...,
+        no_goal_test: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskWritten:
-        """Edit a task. Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`. A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates that have not landed are then out of date until an agent revises them, unless you pass `--keep`. `--answer`, `--no-answer`, `--attempts` and `--lead` apply only until the task has started."""
+        """Edit a task. Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`. A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates that have not landed are then out of date until an agent revises them, unless you pass `--keep`. `--answer`, `--no-answer`, `--attempts` and `--lead` apply only until the task has started. A person corrects a goal through its question: `--prompt` rewords it, and `--goal-test`, `--work`, `--protect` and `--rounds` change how it is checked."""
     def take(
         self,
         task: TaskLike | None = ...,
@@ -569,10 +572,13 @@ class MethodGroup:
         port: int | Sequence[int] = ...,
         rounds: int | None = ...,
         goal_test: str | None = ...,
+        work: str | Sequence[str] = ...,
+        protect: str | Sequence[str] = ...,
+        readable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Planned:
-        """Have an agent propose tasks for a goal. The agent inspects the repository in a sandbox, and its changes are discarded. You then choose which of the tasks to add. With --rounds or --goal-test, the plan ends in the question whether the goal is met. If it is not, workers add the answer's follow-ups as the next round, without asking you. --goal-test alone allows 3 rounds."""
+        """Have an agent propose tasks for a goal. The agent inspects the repository in a sandbox, and its changes are discarded. You then choose which of the tasks to add. With --rounds or --goal-test, the plan ends in the question whether the goal is met. If it is not, workers add the answer's follow-ups as the next round, without asking you. --goal-test alone allows 3 rounds. That test runs once before the agent starts, and agents' changes to its files never count."""
     def tasks(
         self,
         *,
@@ -841,10 +847,11 @@ class MethodGroup:
         tag: str | None = ...,
         rewrite: bool = ...,
         onto: str | None = ...,
+        routine: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Imported:
-        """Import tasks from a list, plan or export. Reads Markdown lists, the tasks.md of spec-kit, Kiro and OpenSpec, Backlog.md tasks, Task Master's tasks.json, Ralph's prd.json, Beads' issues.jsonl, `gh issue list --json`, and CSV from Jira or Linear. Importing a file again applies its edits and adds no duplicates. A file that waggle did not generate is left unchanged unless you pass --rewrite. If you trust other devices, their logs are fetched first."""
+        """Import tasks from a list, plan or export. Reads Markdown lists, the tasks.md of spec-kit, Kiro and OpenSpec, Backlog.md tasks, Task Master's tasks.json, Ralph's prd.json, Beads' issues.jsonl, `gh issue list --json`, and CSV from Jira or Linear. Importing a file again applies its edits and adds no duplicates. A file that waggle did not generate is left unchanged unless you pass --rewrite. If you trust other devices, their logs are fetched first. With --routine, the operator adds the tasks of a routine in .waggle.toml outside its schedule."""
     def held(
         self,
         *,

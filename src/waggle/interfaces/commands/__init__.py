@@ -17,6 +17,7 @@
   effect_doubts    the effects whose outcome is unknown
   effect_status    what the tasks that are effects wait for
   goal_status      how each goal stands
+  goal_trial       runs a goal's test when a person sets it
   routine_status   the recent periods of each routine, and its next one
   effect_answers   the answers that the approval of an effect covers
   last_sync        when this device last synced, for the views of other devices

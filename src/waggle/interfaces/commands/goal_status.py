@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import glob
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
+from waggle.base.utils.clock import GOAL_ROUNDS_MAX
 from waggle.base.utils.text import format_count, sanitize_line, shorten_id, shorten_prose
 from waggle.core.log.space import LocalSpace
 from waggle.workqueue.goals.goal_state import GoalStatus
-from waggle.workqueue.records.goals import (
-    GOAL_FOLD,
-)
+from waggle.workqueue.goals.rule import CANNOT_START, MARKED_DONE, UNCOUNTED_FILES
+from waggle.workqueue.records.goals import GOAL_FOLD
 
 ROWS_MAX = 3
 TITLE_CHARS_MAX = 50
 LINE_CHARS_MAX = 300
+OUTPUT_LINES_MAX = 5
 
 
 def list_goal_statuses(space: LocalSpace) -> tuple[GoalStatus, ...]:
@@ -62,6 +65,8 @@ def format_goals(
             continue
         if goal.reason:
             yield f"  {sanitize_line(goal.reason, LINE_CHARS_MAX)}"
+        for line in goal.output.splitlines()[-OUTPUT_LINES_MAX:]:
+            yield f"  | {sanitize_line(line, LINE_CHARS_MAX)}"
         for part in goal.missing[:ROWS_MAX]:
             yield f"  missing: {sanitize_line(part, LINE_CHARS_MAX)}"
         if len(goal.missing) > ROWS_MAX:
@@ -93,4 +98,23 @@ def describe_next_step(goal: GoalStatus) -> str:
         return f"`waggle stop {name}` pauses it, and {drop} ends it"
     if goal.limit == "budget":
         return f"`waggle work` continues it once the budget allows, and {drop} ends it"
-    return f"`waggle task edit {name} --prompt TEXT` has it checked again, and {drop} ends it"
+    return f"{_describe_remedy(goal)}, and {drop} ends it"
+
+
+def _describe_remedy(goal: GoalStatus) -> str:
+    """Return the command that removes the cause for which `goal` has stopped."""
+    name = shorten_id(goal.task)
+    edit = f"waggle task edit {name}"
+    if goal.cause == CANNOT_START:
+        return f"`{edit} --goal-test CMD` corrects its test"
+    if goal.cause == MARKED_DONE:
+        return f"`{edit} --state open` continues it, `waggle task done {name}` closes it"
+    if goal.cause == UNCOUNTED_FILES:
+        options = " ".join(f"--work {shlex.quote(glob.escape(path))}" for path in goal.uncounted)
+        return f"`{edit} {sanitize_line(options, 2500)}` lets those changes count"
+    if goal.limit in {"rounds", "unchanged"} and goal.round < GOAL_ROUNDS_MAX:
+        rounds = max(goal.rounds_max, goal.round + 1)
+        return f"`{edit} --rounds {rounds}` allows another round"
+    if goal.limit in {"rounds", "unchanged"}:
+        return f"`waggle task done {name}` closes it as it is"
+    return f"`{edit} --note TEXT` asks its question again with your hint"

@@ -10,6 +10,7 @@ file_edits           the files that a commit changes, with their contents
 stray_files          finds the backups, scratch scripts and logs in a change
 generated_files      finds the files in a change that a program wrote
 command_trace        narrows the scripts and targets to those that are really reached
+judging_files        finds the files by which a goal's test judges, whatever they contain
 summary              summarizes what a candidate changes
 mixed_trees          combines the work of one commit with the test harness of another
 dependencies         lists the packages that a commit adds

@@ -20,10 +20,10 @@ from waggle.testrunner.ecosystems import ECOSYSTEMS, REPORTING_COMMAND, TOOLS
 DEPTH_MAX = 4
 SCRIPTS_READ_MAX = 200
 """Maximum number of scripts that are read."""
-_INTERPRETERS = "|".join(program for ecosystem in ECOSYSTEMS for program in ecosystem.interpreters)
+INTERPRETERS = "|".join(program for ecosystem in ECOSYSTEMS for program in ecosystem.interpreters)
 _SHELL_SUFFIXES = (".sh", ".bash", ".zsh", ".fish", ".mk", ".ps1", ".bat", ".cmd")
 _EXECUTED_FILE = re.compile(
-    rf"(?:^|[\s;&|('\"`/])(?:{_INTERPRETERS}|sh|bash|zsh|source|include|\.)"
+    rf"(?:^|[\s;&|('\"`/])(?:{INTERPRETERS}|sh|bash|zsh|source|include|\.)"
     r"(?:\s+-[\w-]+(?:=\S+)?)*(?:\s+run)?\s+['\"]?([\w./-]+)|(?<!\S)(\./[\w./-]+)",
     re.MULTILINE,
 )
@@ -73,7 +73,7 @@ _TEST_CODE = re.compile(
 )
 """Matches source code that tests something."""
 _TEST_DRIVER_CODE = re.compile(
-    rf"\b(?:diff|cmp|comm|{REPORTING_COMMAND}|{_INTERPRETERS}"
+    rf"\b(?:diff|cmp|comm|{REPORTING_COMMAND}|{INTERPRETERS}"
     rf"|{'|'.join(tool.program for tool in TOOLS if tool.task_files)})\b"
     r"|\b(?:check|expect|fail|test|verify)\w*\s*\(\)"
 )
@@ -194,9 +194,14 @@ def _extract_arguments(pattern: re.Pattern[str], text: str) -> list[str]:
 
 def _list_possible_paths(word: str, directory: str) -> set[str]:
     """Return the files that `word` may mean, as a path or module, from the root or `directory`."""
-    names = {form.format(word, word.replace(".", "/")) for form in _PATH_TEMPLATES}
+    names = list_module_files(word)
     starts = ("", directory)
     return {posixpath.normpath(posixpath.join(start, name)) for name in names for start in starts}
+
+
+def list_module_files(word: str) -> set[str]:
+    """Return the relative paths that `word` may mean, as a path or as a module."""
+    return {form.format(word, word.replace(".", "/")) for form in _PATH_TEMPLATES}
 
 
 def read_script_commands(path: str, read: Callable[[str], str]) -> str:

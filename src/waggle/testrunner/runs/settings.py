@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from fnmatch import fnmatchcase
 
 from msgspec import Struct
@@ -17,10 +18,37 @@ class Excuses(Struct, frozen=True, kw_only=True):
     """The names, or globs of names, that the project lists as failing."""
     is_automatic: bool = True
     """Whether a named test that fails on the target is excused without being listed."""
+    expected: tuple[str, ...] = ()
+    """The tests and test files that fail because a goal is still open."""
 
     def is_listed(self, name: str) -> bool:
-        """Return whether `known_failures` lists the test, test file or command `name`."""
-        return any(name == entry or fnmatchcase(name, entry) for entry in self.known_failures)
+        """Return whether the project or a goal lists the test, test file or command `name`."""
+        if any(name == entry or fnmatchcase(name, entry) for entry in self.known_failures):
+            return True
+        return self.is_expected(name)
+
+    def is_expected(self, name: str) -> bool:
+        """Return whether an open goal expects the test or test file `name` to fail."""
+        # A command that fails as a whole could hide any other failure.
+        is_command = name.startswith("`")
+        return not is_command and any(_names_same_test(entry, name) for entry in self.expected)
+
+
+def _names_same_test(entry: str, name: str) -> bool:
+    """Return whether the test or file `entry` is, or contains, the test `name`.
+
+    Two commands can name one test as a path or as a module, and from different directories.
+    """
+    wanted, reported = _split_name(entry), _split_name(name)
+    for length in range(1, len(reported) + 1):
+        shared = min(length, len(wanted))
+        if shared and reported[length - shared : length] == wanted[-shared:]:
+            return True
+    return False
+
+
+def _split_name(name: str) -> list[str]:
+    return [part for part in re.split(r"[/.:]+", name) if part not in {"", "py"}]
 
 
 class TestSettings(Struct, frozen=True, kw_only=True):

@@ -15,6 +15,7 @@ known_flaky          remembers on this device which tests have been flaky
 selection            derives a tree's result from one full run and a run of a few test files
 recording            records test runs in the log as checks
 machine_failures     finds the failures that the machine causes
+start_problems       tells a test that cannot start from one that fails for lack of the work
 visibility           decides whether the tests saw a change
 untested             finds the parts of a project that no test covers
 """

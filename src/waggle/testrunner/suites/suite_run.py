@@ -196,6 +196,9 @@ def find_new_failures(baseline: SuiteRun, run: SuiteRun, excuses: Excuses) -> fr
     """
     excused = find_expected_failures(baseline, excuses)
     excused |= find_excusable_failures(baseline, excuses) & run.passed_alone
+    # A part of a goal's work can make its test file load, before all of that file's tests pass.
+    unloaded = Excuses(expected=tuple(filter(excuses.is_expected, baseline.unloaded)))
+    excused |= set(filter(unloaded.is_expected, run.failing - baseline.outcomes.keys()))
     new_failures = run.failing - excused
     known_names = baseline.outcomes.keys() | set(map(format_command_as_test_name, run.commands))
     if any(map(_is_summary_only, run.commands.values())):  # missing and passing look the same there

@@ -29,7 +29,7 @@ from waggle.core.state.tasks import Task, find_task, read_task_fields
 from waggle.core.votes.candidates import get_origin, get_task_id, list_tasks_of
 from waggle.core.votes.rulings import list_tasks_rejected_since
 from waggle.isolation.merge.tree_merge import MergeCache
-from waggle.isolation.worktree.commits import open_common_git
+from waggle.isolation.worktree.commits import get_tree_id, open_common_git
 from waggle.workqueue.effects.answers import (
     build_answer_values,
     covers_answers,
@@ -45,9 +45,12 @@ from waggle.workqueue.effects.rule import (
     DependencyState,
     EffectAnswer,
     EffectFacts,
+    GoalGuard,
 )
 from waggle.workqueue.effects.unreviewed_prose import describe_unreviewed_prose
+from waggle.workqueue.integration.goal_chains import Goal
 from waggle.workqueue.integration.goal_outcomes import list_needed_work, list_unmet_questions
+from waggle.workqueue.integration.goal_runs import find_run, list_guarding_goals
 from waggle.workqueue.records.branch import read_landing_records
 from waggle.workqueue.records.forge import list_pulls
 from waggle.workqueue.routines.lapses import LapseReader
@@ -155,7 +158,8 @@ class FactReader:
             # A request of an older version names no answers, so its approval covers none.
             history = [item for item in history if covers_answers(item.body, answers)]
         running = (other for other, record in records.items() if record.state == "running")
-        return EffectFacts(
+        goals = list_guarding_goals(self._view, task.id, needed)
+        facts = EffectFacts(
             task=task.id,
             key=key,
             onto=snapshot.target.name,
@@ -174,10 +178,21 @@ class FactReader:
             failure=failure,
             running_key=next(running, ""),
             terms=terms,
-            request=self._find_current_request(history, terms, offer),
+            request=self._find_current_request(history, terms, offer, goals),
             needs_approval=needs_approval,
             warning=describe_unreviewed_prose(self._space, task) if needs_approval else "",
         )
+        return replace(facts, goal_guards=self._list_goal_guards(goals, facts.commit))
+
+    def _list_goal_guards(self, goals: Sequence[Goal], commit: str) -> tuple[GoalGuard, ...]:
+        guards = []
+        for goal in goals:
+            run = find_run(self._view, goal, get_tree_id(self._space.repository, commit))
+            if run is None:
+                guards.append(GoalGuard(question=goal.question, failure=None))
+            elif not run.passed:
+                guards.append(GoalGuard(question=goal.question, failure=run.failure))
+        return tuple(guards)
 
     def _has_pending_revert(self) -> bool:
         branch = self._snapshot.branch
@@ -322,7 +337,11 @@ class FactReader:
         ]
 
     def _find_current_request(
-        self, history: Sequence[RecordedRequest], terms: str, offer: OfferedEffect
+        self,
+        history: Sequence[RecordedRequest],
+        terms: str,
+        offer: OfferedEffect,
+        goals: Sequence[Goal],
     ) -> CommitRequest | None:
         """Return the request in force: the one that was decided last, or else the oldest."""
         space = self._space
@@ -333,6 +352,9 @@ class FactReader:
             if values[1:2] != (f"terms={terms}",) or request.until_ms <= space.runtime.now_ms():
                 continue
             commit = git.find_commit(values[0].removeprefix("commit="))
+            guards = self._list_goal_guards(goals, commit) if commit else ()
+            if any(guard.failure is not None for guard in guards):
+                continue  # a later commit may pass, and then gets a request of its own
             if commit and git.is_ancestor(commit, self._snapshot.target.commit):
                 since_ms = max(request.requested_ms, decided_ms[request.id])
                 return CommitRequest(

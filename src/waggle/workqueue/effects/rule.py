@@ -62,6 +62,7 @@ _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
     "unlanded": ("waiting", "it waits for the change of task {other} to land on {onto}"),
 }
 """What each state of a dependency means for the effect. The first that applies is reported."""
+FAILURE_CHARS_MAX = 300
 FOREIGN_WRITER = "an agent, or by an invited or untrusted device"
 
 
@@ -99,6 +100,14 @@ class CommitRequest(Struct, frozen=True, kw_only=True):
     """When other devices have had their time to go first."""
 
 
+class GoalGuard(Struct, frozen=True, kw_only=True):
+    """A goal whose test has not been seen to pass on the effect's commit."""
+
+    question: str
+    failure: str | None
+    """None if the test has not run there."""
+
+
 class EffectFacts(Struct, frozen=True, kw_only=True):
     """Everything that decides whether the effect of one task starts."""
 
@@ -118,6 +127,7 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     """Their texts are there if all `dependencies` are met."""
     dependency_problem: str = ""
     """Why `dependencies` may be incomplete, and how to settle that."""
+    goal_guards: tuple[GoalGuard, ...] = ()
     is_target_stale: bool = False
     has_pending_revert: bool = False
     block: StartBlock | None = None
@@ -167,6 +177,7 @@ def decide_effect(facts: EffectFacts, now_ms: int) -> EffectDecision:
         _check_dependencies(facts)
         or facts.routine_hold
         or _check_queue(facts)
+        or _check_goal_tests(facts)
         or _check_request(facts, now_ms)
     )
     if record is None or record.state == "open":
@@ -233,6 +244,25 @@ def _check_queue(facts: EffectFacts) -> EffectDecision | None:
         return EffectDecision("failed", facts.failure)
     if facts.running_key:
         return EffectDecision("waiting", f"it waits for {facts.running_key} to end")
+    return None
+
+
+def _check_goal_tests(facts: EffectFacts) -> EffectDecision | None:
+    """Hold the effect, and any request for it, unless its commit passes its goals' tests."""
+    commit = facts.commit[:12]
+    for guard in sorted(facts.goal_guards, key=lambda guard: guard.failure is None):
+        goal = shorten_id(guard.question)
+        if guard.failure is None:
+            return EffectDecision(
+                "waiting",
+                f"it waits for `waggle work` to run the test of goal {goal} on commit {commit}",
+            )
+        return EffectDecision(
+            "on hold",
+            f"commit {commit} fails the test of goal {goal} ({guard.failure[:FAILURE_CHARS_MAX]}). "
+            f"It runs once {facts.onto} passes that test; `waggle task edit {goal} --goal-test "
+            f"CMD` corrects the test, and `waggle task done {goal}` waives it",
+        )
     return None
 
 

@@ -14,18 +14,19 @@ from waggle.core.state.tasks import Task
 from waggle.workqueue.goals import questions
 from waggle.workqueue.goals.answers import build_next_steps, read_answer
 from waggle.workqueue.goals.questions import TaskResult
-from waggle.workqueue.goals.results import (
-    find_latest_text,
-    read_results,
-)
-from waggle.workqueue.goals.rule import GoalAnswer, GoalFacts
+from waggle.workqueue.goals.results import read_results
+from waggle.workqueue.goals.rule import GoalAnswer, GoalFacts, needs_uncounted_files
+from waggle.workqueue.goals.text import read_goal_text
 from waggle.workqueue.integration.goal_chains import (
     Goal,
+    is_done_without_answer,
     is_question_prepared,
 )
+from waggle.workqueue.integration.goal_runs import find_checked_run
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.records.goals import (
     MISSING_MAX,
+    find_last_check_time,
     list_checks,
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -48,6 +49,8 @@ class GoalReading(Struct, frozen=True, kw_only=True):
     """The commit on which the current results were checked."""
     next_steps: list[ImportStep]
     missing: list[str]
+    uncounted: tuple[str, ...]
+    """The changed files that the test ignores, and with which it would pass."""
 
 
 def read_goal(
@@ -67,6 +70,8 @@ def read_goal(
     next_steps = build_next_steps(answer.follow_ups) if answer else []
     asked = reader.read_outcome(question.id)
     done = {result.task for result in results if result.is_done}
+    run = find_checked_run(view, goal, question.id) if failed else None
+    previous = find_checked_run(view, goal, goal.questions[-2]) if len(goal.rounds) > 1 else None
     facts = GoalFacts(
         number=len(goal.rounds),
         rounds_max=goal.rounds_max,
@@ -77,6 +82,9 @@ def read_goal(
         # A failure stands against any pass, as it does for the integration branch.
         has_passed=bool(current) and not failed,
         test_failure=failed[-1].failure if failed else "",
+        needs_uncounted_files=run is not None and needs_uncounted_files(run, previous),
+        is_extended=goal.extended_at > find_last_check_time(view, question.id),
+        is_marked_done=is_done_without_answer(view, question),
         question_failure=asked.reason if asked.state == "stopped" else "",
         answer=answer,
         has_next_tasks=bool(next_steps),
@@ -90,6 +98,7 @@ def read_goal(
         commit=current[-1].commit if current else None,
         next_steps=next_steps,
         missing=_list_missing_parts(answer, goal, snapshot, reader),
+        uncounted=run.uncounted if run else (),
     )
 
 
@@ -97,7 +106,10 @@ def hash_basis(space: LocalSpace, goal: Goal, question: Task, results: Sequence[
     """Return a hash of all that a check of `goal` goes by."""
     own_note = questions.extract_own_note(prompts.load_trusted_note(space, question))
     outcomes = [(result.task, result.is_done, result.candidate) for result in results]
-    basis = (find_latest_text(space, goal), own_note, outcomes)
+    text = read_goal_text(space, goal)
+    basis: tuple[object, ...] = ((text.title, text.prompt), own_note, outcomes)
+    if goal.test_edits:  # otherwise it is the hash that older versions compute
+        basis += (goal.test_edits, goal.test_terms)
     return blake2b(msgspec.json.encode(basis), digest_size=16).hexdigest()
 
 

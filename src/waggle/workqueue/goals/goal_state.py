@@ -30,3 +30,9 @@ class GoalStatus(Model, frozen=True, kw_only=True):
     """What it lacks, in an agent's words or as the titles of tasks. These are untrusted."""
     commit: str | None = None
     """The commit on which it was checked."""
+    cause: str = ""
+    """If no agent can repair the stop: `test_cannot_start`, `uncounted_files` or `marked_done`."""
+    uncounted: tuple[str, ...] = ()
+    """The changed files that its test ignores, and with which it would pass."""
+    output: str = ""
+    """The end of what its test printed, if that has failed and the goal has stopped."""

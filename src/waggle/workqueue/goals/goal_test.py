@@ -1,4 +1,4 @@
-"""Runs a goal's test on the results of its tasks, with the test files from before the goal.
+"""Runs a goal's test on a commit, with the test's files from before the goal.
 
 A candidate's own tests do not include this command, so nothing has held an agent's edit of the
 files that it runs. Such edits are therefore left out, even if they have landed.
@@ -7,46 +7,246 @@ files that it runs. Such edits are therefore left out, even if they have landed.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+import glob
+from collections.abc import Collection, Iterable, Sequence
+from itertools import islice
+
+from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.globs import filter_matching_paths, filter_protected_paths
 from waggle.base.utils.process import read_last_lines
-from waggle.base.utils.text import format_test_names, format_truncated_list, sanitize_line
+from waggle.base.utils.text import (
+    WITHHELD_TEXT,
+    format_test_names,
+    format_truncated_list,
+    sanitize_line,
+)
+from waggle.core.log.space import LocalSpace, build_draft_id
 from waggle.core.state.tasks import WorkPaths
+from waggle.isolation.worktree.commits import get_tree_id, to_display_path
+from waggle.testrunner.changes.judging_files import JudgingFiles, find_judging_files
 from waggle.testrunner.changes.mixed_trees import TreeMixer
+from waggle.testrunner.changes.script_deps import list_module_files
+from waggle.testrunner.suites.excuses import get_test_file
+from waggle.testrunner.suites.start_problems import explain_start_problem
 from waggle.testrunner.suites.suite_run import SuiteRun, explain_invalid_run
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdicts.gate import find_fooled_tests
+from waggle.workqueue.integration.failure_output import read_failure_output
+from waggle.workqueue.integration.goal_chains import GoalTest
+from waggle.workqueue.records.goals import (
+    RUN_FILES_MAX,
+    RUN_NAME_CHARS_MAX,
+    RUN_NAMES_MAX,
+    RUN_OUTPUT_CHARS_MAX,
+    GoalRun,
+)
 
 NAMES_SHOWN_MAX = 5
+REASON_CHARS_MAX = 1000
+_NO_QUESTION = build_draft_id(0)
+"""`plan` runs the test before the goal exists."""
+_SCRIPT_MODULE = "__main__"
+"""The module of a test that runs as a script. The project's suite reports it under its file."""
 
 
-async def run_goal_test(runner: SuiteRunner, base: str, commit: str) -> str:
-    """Return why the test of `runner` does not pass on `commit`, or "" if it passes.
+class GoalTester:
+    """Runs one goal's test. The runs that it returns name no goal yet."""
 
-    `base` has its files. Raise `environment` if the test could not be run.
-    """
-    environ = runner.environments.base_env.environ
-    mixer = TreeMixer(runner.space.repository, runner.commands, WorkPaths(), environ)
-    mixed = await asyncio.to_thread(mixer.build_mixed_commit, harness=base, work=commit)
-    runner.forget_result(mixed)  # a person who edits the goal asks for another run
-    tested = await runner.test_commit(mixed, "goal")
-    if tested.suite.setup_error:
-        raise WaggleError(
-            "environment",
-            f"the goal's test was not run, because {tested.suite.setup_error}",
-            tested.suite.setup_advice or "Correct the setup, and run `waggle work` again.",
+    def __init__(self, runner: SuiteRunner, test: GoalTest, base: str) -> None:
+        """Use `runner`, whose only command is that of `test`. `base` has the test's files."""
+        self._runner = runner
+        self._space = runner.space
+        self._test = test
+        self._base = base
+        self._get_tree = self._build_mixer(WorkPaths()).get_tree
+
+    def find_files(self) -> JudgingFiles:
+        """Return the files that belong to the test, with a person's corrections. This blocks."""
+        found = find_judging_files(self._get_tree(self._base), self._test.command)
+        work, protect = self._test.work, self._test.protect
+        opened = filter_matching_paths([*found.globs, *found.missing], work)
+        protected = filter_protected_paths(found.under_test, protect)
+        return replace(
+            found,
+            globs=(*(item for item in found.globs if item not in opened), *protect),
+            missing=tuple(item for item in found.missing if item not in opened),
+            under_test=tuple(item for item in found.under_test if item not in protected),
         )
+
+    async def run_before_work(self) -> GoalRun:
+        """Run the test once on its own commit. If it cannot start, the result says why."""
+        files = await asyncio.to_thread(self.find_files)
+        self._runner.runs_once = True  # it is meant to fail
+        try:
+            tested = await self._test_commit(self._base)
+        except WaggleError as error:
+            if error.code == "interrupted":
+                raise
+            return build_unstarted_run(self._space, self._test, self._base, error)
+        run = self._build_run(self._base, tested, files, _describe_failure(tested))
+        problem = self._explain_start_problem(tested, files)
+        return replace(run, is_first=True, problem=make_safe_line(self._space, problem))
+
+    async def run_on_work(self, commit: str) -> GoalRun:
+        """Run the test on the work in `commit`. Raise `environment` if this device cannot."""
+        files = await asyncio.to_thread(self.find_files)
+        paths = await asyncio.to_thread(self._build_work_paths, files, commit)
+        mixer = self._build_mixer(paths)
+        mixed = await asyncio.to_thread(mixer.build_mixed_commit, harness=self._base, work=commit)
+        tested = await self._test_commit(mixed)
+        if failure := _describe_failure(tested):
+            await self._require_startable(tested, files)
+            run = self._build_run(commit, tested, files, failure)
+            if mixed != commit:
+                run = await self._add_uncounted_files(run, mixer, paths, commit)
+        else:
+            failure = await _explain_empty_pass(self._runner, self._base, mixed, tested.suite)
+            run = self._build_run(commit, tested, files, failure)
+        return replace(run, counted=get_tree_id(self._space.repository, mixed))
+
+    def _build_mixer(self, paths: WorkPaths) -> TreeMixer:
+        environ = self._runner.environments.base_env.environ
+        return TreeMixer(self._space.repository, self._runner.commands, paths, environ)
+
+    def _build_work_paths(self, files: JudgingFiles, commit: str) -> WorkPaths:
+        """Return the paths for a run on `commit`. A person can open one file of a frozen glob."""
+        changed = self._get_tree(self._base).list_changed_paths(self._get_tree(commit))
+        frozen = set(filter_protected_paths(changed, files.globs))
+        frozen.difference_update(filter_matching_paths(changed, self._test.work))
+        closed = (*map(glob.escape, sorted(frozen)), *self._test.protect)
+        return WorkPaths(opened=self._test.work, closed=closed)
+
+    async def _test_commit(self, commit: str) -> TestedTree:
+        self._runner.forget_result(commit)  # a person who edits the goal asks for another run
+        tested = await self._runner.test_commit(commit, "goal")
+        if tested.suite.setup_error:
+            raise WaggleError(
+                "environment",
+                f"the goal's test was not run, because {tested.suite.setup_error}",
+                tested.suite.setup_advice or "Correct the setup, and run `waggle work` again.",
+            )
+        return tested
+
+    def _explain_start_problem(self, tested: TestedTree, files: JudgingFiles) -> str:
+        if not tested.test_runs or not explain_failure(tested.suite):
+            return ""
+        env = self._runner.environments.base_env
+        return explain_start_problem(env, tested.test_runs[0], files.missing)
+
+    async def _require_startable(self, tested: TestedTree, files: JudgingFiles) -> None:
+        """Raise `environment` if the failure `tested` is this device's, and not the work's."""
+        if not self._explain_start_problem(tested, files):
+            return
+        before = await self._runner.test_commit(self._base, "base")
+        if problem := self._explain_start_problem(before, files):
+            raise WaggleError(
+                "environment",
+                f"the goal's test cannot start on this device: {problem}",
+                "Provide what it needs, and run `waggle work` again.",
+            )
+
+    async def _add_uncounted_files(
+        self, run: GoalRun, mixer: TreeMixer, paths: WorkPaths, commit: str
+    ) -> GoalRun:
+        """Return the failed `run` with the changes that it left out, if it passes with them.
+
+        Without this, nobody could tell why it passes in their own checkout.
+        """
+        if not await self._passes(commit):
+            return run
+        change = await asyncio.to_thread(mixer.summarize_change, self._base, commit)
+        own = {*change.runner_settings, *change.edited_tests} - {*change.extended_tests}
+        others = [path for path in change.harness if path not in own]
+        is_test_edited = not others
+        if others and own:
+            wider = replace(paths, opened=(*paths.opened, *map(glob.escape, others)))
+            build_commit = self._build_mixer(wider).build_mixed_commit
+            with_others = await asyncio.to_thread(build_commit, harness=self._base, work=commit)
+            is_test_edited = not await self._passes(with_others)
+        uncounted = change.harness if is_test_edited else others
+        names = format_truncated_list(uncounted, 3)
+        failure = f"{run.failure}; it passes only with the changes to {names}, which do not count"
+        return replace(
+            run,
+            failure=make_safe_line(self._space, failure),
+            uncounted=self._limit_names(uncounted, RUN_FILES_MAX),
+            is_test_edited=is_test_edited,
+        )
+
+    async def _passes(self, commit: str) -> bool:
+        return not explain_failure((await self._runner.test_commit(commit, "goal")).suite)
+
+    def _build_run(
+        self, commit: str, tested: TestedTree, files: JudgingFiles, failure: str
+    ) -> GoalRun:
+        run = GoalRun(
+            question=_NO_QUESTION,
+            terms=self._test.digest,
+            tree=get_tree_id(self._space.repository, commit),
+            passed=not failure,
+            frozen=self._limit_names(files.globs, RUN_FILES_MAX),
+        )
+        if not failure:
+            return run
+        failing = list_failing(tested.suite, files.programs, self._get_tree(self._base).paths)
+        output = read_failure_output(self._space, tested, tested.suite.failing)
+        return replace(
+            run,
+            failure=make_safe_line(self._space, failure),
+            failing=self._limit_names(failing, RUN_NAMES_MAX),
+            output=output[-RUN_OUTPUT_CHARS_MAX:],
+        )
+
+    def _limit_names(self, names: Iterable[str], count_max: int) -> tuple[str, ...]:
+        """Return as many of `names` as the log can hold, without those that look like secrets."""
+        fitting = (to_display_path(name) for name in names if len(name) <= RUN_NAME_CHARS_MAX)
+        safe = (name for name in fitting if not self._space.scan_for_secrets(name, place="name"))
+        return tuple(islice(safe, count_max))
+
+
+def build_unstarted_run(
+    space: LocalSpace, test: GoalTest, base: str, error: WaggleError
+) -> GoalRun:
+    """Return the first run of `test`, which `error` has prevented on the commit `base`."""
+    return GoalRun(
+        question=_NO_QUESTION,
+        terms=test.digest,
+        tree=get_tree_id(space.repository, base),
+        is_first=True,
+        problem=make_safe_line(space, error.message),
+    )
+
+
+def make_safe_line(space: LocalSpace, text: str, chars_max: int = REASON_CHARS_MAX) -> str:
+    """Return `text` as one line that the log accepts."""
+    line = sanitize_line(text, chars_max)
+    return WITHHELD_TEXT if space.scan_for_secrets(line, place="reason") else line
+
+
+def list_failing(run: SuiteRun, programs: Sequence[str], paths: Collection[str]) -> list[str]:
+    """Return the failing tests of `run`, or else their files, or else the `programs` it ran.
+
+    A package that does not build is left out, because it hides the project's other tests too.
+    """
+
+    def is_file(name: str) -> bool:
+        endings = tuple(f"/{path}" for path in list_module_files(name))
+        return any(f"/{path}".endswith(endings) for path in paths)
+
+    names = sorted(run.failing_cases.union(filter(is_file, run.failing & run.unloaded)))
+    if not names or any(name.startswith(_SCRIPT_MODULE) for name in names):
+        return list(programs)
+    if len(names) > RUN_NAMES_MAX or max(map(len, names)) > RUN_NAME_CHARS_MAX:
+        return sorted(set(map(get_test_file, names)))
+    return names
+
+
+def _describe_failure(tested: TestedTree) -> str:
     failure = explain_failure(tested.suite)
-    if not failure:
-        return await _explain_empty_pass(runner, base, mixed, tested.suite)
-    if not (tested.suite.failing_cases or tested.suite.flaky):
+    if failure and not (tested.suite.failing_cases or tested.suite.flaky):
         failure += _quote_last_line(tested)
-    # Without this, nobody could tell why it passes in their own checkout.
-    if mixed != commit and not explain_failure((await runner.test_commit(commit, "goal")).suite):
-        ignored = (await asyncio.to_thread(mixer.summarize_change, base, commit)).harness
-        names = format_truncated_list(ignored, 3)
-        failure += f"; it passes only with the changes to {names}, which do not count"
     return failure
 
 

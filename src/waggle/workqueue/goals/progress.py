@@ -8,13 +8,17 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.workqueue.goals.goal_state import GoalStatus
+from waggle.workqueue.goals.reports import describe_run
+from waggle.workqueue.goals.rule import CANNOT_START
+from waggle.workqueue.goals.text import read_goal_text
 from waggle.workqueue.integration.goal_chains import (
-    TITLE_PREFIX,
     Goal,
+    find_first_run,
     list_goals,
     read_person_decision,
 )
 from waggle.workqueue.integration.goal_outcomes import is_outdated
+from waggle.workqueue.integration.goal_runs import find_checked_run
 from waggle.workqueue.records.goals import (
     find_latest_report,
     list_checks,
@@ -43,7 +47,7 @@ def _read_status(space: LocalSpace, goal: Goal) -> GoalStatus | None:
     tasks = list_tasks_by_id(view.db, goal.tasks)
     status = GoalStatus(
         task=question.id,
-        title=question.body.title.removeprefix(TITLE_PREFIX),
+        title=read_goal_text(space, goal).heading,
         state="working",
         round=len(goal.rounds),
         rounds_max=goal.rounds_max,
@@ -53,9 +57,20 @@ def _read_status(space: LocalSpace, goal: Goal) -> GoalStatus | None:
     )
     if decision == "paused":
         return replace(status, task=decided_on, state="paused")
+    first_run = find_first_run(view, goal)
+    if first_run and first_run.problem:
+        return replace(
+            status,
+            state="stopped",
+            limit="no_follow_up",
+            cause=CANNOT_START,
+            reason=describe_run(first_run),
+            output=first_run.output,
+        )
     if latest is None or latest.body.state == "working" or is_outdated(space, goal, latest):
         return replace(status, reason=_explain_progress(space, question, status))
     report = latest.body
+    run = find_checked_run(view, goal, goal.question) if report.state == "stopped" else None
     return replace(
         status,
         state=report.state,
@@ -63,6 +78,9 @@ def _read_status(space: LocalSpace, goal: Goal) -> GoalStatus | None:
         reason=report.reason,
         missing=report.missing,
         commit=report.commit,
+        cause=report.cause,
+        uncounted=report.uncounted,
+        output=run.output if run else "",
     )
 
 

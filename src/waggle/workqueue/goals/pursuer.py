@@ -15,41 +15,44 @@ from msgspec.structs import replace
 from waggle.agents.records.steering import GOAL_WRITER
 from waggle.base.errors import BusyError, HeldError, InvalidError, LimitError
 from waggle.base.utils.sqlite import hold_lock
-from waggle.base.utils.text import WITHHELD_TEXT, format_count, sanitize_line
+from waggle.base.utils.text import format_count
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import prompts
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id
 from waggle.workqueue.goals import questions, rounds
+from waggle.workqueue.goals.answers import read_answer
 from waggle.workqueue.goals.facts import GoalReading, IsOverBudget, hash_basis, read_goal
+from waggle.workqueue.goals.goal_test import REASON_CHARS_MAX, make_safe_line
 from waggle.workqueue.goals.question_edit import build_question_edit
 from waggle.workqueue.goals.questions import TaskResult
 from waggle.workqueue.goals.reports import describe_end
-from waggle.workqueue.goals.results import (
-    find_latest_text,
-)
 from waggle.workqueue.goals.rule import GoalDecision, decide_goal
+from waggle.workqueue.goals.text import read_goal_text
 from waggle.workqueue.integration.goal_chains import (
     Goal,
+    find_first_run,
+    find_goal,
     list_goals,
     read_person_decision,
     was_reopened,
 )
 from waggle.workqueue.integration.goal_outcomes import count_wanted_tasks, is_outdated
-from waggle.workqueue.integration.surplus_sets import may_fill_slot
+from waggle.workqueue.integration.surplus_sets import may_fill_slot, withdraw_surplus_sets
 from waggle.workqueue.records.goals import (
     GoalCheck,
     GoalReport,
+    GoalRun,
     find_latest_report,
     list_checks,
 )
+from waggle.workqueue.records.task_sets import TaskSetWithdraw
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.taskfile.list_plan import ImportStep
 
 CHECKS_MAX = 2
 """How often a device checks the same results. Each check can ask the question again."""
-REASON_CHARS_MAX = 1000
 MISSING_CHARS_MAX = 300
 _PURSUER = Agent(name=GOAL_WRITER)
 
@@ -76,14 +79,15 @@ class GoalPursuer:
         """This worker's last decision on each question, and whether the log's was outdated."""
         self.given_up: dict[str, str] = {}
         """Why this worker has left a goal, by its question."""
+        self.unmet: list[Goal] = []
+        """The goals that were neither met, nor ended or paused, at the last `advance`."""
 
     def advance(self, snapshot: Snapshot, is_over_budget: IsOverBudget) -> list[DueCheck]:
         """Add rounds and reports, and return the checks that are due."""
-        if self._space.is_enrolled:
-            return []
         due = []
+        self.unmet = []
         for goal in list_goals(self._space.read_snapshot()):
-            if goal.question in self.given_up or not self._needs_attention(goal, snapshot):
+            if not (self.is_responsible(goal, snapshot) and self._needs_attention(goal, snapshot)):
                 continue
             with self._give_up_if_refused(goal):
                 if check := self._advance_goal(goal, snapshot, is_over_budget):
@@ -102,13 +106,20 @@ class GoalPursuer:
         self.given_up[goal.question] = f"it cannot be advanced on this device: {reason}"
         self._notify(self.given_up[goal.question], goal.question)
 
+    def is_responsible(self, goal: Goal, snapshot: Snapshot) -> bool:
+        """Return whether this worker, whose queue is `snapshot`, may write about `goal`."""
+        if self._space.is_enrolled or goal.question in self.given_up:
+            return False
+        # Otherwise it is for another target, or newer than the snapshot.
+        return goal.question in snapshot.tasks or goal.question in snapshot.settled
+
     def _needs_attention(self, goal: Goal, snapshot: Snapshot) -> bool:
-        if goal.question not in snapshot.tasks and goal.question not in snapshot.settled:
-            return False  # it is for another target, or newer than the snapshot
         if any(task in snapshot.tasks for task in (*goal.tasks, *goal.questions)):
             return True
         report = find_latest_report(self._space.read_snapshot(), goal.question)
-        return report is None or report.body.state == "working" or report.body.limit == "budget"
+        if report is None or report.body.edits != goal.edits:
+            return True
+        return report.body.state == "working" or report.body.limit == "budget"
 
     def _advance_goal(
         self, goal: Goal, snapshot: Snapshot, is_over_budget: IsOverBudget
@@ -121,15 +132,25 @@ class GoalPursuer:
             self._drop_unfinished_tasks(goal, snapshot, decided_on)
         if person_decision or not self._labels.issubset(question.body.labels):
             return None
+        if self._end_needless_rounds(goal, snapshot):
+            return None
         reading = read_goal(space, goal, question, snapshot, is_over_budget)
         decision = decide_goal(reading.facts)
+        if decision.state != "met":
+            self.unmet.append(goal)
+        first_run = find_first_run(view, goal)
+        if first_run and first_run.problem:
+            return None  # its tasks are on hold, and `status` says why
         self._report(goal, self._build_report(goal, decision, reading))
         if not decision.action or find_start_block(space):
             return None
         if decision.action == "add_round":
             self._add_round(goal, question, reading.next_steps, decision.reason)
             return None
-        own_checks = list_checks(view.own, question.id)
+        return self._build_due_check(goal, reading)
+
+    def _build_due_check(self, goal: Goal, reading: GoalReading) -> DueCheck | None:
+        own_checks = list_checks(self._space.read_snapshot().own, goal.question)
         if sum(check.basis == reading.basis for check in own_checks) >= CHECKS_MAX:
             self._give_up(goal, "another device keeps finding other results for its tasks")
             return None
@@ -148,29 +169,39 @@ class GoalPursuer:
             chosen=reading.chosen,
             commit=reading.commit,
             wanted=count_wanted_tasks(self._space.refresh_view(), goal),
+            edits=goal.edits,
+            cause=decision.cause,
+            uncounted=reading.uncounted if decision.cause else (),
         )
 
     # --- writing ---------------------------------------------------------------------------------
 
-    def record_check(self, due: DueCheck, commit: str, test_failure: str) -> None:
-        """Record how the goal's test did on `commit`, and let the question be asked."""
-        with self._give_up_if_refused(due.goal):
-            self._append_check(due, commit, test_failure)
+    def record_run(self, goal: Goal, run: GoalRun) -> None:
+        """Record a `run` of the test of `goal` that ends no round."""
+        with self._give_up_if_refused(goal):
+            self._space.append(Draft(body=run), _PURSUER)
 
-    def _append_check(self, due: DueCheck, commit: str, test_failure: str) -> None:
-        space, goal = self._space, due.goal
-        db = space.refresh_view()
-        question = list_tasks_by_id(db, [goal.question])[0]
-        text = find_latest_text(space, goal)
+    def record_check(self, due: DueCheck, commit: str, run: GoalRun | None) -> None:
+        """Record the `run` of the goal's test on `commit`, if it has one, and ask the question."""
+        with self._give_up_if_refused(due.goal):
+            self._append_check(due, commit, run)
+
+    def _append_check(self, due: DueCheck, commit: str, run: GoalRun | None) -> None:
+        space = self._space
+        goal = find_goal(space.read_snapshot(), due.goal.question)
+        if goal is None or goal.question != due.goal.question:
+            return  # another device has added or ended a round while the test ran
+        question = list_tasks_by_id(space.refresh_view(), [goal.question])[0]
         if not question.visible or hash_basis(space, goal, question, due.results) != due.basis:
             return  # a person has acted while the test ran
-        failure = self._make_safe(test_failure, REASON_CHARS_MAX)
+        failure = run.failure if run else ""
         check = GoalCheck(
             question=question.id,
             basis=due.basis,
             commit=commit,
-            passed=bool(goal.test) and not test_failure,
+            passed=run is not None and run.passed,
             failure=failure,
+            tree=run.tree if run else None,
         )
         results = [
             replace(result, report=self._make_safe(result.report, questions.REPORT_CHARS_MAX))
@@ -180,8 +211,11 @@ class GoalPursuer:
             prompts.load_trusted_note(space, question), results, goal.test, failure
         )
         # The edit comes first, because the check releases the question.
-        edit = build_question_edit(space, question, goal, results, text, note)
-        space.append_all([*edit, Draft(body=check)], _PURSUER)
+        edit = build_question_edit(
+            space, question, goal, results, read_goal_text(space, goal), note
+        )
+        records = [Draft(body=body) for body in (run, check) if body]
+        space.append_all([*edit, *records], _PURSUER)
         outcome = ""
         if goal.test:
             outcome = f"; its test did not pass: {failure}" if failure else "; its test passed"
@@ -200,6 +234,34 @@ class GoalPursuer:
                     f"{format_count(len(steps), 'task')}",
                     added,
                 )
+
+    def _end_needless_rounds(self, goal: Goal, snapshot: Snapshot) -> bool:
+        """Withdraw the rounds that a no has added, if a yes has won since. Return whether it did.
+
+        Two devices that were apart can each have asked the question.
+        """
+        space = self._space
+        for number in range(1, len(goal.rounds)):
+            earlier = replace(goal, rounds=goal.rounds[:number])
+            if not self._is_met_without_later_rounds(earlier, goal, snapshot):
+                continue
+            space.append(Draft(body=TaskSetWithdraw(set=goal.rounds[number].set)), _PURSUER)
+            withdraw_surplus_sets(space, _PURSUER)
+            self._notify(f"a yes has won in round {number}, so later rounds end", earlier.question)
+            return True
+        return False
+
+    def _is_met_without_later_rounds(self, earlier: Goal, goal: Goal, snapshot: Snapshot) -> bool:
+        space = self._space
+        question = list_tasks_by_id(space.refresh_view(), [earlier.question])[0]
+        _, answer = read_answer(space, question)
+        if answer is None or answer.conclusion != "yes":
+            return False
+        # A person may have reworded the goal through a later question.
+        if read_goal_text(space, earlier).wording != read_goal_text(space, goal).wording:
+            return False
+        reading = read_goal(space, earlier, question, snapshot, lambda _task: False)
+        return decide_goal(reading.facts).state == "met"
 
     def _drop_unfinished_tasks(self, goal: Goal, snapshot: Snapshot, question: str) -> None:
         """Drop the tasks of a dropped goal that have no result, unless a person reopened them."""
@@ -233,6 +295,4 @@ class GoalPursuer:
             self._notify(describe_end(report, len(goal.rounds), goal.rounds_max), report.question)
 
     def _make_safe(self, text: str, chars_max: int) -> str:
-        """Return `text` as one line that the log accepts."""
-        line = sanitize_line(text, chars_max)
-        return WITHHELD_TEXT if self._space.scan_for_secrets(line, place="reason") else line
+        return make_safe_line(self._space, text, chars_max)

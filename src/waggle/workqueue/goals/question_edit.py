@@ -18,9 +18,8 @@ from waggle.core.state.task_entries import (
 )
 from waggle.core.state.tasks import Task, read_task_fields
 from waggle.workqueue.goals.questions import TaskResult
-from waggle.workqueue.integration.goal_chains import (
-    Goal,
-)
+from waggle.workqueue.goals.text import GoalText
+from waggle.workqueue.integration.goal_chains import Goal
 
 _QUESTION_FIELDS: tuple[Field, ...] = ("title", "prompt", "note", "depends")
 
@@ -30,14 +29,14 @@ def build_question_edit(
     question: Task,
     goal: Goal,
     results: Sequence[TaskResult],
-    text: tuple[str, str],
+    text: GoalText,
     note: str,
 ) -> list[Draft]:
     """Return the edit, if any, that gives `question` its `text` and `note`, and lets it start."""
     done = {result.task for result in results if result.is_done}
     others = set(question.body.depends).difference(goal.tasks)  # a person has added those
     depends = tuple(sorted(others | done.intersection(goal.rounds[-1].tasks)))[:DEPENDS_MAX]
-    title, prompt = text
+    title, prompt = text.title, text.prompt
     wanted = TaskEdit(
         task=question.id,
         title=title,

@@ -1,8 +1,8 @@
-"""The words for how a goal has ended."""
+"""The words for how a goal has ended, and for how its test has done."""
 
 from __future__ import annotations
 
-from waggle.workqueue.records.goals import GoalReport
+from waggle.workqueue.records.goals import GoalReport, GoalRun
 
 
 def describe_end(report: GoalReport, number: int, rounds_max: int) -> str:
@@ -13,3 +13,14 @@ def describe_end(report: GoalReport, number: int, rounds_max: int) -> str:
     if report.missing:
         text += f". Still missing: {'; '.join(report.missing)}"
     return text
+
+
+def describe_run(run: GoalRun) -> str:
+    """Return the outcome of one `run` of a goal's test."""
+    if run.problem:
+        return f"the goal's test cannot start: {run.problem}"
+    if run.passed and run.is_first:
+        return "the goal's test already passes, so it cannot show that the work was done"
+    if run.passed:
+        return "the goal's test passed"
+    return f"the goal's test does not pass: {run.failure}"

@@ -1,16 +1,13 @@
-"""Reads a goal's text and the results of its tasks, and finds the commits that have them."""
+"""Reads the results of a goal's tasks, and finds the commits that have them."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cache, partial
 
-from waggle.agents.records.steering import GOAL_WRITER
 from waggle.base.errors import WaggleError
-from waggle.base.utils.ids import get_writer_name
 from waggle.core.log.space import LocalSpace
-from waggle.core.state import prompts
-from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import find_task, list_tasks_by_id
 from waggle.core.votes import candidates
 from waggle.core.winners.chosen_answers import AnswerReader, read_bare_answer
 from waggle.core.winners.leaderboard import load_briefing
@@ -21,26 +18,6 @@ from waggle.workqueue.integration.refs import find_latest_non_queue_commit
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.task_outcomes import OutcomeReader
-
-
-def find_latest_text(space: LocalSpace, goal: Goal) -> tuple[str, str]:
-    """Return the title and the prompt of the question of `goal` that a person has edited last."""
-    view = space.read_snapshot()
-
-    def get_edit_time(question: Task) -> tuple[int, int]:
-        fields = read_task_fields(view.db, question.id, "title", "prompt")
-        heads = (field.latest_head for field in fields.values())
-        edits = (head for head in heads if get_writer_name(head.by) != GOAL_WRITER)
-        return max((edit.at for edit in edits if view.may_decide(edit.by)), default=0), question.at
-
-    # Under this worker's name, another device's text would pass for a trusted one.
-    trusted = [
-        question
-        for question in list_tasks_by_id(view.db, goal.questions)
-        if not prompts.find_untrusted_editor(space, question.id) or question.id == goal.question
-    ]
-    latest = max(trusted, key=get_edit_time)
-    return latest.body.title, prompts.load_full_prompt(space, latest) if latest.body.prompt else ""
 
 
 def read_results(
@@ -104,11 +81,21 @@ def find_harness_commit(space: LocalSpace, goal: Goal, checked: str) -> str:
 
     It is the one that the person had when planning, or their own last one before the goal's first
     change if that is newer. What agents have changed since then was held for no such test.
+    A person who sets the test later names the commit. Raise `behind` if that has not arrived.
     """
     repository = space.repository
+    git = open_common_git(repository)
+    if goal.test_base and git.find_commit(goal.test_base):
+        return goal.test_base
+    if goal.test_base:
+        raise WaggleError(
+            "behind",
+            f"its test was not run, because this clone lacks commit {goal.test_base[:12]}, which "
+            "has the test's files",
+            "Push that commit to the target from the device on which the test was set.",
+        )
     landable = candidates.list_landable(space.read_snapshot(), goal.tasks)
     first = min(landable, key=lambda candidate: candidate.at, default=None)
-    git = open_common_git(repository)
     start = first.base if first and git.find_commit(first.base) else checked
     by_person = find_latest_non_queue_commit(repository, start)
     planned = find_task(space.refresh_view(), goal.questions[0]).body.base

@@ -13,10 +13,11 @@ from waggle.core.state import prompts
 from waggle.core.state.fences import update_fences
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task
+from waggle.workqueue.goals.needs import save_readable_paths
 from waggle.workqueue.goals.questions import build_question_text
 from waggle.workqueue.integration.goal_chains import Goal
 from waggle.workqueue.integration.task_targets import load_targets
-from waggle.workqueue.records.goals import GoalRound
+from waggle.workqueue.records.goals import GoalRound, GoalRun
 from waggle.workqueue.records.task_sets import TaskSetAdd
 from waggle.workqueue.taskfile.list_plan import ImportStep
 from waggle.workqueue.taskfile.set_import import build_set_drafts
@@ -30,6 +31,11 @@ class GoalTerms(Struct, frozen=True, kw_only=True):
     text: str
     rounds_max: int
     test: str | None = None
+    work: tuple[str, ...] = ()
+    protect: tuple[str, ...] = ()
+    readable: tuple[str, ...] = ()
+    """Absolute paths, which only this clone's workers get."""
+    first_run: GoalRun | None = None
 
 
 def add_first_round(
@@ -51,6 +57,7 @@ def add_first_round(
         prompt=prompts.truncate_for_entry(prompt),
         depends=tuple(tasks),
         tests=(),
+        work=(),
         wants_answer=True,
     )
     question_id, set_id = build_draft_id(0), build_draft_id(1)
@@ -60,6 +67,9 @@ def add_first_round(
         rounds_max=terms.rounds_max,
         test=terms.test,
         task_tests=template.tests,
+        work=terms.work,
+        protect=terms.protect,
+        records_closing=True,
     )
     slot = f"goal {space.replica} {key}"
     drafts = [
@@ -69,7 +79,12 @@ def add_first_round(
         Draft(body=TaskSetAdd(slot=slot, tasks=(*tasks, question_id)), key=f"{key} set"),
         Draft(body=first, key=f"{key} round"),
     ]
+    if terms.first_run:
+        run = replace(terms.first_run, question=question_id)
+        drafts.append(Draft(body=run, key=f"{key} run"))
     written = space.append_linked(drafts, by)
+    if terms.readable:
+        save_readable_paths(space.store_dir, written[0].id, terms.readable)
     update_fences(space)
     return written[0].id
 
@@ -102,6 +117,7 @@ def add_next_round(
             depends=(question.id,),
             wants_answer=step.item.wants_answer,
             tests=() if step.item.wants_answer else goal.task_tests,
+            work=() if step.item.wants_answer else goal.work,
         )
 
     slot = name_next_slot(goal)

@@ -11,7 +11,12 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.workqueue.records.goals import GoalLimit
+from waggle.workqueue.records.goals import GoalLimit, GoalRun
+
+CANNOT_START = "test_cannot_start"
+UNCOUNTED_FILES = "uncounted_files"
+MARKED_DONE = "marked_done"
+"""The causes of a stop that no agent can repair. Older versions know only its `limit`."""
 
 
 class GoalAnswer(Struct, frozen=True):
@@ -34,6 +39,12 @@ class GoalFacts(Struct, frozen=True, kw_only=True):
     has_test: bool = False
     has_passed: bool = False
     test_failure: str = ""
+    needs_uncounted_files: bool = False
+    """Whether the test would pass with changes that it ignores, and no round can replace those."""
+    is_extended: bool = False
+    """Whether a person has set the number of rounds since the check, and so wants another."""
+    is_marked_done: bool = False
+    """Whether someone other than a person has marked the question as done."""
     question_failure: str = ""
     answer: GoalAnswer | None = None
     has_next_tasks: bool = False
@@ -49,6 +60,7 @@ class GoalDecision(Struct, frozen=True):
     limit: GoalLimit = ""
     reason: str = ""
     action: Literal["", "check", "add_round"] = ""
+    cause: str = ""
 
 
 _WORKING = GoalDecision("working")
@@ -62,21 +74,31 @@ def decide_goal(facts: GoalFacts) -> GoalDecision:
         return waiting
     if not facts.is_checked:
         return GoalDecision("working", action="check")
-    if facts.question_failure:
-        reason = f"its question got no answer: {facts.question_failure}"
-        return GoalDecision("stopped", "question_failed", reason)
-    if facts.answer is None:
-        return waiting
+    if facts.question_failure or facts.answer is None:
+        return _explain_missing_answer(facts) or waiting
     if facts.answer.conclusion == "yes" and (facts.has_passed or not facts.has_test):
         return GoalDecision("met")
     return _decide_unmet_goal(facts, facts.answer)
 
 
+def _explain_missing_answer(facts: GoalFacts) -> GoalDecision | None:
+    if facts.question_failure:
+        reason = f"its question got no answer: {facts.question_failure}"
+        return GoalDecision("stopped", "question_failed", reason)
+    if facts.is_marked_done:
+        reason = "its question was marked as done, but the log does not show that a person did that"
+        return GoalDecision("stopped", "question_failed", reason, cause=MARKED_DONE)
+    return None
+
+
 def _decide_unmet_goal(facts: GoalFacts, answer: GoalAnswer) -> GoalDecision:
     finding = _describe_finding(facts, answer)
+    if facts.needs_uncounted_files and not facts.is_extended:
+        reason = f"another round would not help; {finding}"
+        return GoalDecision("stopped", "no_follow_up", reason, cause=UNCOUNTED_FILES)
     if facts.number >= facts.rounds_max:
         return GoalDecision("stopped", "rounds", f"no round is left; {finding}")
-    if not facts.has_changed:
+    if not (facts.has_changed or facts.is_extended):
         return GoalDecision("stopped", "unchanged", f"the round changed nothing; {finding}")
     if not facts.has_next_tasks:
         return GoalDecision(
@@ -97,6 +119,18 @@ def _describe_finding(facts: GoalFacts, answer: GoalAnswer) -> str:
         return finding
     conjunction = "but" if answer.conclusion == "yes" else "and"
     return f"{finding}, {conjunction} the goal's test did not pass: {facts.test_failure}"
+
+
+def needs_uncounted_files(run: GoalRun, previous: GoalRun | None) -> bool:
+    """Return whether only a person can help after `run`. `previous` ended the round before.
+
+    An agent that has edited the test itself can still do the real work, so it gets one more round.
+    """
+    if not run.uncounted:
+        return False
+    if not run.is_test_edited:
+        return True
+    return previous is not None and bool(previous.uncounted) and previous.counted == run.counted
 
 
 class WeighedAnswer(Struct, frozen=True):

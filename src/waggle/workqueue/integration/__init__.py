@@ -9,6 +9,7 @@ duplicate_tasks  removes tasks that several devices imported from the same line
 surplus_sets     keeps one set of tasks for each round of a goal and each period of a routine
 goal_chains      reads the rounds of each goal, and holds the tasks that may not start
 goal_outcomes    whether a goal is still met, and what waits for that
+goal_runs        what the recorded runs of a goal's test mean for the queue and for effects
 effect_holds     keeps agents off the tasks that are effects
 branch           the merge queue: which candidates are on the branch
 landing_rules    which candidates need a review before they land

@@ -33,6 +33,7 @@ from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.workqueue.integration.blame import list_unreviewed_skips
 from waggle.workqueue.integration.failure_holds import release_checked_candidates
 from waggle.workqueue.integration.failure_output import read_failure_output
+from waggle.workqueue.integration.goal_runs import list_expected_failures
 from waggle.workqueue.integration.loader import compute_tests_digest
 from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.records.branch import FAILING_MAX, QUEUE_RULES, TreeCheck
@@ -262,12 +263,19 @@ class QueueTests:
                     failing=self._limit_names(failing) or check.failing,
                     output=read_failure_output(runner.space, tested, failing),
                 )
-        joined = _join_results(results)
-        if prefix.onto == self.onto:
-            release_checked_candidates(
-                self.runner.space, prefix.candidates, joined.suite, self.unexcused
-            )
-        return self.build_tree_check_entry(prefix.tip, joined, passes=True)
+        self.release_holds(prefix)
+        return self.build_tree_check_entry(prefix.tip, _join_results(results), passes=True)
+
+    def release_holds(self, prefix: BranchPrefix) -> None:
+        """Release what the results for the passing `prefix` have checked, if this device has them.
+
+        A tree that passed as a candidate's own is never tested as a branch.
+        """
+        results = [runner.find_cached_result(prefix.tip) for runner in self.runners]
+        known = [tested for tested in results if tested]
+        if prefix.onto == self.onto and len(known) == len(results):
+            suite = _join_results(known).suite
+            release_checked_candidates(self.runner.space, prefix.candidates, suite, self.unexcused)
 
     def build_tree_check_entry(self, commit: str, tested: TestedTree, *, passes: bool) -> TreeCheck:
         """Return the log entry that records how the tree of `commit` did."""
@@ -356,6 +364,8 @@ def build_queue_tests(
 
     `on_setup` receives the progress messages of the setup command.
     """
+    excuses = replace(settings.excuses, expected=list_expected_failures(space))
+    settings = replace(settings, excuses=excuses)
     logs = space.get_run_path(os.path.basename(directory))
     environments = EnvironmentCache(test_env, settings.setup, directory, logs, on_setup)
     return QueueTests(SuiteRunner(space, environments, settings, directory))

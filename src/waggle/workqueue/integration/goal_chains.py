@@ -7,17 +7,21 @@ question of the round before. A person edits, pauses or drops the goal through a
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from hashlib import blake2b
 from typing import Literal
 
-from msgspec import Struct
+import msgspec
+from msgspec import UNSET, Struct
 from msgspec.structs import replace
 
 from waggle.agents.records.steering import list_stops
+from waggle.base.utils.grouping import group_by
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state.effect_tasks import is_foreign_write
 from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping
-from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.integration.surplus_sets import find_surplus_sets
 from waggle.workqueue.records import goals, task_sets
@@ -28,6 +32,7 @@ TITLE_PREFIX = "Check the goal: "
 REQUEST_START = "Is the goal met?"
 """Starts the part of a question's note that waggle writes."""
 UNCHECKED_REASON = "a trusted worker checks the round's results first"
+UNSTARTABLE_REASON = "the test of its goal cannot start"
 
 
 class RoundTasks(Struct, frozen=True):
@@ -35,6 +40,26 @@ class RoundTasks(Struct, frozen=True):
 
     tasks: tuple[str, ...]
     question: str
+    set: str = ""
+
+
+class GoalTest(Struct, frozen=True, kw_only=True):
+    """The command that must pass for a goal to be met, and which files it takes from agents."""
+
+    command: str
+    work: tuple[str, ...] = ()
+    protect: tuple[str, ...] = ()
+    base: str | None = None
+    """The commit that has its files, if a person has set the test after planning."""
+    edits: int = 0
+    """How often a person has set it or its settings."""
+
+    @property
+    def digest(self) -> str:
+        """What the runs of this test record. After any edit, the test therefore runs again."""
+        return blake2b(
+            msgspec.json.encode(msgspec.structs.astuple(self)), digest_size=16
+        ).hexdigest()
 
 
 class Goal(Struct, frozen=True, kw_only=True):
@@ -44,6 +69,34 @@ class Goal(Struct, frozen=True, kw_only=True):
     rounds_max: int
     test: str | None
     task_tests: tuple[str, ...]
+    work: tuple[str, ...] = ()
+    protect: tuple[str, ...] = ()
+    test_base: str | None = None
+    test_edits: int = 0
+    extended_at: int = 0
+    """When a person last set its number of rounds."""
+    closed_at: int = 0
+    """When a person last closed it. They may have opened its question again since."""
+    edits: int = 0
+    records_closing: bool = False
+
+    @property
+    def test_terms(self) -> GoalTest | None:
+        """Its test with that test's settings, if it has one."""
+        if self.test is None:
+            return None
+        return GoalTest(
+            command=self.test,
+            work=self.work,
+            protect=self.protect,
+            base=self.test_base,
+            edits=self.test_edits,
+        )
+
+    @property
+    def first_question(self) -> str:
+        """The question of its first round, which identifies the goal."""
+        return self.rounds[0].question
 
     @property
     def question(self) -> str:
@@ -72,42 +125,110 @@ def list_goals(view: ViewSnapshot) -> list[Goal]:
         if task_set.is_withdrawn or task_set.id in surplus:
             continue
         body = bodies[task_set.id]
-        found = RoundTasks(
-            tuple(task for task in task_set.tasks if task != body.question), body.question
-        )
+        tasks = tuple(task for task in task_set.tasks if task != body.question)
+        found = RoundTasks(tasks, body.question, task_set.id)
         if task_set.follows:
             successors[task_set.follows] = found
         else:
             firsts.append((body, found))
+    edits = group_by(goals.list_edits(view), lambda edit: edit[1].question)
     listed = []
     for body, first in firsts:
         rounds = [first]
         while successor := successors.pop(rounds[-1].question, None):
             rounds.append(successor)
-        listed.append(
-            Goal(
-                rounds=tuple(rounds),
-                rounds_max=body.rounds_max,
-                test=body.test,
-                task_tests=body.task_tests,
-            )
+        planned = Goal(
+            rounds=tuple(rounds),
+            rounds_max=body.rounds_max,
+            test=body.test,
+            task_tests=body.task_tests,
+            work=body.work,
+            protect=body.protect,
+            records_closing=body.records_closing,
         )
+        listed.append(apply_edits(planned, edits.get(first.question, ())))
     return listed
+
+
+def apply_edits(goal: Goal, edits: Sequence[tuple[int, goals.GoalEdit]]) -> Goal:
+    """Return `goal` after `edits`, which come with their timestamps, oldest first."""
+    for at, edit in edits:
+        goal = replace(goal, edits=goal.edits + 1)
+        if edit.rounds_max is not UNSET:
+            goal = replace(goal, rounds_max=edit.rounds_max, extended_at=at)
+        if edit.test is not UNSET:
+            goal = replace(goal, test=edit.test, test_base=edit.base or None)
+        if edit.work is not UNSET:
+            goal = replace(goal, work=edit.work)
+        if edit.protect is not UNSET:
+            goal = replace(goal, protect=edit.protect)
+        if (edit.test, edit.work, edit.protect) != (UNSET, UNSET, UNSET):
+            goal = replace(goal, test_edits=goal.test_edits + 1)
+        if edit.closes:
+            goal = replace(goal, closed_at=at)
+    return goal
+
+
+def find_goal(view: ViewSnapshot, question: str) -> Goal | None:
+    """Return the goal of which `question` ends a round, if there is one."""
+    return next((goal for goal in list_goals(view) if question in goal.questions), None)
 
 
 def read_person_decision(view: ViewSnapshot, goal: Goal) -> tuple[PersonDecision, str]:
     """Return what a person has decided about `goal`, if anything, and on which question."""
     questions = list_tasks_by_id(view.db, goal.questions)
     for question in questions:
-        state = read_task_fields(view.db, question.id, "state")
         if question.state == "dropped" or not question.visible:
             return "dropped", question.id
-        if question.state == "done" and get_task_state_candidate(state) is None:
+        if _is_closed_by_person(view, goal, question):
             return "closed", question.id
     for question in questions:
         if any(agent is None for agent, _ in list_stops(view, question.id)):
             return "paused", question.id
     return "", goal.question
+
+
+def is_done_without_answer(view: ViewSnapshot, question: Task) -> bool:
+    """Return whether anyone has marked `question` as done, and has named no answer."""
+    if question.state != "done":
+        return False
+    return get_task_state_candidate(read_task_fields(view.db, question.id, "state")) is None
+
+
+def _is_closed_by_person(view: ViewSnapshot, goal: Goal, question: Task) -> bool:
+    if not is_done_without_answer(view, question):
+        return False
+    if _has_recorded_closing(view, goal, question.id):
+        return True
+    closing = read_task_fields(view.db, question.id, "state")["state"].latest_head
+    return not (goal.records_closing or is_foreign_write(closing, question, view.may_decide))
+
+
+def _has_recorded_closing(view: ViewSnapshot, goal: Goal, question: str) -> bool:
+    """Return whether a person closed `goal` with the last write to the state of `question`."""
+    return goal.closed_at > read_task_fields(view.db, question, "state")["state"].latest_head.at
+
+
+def is_test_waived(view: ViewSnapshot, goal: Goal) -> bool:
+    """Return whether the log shows that a person, and not an agent, has closed `goal`."""
+    decision, question = read_person_decision(view, goal)
+    return decision == "closed" and _has_recorded_closing(view, goal, question)
+
+
+def list_test_runs(view: ViewSnapshot, goal: Goal) -> list[tuple[str, goals.GoalRun]]:
+    """Return the device and the body of each run of the current test of `goal`, oldest first."""
+    if goal.test_terms is None:
+        return []
+    digest = goal.test_terms.digest
+    runs = goals.list_runs(view, goal.first_question)
+    return [(replica, run) for replica, run in runs if run.terms == digest]
+
+
+def find_first_run(view: ViewSnapshot, goal: Goal) -> goals.GoalRun | None:
+    """Return how the test of `goal` did before the work. It can start if any device could."""
+    runs = [run for _, run in list_test_runs(view, goal) if run.is_first]
+    started = [run for run in runs if run.tree == runs[-1].tree and not run.problem]
+    return next(reversed(started or runs), None)
 
 
 def hold_goal_tasks(view: ViewSnapshot, tasks: Mapping[str, QueuedTask]) -> dict[str, QueuedTask]:
@@ -119,9 +240,12 @@ def hold_goal_tasks(view: ViewSnapshot, tasks: Mapping[str, QueuedTask]) -> dict
         if not unfinished:
             continue
         decision, decided_on = read_person_decision(view, goal)
+        first_run = None if decision else find_first_run(view, goal)
         for task in unfinished:
             is_kept = decision == "dropped" and was_reopened(view.db, task.id)
             hold = "" if is_kept or task.id == decided_on else _explain_hold(decision, decided_on)
+            if first_run and first_run.problem:
+                hold = UNSTARTABLE_REASON
             if task.id == goal.question:
                 # A model without files could only repeat what the tasks' own agents claim.
                 has_changes = not all(member.wants_answer for member in members)

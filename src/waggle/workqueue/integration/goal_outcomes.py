@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.effect_tasks import is_foreign_write, list_all_dependencies
+from waggle.core.state.effect_tasks import list_all_dependencies
 from waggle.core.state.task_entries import Field
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.rulings import list_tasks_rejected_since
@@ -29,6 +29,8 @@ def is_outdated(space: LocalSpace, goal: Goal, report: RecordedGoalReport) -> bo
     Only a worker can tell what that means for the goal, and it then reports again.
     """
     db = space.refresh_view()
+    if report.body.edits != goal.edits:
+        return True
     chosen = AnswerReader(space).read_decision(find_task(db, goal.question)).chosen
     if report.body.chosen != (chosen.id if chosen else None):
         return True
@@ -60,7 +62,7 @@ def list_needed_work(space: LocalSpace, tasks: Sequence[Task]) -> list[str]:
     needed = list_all_dependencies(view.db, tasks)
     for task in tasks:
         reached = list_all_dependencies(view.db, [task]) if goals else []
-        for goal in _list_awaited_goals(view.db, goals, task.id, reached):
+        for goal in list_awaited_goals(view.db, goals, task.id, reached):
             question = find_task(view.db, goal.question)
             needed += [question.id, *list_all_dependencies(view.db, [question])]
     return list(dict.fromkeys(needed))
@@ -69,8 +71,8 @@ def list_needed_work(space: LocalSpace, tasks: Sequence[Task]) -> list[str]:
 def list_unmet_questions(space: LocalSpace, task: str, needed: Collection[str]) -> set[str]:
     """Return the questions among the tasks that `task` has `needed` whose goal is not met."""
     view = space.read_snapshot()
-    awaited = _list_awaited_goals(view.db, list_goals(view), task, needed)
-    unmet = [goal for goal in awaited if not _is_met(space, goal)]
+    awaited = list_awaited_goals(view.db, list_goals(view), task, needed)
+    unmet = [goal for goal in awaited if not is_met(space, goal)]
     return {question for goal in unmet for question in goal.questions if question in needed}
 
 
@@ -84,14 +86,14 @@ def hold_goal_dependents(
     for task in tasks.values() if goals else ():
         if task.hold or task.dropped or task.done_manually:
             continue
-        for goal in _list_awaited_goals(view.db, goals, task.id, task.depends):
-            if not _is_met(space, goal):
+        for goal in list_awaited_goals(view.db, goals, task.id, task.depends):
+            if not is_met(space, goal):
                 reason = f"it waits until the goal {shorten_id(goal.question)} is met"
                 held[task.id] = replace(task, hold=reason)
     return held
 
 
-def _list_awaited_goals(
+def list_awaited_goals(
     db: sqlite3.Connection, goals: Sequence[Goal], task: str, needed: Collection[str]
 ) -> list[Goal]:
     """Return the `goals` that have a question among `needed`, unless they need `task` in turn."""
@@ -108,15 +110,12 @@ def _list_awaited_goals(
     return awaited
 
 
-def _is_met(space: LocalSpace, goal: Goal) -> bool:
+def is_met(space: LocalSpace, goal: Goal) -> bool:
     """Return whether `goal` is met, or a person has closed it as done."""
     view = space.read_snapshot()
-    decision, question = read_person_decision(view, goal)
-    if decision == "closed":
-        closing = read_task_fields(view.db, question, "state")["state"].latest_head
-        return not is_foreign_write(closing, find_task(view.db, question), view.may_decide)
+    decision, _ = read_person_decision(view, goal)
     if decision:
-        return False
+        return decision == "closed"
     report = find_latest_report(view, goal.question)
     if report is None or report.body.state != "met":
         return False

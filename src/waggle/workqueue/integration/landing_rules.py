@@ -31,6 +31,7 @@ class LandingRules:
         self._repository = repository
         self._tasks = queue_state.tasks
         self._candidates = queue_state.candidates
+        self._expected_failures = queue_state.expected_failures
         self._onto = onto
 
     @cached_property
@@ -58,7 +59,7 @@ class LandingRules:
         if self._policy is None:
             return f"{POLICY_FILE} is invalid, so it is unknown which paths need a review"
         reason = self._policy.explain_required_review(sorted(paths))
-        reason = reason or _explain_unexcused_failures(candidate, self._policy)
+        reason = reason or self._explain_unexcused_failures(candidate, self._policy)
         if not reason and task is not None and task.is_from_forge:
             reason = explain_ci_change(sorted(paths))
         if not reason and not candidate.lacks_agent_review:  # that review will grade it
@@ -74,7 +75,7 @@ class LandingRules:
                 f"the target's {POLICY_FILE} is invalid, so every change waits for approval. "
                 "`waggle next` shows the mistake; correct it on the target"
             )
-        reasons = [_explain_unexcused_failures(item, self._policy) for item in in_review]
+        reasons = [self._explain_unexcused_failures(item, self._policy) for item in in_review]
         if held := [reason for reason in reasons if reason]:
             return (
                 f"the target's failing tests hold {format_count(len(held), 'change')}. For the "
@@ -98,17 +99,16 @@ class LandingRules:
         later = [item.verdict for item in self._candidates.values() if item.at > first_at]
         return any(verdict and verdict.kind in {"verified", "unverified"} for verdict in later)
 
-
-def _explain_unexcused_failures(candidate: QueuedCandidate, policy: WorkPolicy) -> str:
-    excuses = Excuses(known_failures=policy.known_failures)
-    names = candidate.verdict.unexcused_failures if candidate.verdict else ()
-    unlisted = [name for name in names if not excuses.is_listed(name)]
-    if not unlisted:
-        return ""
-    return (
-        "tests that fail on the target could not check it, and `known_failures` does not list "
-        f"them: {format_test_names(unlisted, 3)}; `waggle doctor` shows why they fail"
-    )
+    def _explain_unexcused_failures(self, candidate: QueuedCandidate, policy: WorkPolicy) -> str:
+        excuses = Excuses(known_failures=policy.known_failures, expected=self._expected_failures)
+        names = candidate.verdict.unexcused_failures if candidate.verdict else ()
+        unlisted = [name for name in names if not excuses.is_listed(name)]
+        if not unlisted:
+            return ""
+        return (
+            "tests that fail on the target could not check it, and `known_failures` does not list "
+            f"them: {format_test_names(unlisted, 3)}; `waggle doctor` shows why they fail"
+        )
 
 
 def build_checked_branches(

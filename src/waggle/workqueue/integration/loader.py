@@ -48,6 +48,7 @@ from waggle.workqueue.integration.forge_state import (
 )
 from waggle.workqueue.integration.goal_chains import hold_goal_tasks
 from waggle.workqueue.integration.goal_outcomes import hold_goal_dependents
+from waggle.workqueue.integration.goal_runs import list_expected_failures
 from waggle.workqueue.integration.model import (
     GATE_VERSION,
     NEWER_EXCUSES,
@@ -166,6 +167,7 @@ def _load_queue_state(
         paused=_get_pause_reason(view.db),
         failed_reviews=group_by(failed_reviews, lambda failure: failure.task),
         outages=query_costs.list_outages(view.db, now_ms - OUTAGE_AGE_MS_MAX),
+        expected_failures=list_expected_failures(space),
     )
     return add_test_results(space, queue, tests) if only is None else queue
 

@@ -455,6 +455,8 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The reviews of each task that ended without a decision, oldest first."""
     outages: Sequence[AgentOutage] = ()
     """The recent queries whose agents were unavailable."""
+    expected_failures: tuple[str, ...] = ()
+    """The tests and test files that fail on the target because a goal is still open."""
 
     def list_failed_reviews(self, candidate: str) -> list[FailedReview]:
         """Return the reviews of `candidate` that ended without a decision, oldest first."""

@@ -9,9 +9,9 @@ from msgspec import Struct
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import sanitize_line
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.tasks import find_task
 from waggle.workqueue.goals.reports import describe_end
-from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, list_goals, read_person_decision
+from waggle.workqueue.goals.text import read_goal_text
+from waggle.workqueue.integration.goal_chains import list_goals, read_person_decision
 from waggle.workqueue.integration.goal_outcomes import is_outdated
 from waggle.workqueue.monitoring.notifier import MESSAGE_CHARS_MAX, Notification
 from waggle.workqueue.records.goals import find_latest_report
@@ -43,7 +43,7 @@ def iter_met_goals(space: LocalSpace) -> Iterator[MetGoal]:
             continue
         if is_outdated(space, goal, latest):
             continue
-        title = find_task(view.db, goal.question).body.title.removeprefix(TITLE_PREFIX)
+        title = read_goal_text(space, goal).heading
         end = describe_end(report, len(goal.rounds), goal.rounds_max)
         notification = Notification(
             event="goal",

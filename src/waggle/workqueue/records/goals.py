@@ -1,4 +1,4 @@
-"""The entries of goals: their rounds, the checks of those, and how each goal stands."""
+"""The entries of goals: their rounds and terms, the runs of their tests, and how each stands."""
 
 from __future__ import annotations
 
@@ -6,18 +6,24 @@ from collections.abc import Mapping, Sequence
 from typing import Annotated, ClassVar, Literal, TypeVar
 
 import msgspec
-from msgspec import Meta, Struct
+from msgspec import UNSET, Meta, Struct, UnsetType
 
+from waggle.base.utils.clock import GOAL_ROUNDS_MAX
 from waggle.base.utils.parsing import decode_json
 from waggle.core.log.format.entry import Body, Count, Entry, Id, Oid, ShortText
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, encode_json_array
-from waggle.core.state.task_entries import Line
+from waggle.core.state.task_entries import Globs, Line
 
-ROUNDS_MAX = 20
 MISSING_MAX = 10
 """How many missing parts a report names."""
-RoundCount = Annotated[int, Meta(ge=1, le=ROUNDS_MAX)]
+RUN_NAMES_MAX = 100
+RUN_NAME_CHARS_MAX = 200
+RUN_FILES_MAX = 10
+RUN_OUTPUT_CHARS_MAX = 2000
+RunName = Annotated[str, Meta(max_length=RUN_NAME_CHARS_MAX)]
+Digest = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
+RoundCount = Annotated[int, Meta(ge=1, le=GOAL_ROUNDS_MAX)]
 GoalLimit = Literal["", "rounds", "budget", "unchanged", "no_follow_up", "question_failed"]
 """What has stopped a goal that is not met."""
 _PURSUE_GOALS = "pursue goals"
@@ -32,7 +38,7 @@ class GoalRound(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     KIND: ClassVar[str] = "goal.round"
     UNINVITED_ACTION: ClassVar[str] = _PURSUE_GOALS
-    TEXTS: ClassVar[tuple[str, ...]] = ("test", "task_tests")
+    TEXTS: ClassVar[tuple[str, ...]] = ("test", "task_tests", "work", "protect")
     REFS: ClassVar[tuple[str, ...]] = ("set", "question")
     set: Id
     question: Id
@@ -41,6 +47,64 @@ class GoalRound(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The command that must pass for the goal to be met."""
     task_tests: tuple[Line, ...] = ()
     """The commands that test the candidates of each task."""
+    work: Globs = ()
+    """The files that the test takes from the agents, although it would not by default."""
+    protect: Globs = ()
+    """Further files that it never takes from them."""
+    records_closing: bool = False
+    """Whether only a `goal.edit` closes the goal. Versions before 0.21.0 write none."""
+
+
+class GoalEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A person has changed a goal's terms, or has closed it. The latest value of each applies."""
+
+    KIND: ClassVar[str] = "goal.edit"
+    UNINVITED_ACTION: ClassVar[str] = _PURSUE_GOALS
+    TEXTS: ClassVar[tuple[str, ...]] = ("test", "work", "protect")
+    REFS: ClassVar[tuple[str, ...]] = ("question",)
+    question: Id
+    """That of the first round, which stays when later rounds give way."""
+    rounds_max: RoundCount | UnsetType = UNSET
+    test: Line | UnsetType | None = UNSET
+    base: Oid | UnsetType = UNSET
+    """With `test`, the commit that has its files."""
+    work: Globs | UnsetType = UNSET
+    protect: Globs | UnsetType = UNSET
+    closes: bool = False
+    """Whether the edit of a question's state beside it is a person's, and waives the test."""
+
+
+class GoalRun(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A device has run a goal's test on one tree."""
+
+    KIND: ClassVar[str] = "goal.run"
+    UNINVITED_ACTION: ClassVar[str] = _PURSUE_GOALS
+    TEXTS: ClassVar[tuple[str, ...]] = (
+        "failure", "problem", "failing", "output", "frozen", "uncounted",
+    )  # fmt: skip
+    REFS: ClassVar[tuple[str, ...]] = ("question",)
+    question: Id
+    """That of the first round."""
+    terms: Digest
+    """A hash of the test and its settings. A run under other terms does not apply."""
+    tree: Oid
+    is_first: bool = False
+    """Whether `tree` is that of the test's own files, from before the work."""
+    passed: bool = False
+    failure: ShortText = ""
+    problem: ShortText = ""
+    """Why it could not start, which no change of an agent would help."""
+    failing: Annotated[tuple[RunName, ...], Meta(max_length=RUN_NAMES_MAX)] = ()
+    """The failing tests, or their files if there are too many or the runner names none."""
+    output: Annotated[str, Meta(max_length=RUN_OUTPUT_CHARS_MAX)] = ""
+    frozen: Annotated[tuple[RunName, ...], Meta(max_length=RUN_FILES_MAX)] = ()
+    """The first globs of the files that belong to the test, as people and agents are told."""
+    uncounted: Annotated[tuple[RunName, ...], Meta(max_length=RUN_FILES_MAX)] = ()
+    """Changed files that the test does not take, and with which it would pass."""
+    is_test_edited: bool = False
+    """Whether those include files of the test itself."""
+    counted: Oid | None = None
+    """The tree that was tested, which lacks the changes that do not count."""
 
 
 class GoalCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -51,12 +115,14 @@ class GoalCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
     TEXTS: ClassVar[tuple[str, ...]] = ("failure",)
     REFS: ClassVar[tuple[str, ...]] = ("question",)
     question: Id
-    basis: Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
-    """A hash of the goal's text and of the results of all its tasks."""
+    basis: Digest
+    """A hash of the goal's text, the edits of its test, and the results of all its tasks."""
     commit: Oid
     passed: bool = False
     """Whether the goal's test ran and passed."""
     failure: ShortText = ""
+    tree: Oid | None = None
+    """That of `commit`, under which its `goal.run` is found."""
 
 
 class GoalReport(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -64,7 +130,7 @@ class GoalReport(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     KIND: ClassVar[str] = "goal.report"
     UNINVITED_ACTION: ClassVar[str] = _PURSUE_GOALS
-    TEXTS: ClassVar[tuple[str, ...]] = ("reason", "missing")
+    TEXTS: ClassVar[tuple[str, ...]] = ("reason", "missing", "uncounted")
     REFS: ClassVar[tuple[str, ...]] = ("question", "chosen")
     question: Id
     state: Literal["working", "met", "stopped"] = "working"
@@ -77,14 +143,19 @@ class GoalReport(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The commit that was checked."""
     wanted: Count = 0
     """How many of the goal's tasks were neither dropped nor removed."""
+    edits: Count = 0
+    """How many edits of the goal's terms the device had."""
+    cause: ShortText = ""
+    """Why no agent can repair the stop, if that is so. Older versions go by `limit`."""
+    uncounted: Annotated[tuple[RunName, ...], Meta(max_length=RUN_FILES_MAX)] = ()
 
 
 class GoalFold:
     """Keeps every entry about goals. See view/folds.py."""
 
     name = "goals"
-    version = 1
-    kinds: tuple[type[Body], ...] = (GoalRound, GoalCheck, GoalReport)
+    version = 2
+    kinds: tuple[type[Body], ...] = (GoalRound, GoalEdit, GoalRun, GoalCheck, GoalReport)
     schema = """
 CREATE TABLE goal_entry(kind TEXT, question TEXT, at INTEGER, replica TEXT, body TEXT,
   PRIMARY KEY(kind, question, at, replica, body)) WITHOUT ROWID;
@@ -96,14 +167,14 @@ CREATE TABLE goal_entry(kind TEXT, question TEXT, at INTEGER, replica TEXT, body
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         for entry in entries:
             body = entry.body
-            if isinstance(body, GoalRound | GoalCheck | GoalReport):
+            if isinstance(body, GoalRound | GoalEdit | GoalRun | GoalCheck | GoalReport):
                 encoded = msgspec.json.encode(body).decode()
                 row = (body.KIND, body.question, entry.at, entry.replica, encoded)
                 tables.db.execute("INSERT OR IGNORE INTO goal_entry VALUES(?,?,?,?,?)", row)
 
 
 GOAL_FOLD = GoalFold()
-B = TypeVar("B", GoalRound, GoalCheck, GoalReport)
+B = TypeVar("B", GoalRound, GoalEdit, GoalRun, GoalCheck, GoalReport)
 
 
 class RecordedGoalReport(Struct, frozen=True):
@@ -131,6 +202,28 @@ def _list_entries(
 def list_rounds(view: ViewSnapshot) -> list[GoalRound]:
     """Return the rounds of all goals, oldest first."""
     return [body for _, _, body in _list_entries(view, GoalRound)]
+
+
+def list_edits(view: ViewSnapshot) -> list[tuple[int, GoalEdit]]:
+    """Return the time and the body of each edit of any goal, oldest first."""
+    return [(at, body) for at, _, body in _list_entries(view, GoalEdit)]
+
+
+def list_runs(view: ViewSnapshot, question: str) -> list[tuple[str, GoalRun]]:
+    """Return the device and the body of each run for the first `question`, oldest first."""
+    return [(replica, body) for _, replica, body in _list_entries(view, GoalRun, question)]
+
+
+def count_entries(view: ViewSnapshot) -> int:
+    """Return how many entries about goals are known. Any new one may release an effect."""
+    if not view.has_entries(GOAL_FOLD.name):
+        return 0
+    return int(view.db.execute("SELECT count(*) FROM goal_entry").fetchone()[0])
+
+
+def find_last_check_time(view: ViewSnapshot, question: str) -> int:
+    """Return the timestamp of the last check of the round that ends in `question`, or 0."""
+    return max((at for at, _, _ in _list_entries(view, GoalCheck, question)), default=0)
 
 
 def list_checks(view: ViewSnapshot, question: str) -> list[GoalCheck]:

@@ -25,7 +25,7 @@ PLAN_FILE = "waggle-plan.md"
 _PROMPT = """\
 Plan the work for this goal:
 
-{goal}
+{goal}{test}
 
 Other agents will do the work, one per task and several in parallel. They cannot ask you questions.
 Inspect this repository without changing it. Write the tasks to a new file {file} in its root
@@ -38,8 +38,8 @@ directory, like this:
 - [seq:3] [depends:2] Add the command `shop prices`
   It prints the list, one price per line. Test it in test_cli.py.
 
-Give each task a title of a few words, and an indented description. Each agent sees only its own
-task and the repository, so state what to do, where, and how to verify it. [answer] marks a
+Give each task a title of a few words, and an indented description. No agent sees another's task or
+what you have found, so state what to do, where, and how to verify it. [answer] marks a
 question, whose result is a text and not a change; the tasks that depend on it get that text. Use it
 for what has to be decided or found out first. [depends:1,3] lists the tasks whose results it needs;
 list only those that it really needs. Tasks that can run in parallel should change different files.
@@ -72,9 +72,12 @@ class StoredProposal(Struct, frozen=True, kw_only=True):
     denied_hosts: tuple[str, ...] = ()
 
 
-def build_planning_prompt(goal: str) -> str:
-    """Return the prompt that asks an agent to write the tasks for `goal` to `PLAN_FILE`."""
-    return _PROMPT.format(goal=goal, file=PLAN_FILE, most=PROPOSED_TASKS_MAX)
+def build_planning_prompt(goal: str, test: str = "") -> str:
+    """Return the prompt that asks an agent to write the tasks for `goal` to `PLAN_FILE`.
+
+    `test` has the paragraphs about the goal's test, if it has one.
+    """
+    return _PROMPT.format(goal=goal, test=test, file=PLAN_FILE, most=PROPOSED_TASKS_MAX)
 
 
 def read_proposal(answer: ClientAnswer, log_path: str) -> StoredProposal:

@@ -209,6 +209,21 @@ class BranchTester:
         else:
             await self._update_baseline(self.tests, snapshot)
             self.has_first_baseline = True
+        self._release_holds(snapshot.for_review_branch())
+
+    def _release_holds(self, review: Snapshot) -> None:
+        """Release the changes that a passing tree of the branch `review` has checked."""
+        candidates = (review.queue.candidates[item] for item in review.branch.candidates)
+        if not any(item.verdict and item.verdict.unexcused_failures for item in candidates):
+            return
+        written = self.space.last_written
+        for index in reversed(range(1, len(review.trees))):
+            if review.trees[index] in review.queue.passing:
+                self.tests.release_holds(review.get_prefix(index))
+                break
+        if self.space.last_written is not written:
+            self._transfers.logs.send_soon()
+            self._wakeup.set()
 
     def _find_due_baseline(self) -> tuple[QueueTests, Snapshot] | None:
         """Return the oldest configuration whose baseline is outdated, while no job is running."""

@@ -17,6 +17,7 @@ from waggle.core.ledger.requests import list_offered_names
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.workqueue.effects.service import EffectService, read_own_open_reports
+from waggle.workqueue.records.goals import count_entries
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.worker_setup import WorkerContext
 
@@ -46,7 +47,7 @@ class EffectRounds:
             self._job = asyncio.create_task(self._serve())
             self._job.add_done_callback(lambda _job: self._wakeup.set())
         if self._job is not None:
-            self._wanted = _summarize_queue(snapshot)
+            self._wanted = _summarize_queue(self._space, snapshot)
             if self._job.done():
                 self._job.result()
 
@@ -54,7 +55,7 @@ class EffectRounds:
         """Return whether no effect is running here or can start, as of `snapshot`."""
         if self._job is None:
             return not self._is_needed()
-        return self._settled == _summarize_queue(snapshot)
+        return self._settled == _summarize_queue(self._space, snapshot)
 
     async def stop(self) -> None:
         """End the thread after its current round. Running effects continue without it."""
@@ -115,7 +116,8 @@ class EffectRounds:
             return False
 
 
-def _summarize_queue(snapshot: Snapshot) -> Hashable:
+def _summarize_queue(space: LocalSpace, snapshot: Snapshot) -> Hashable:
     """Return a value that changes whenever an effect may have become ready."""
     finished = frozenset(snapshot.branch.candidate_by_task.items())
-    return snapshot.target.commit, snapshot.queue.paused, frozenset(snapshot.tasks), finished
+    tasks, goal_entries = frozenset(snapshot.tasks), count_entries(space.read_snapshot())
+    return snapshot.target.commit, snapshot.queue.paused, tasks, finished, goal_entries

@@ -2,40 +2,23 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 from collections.abc import Iterator
-from functools import partial
 from typing import Protocol
 
-from waggle.base.errors import WaggleError
-from waggle.base.utils.text import shorten_id
-from waggle.workqueue.goals.goal_test import run_goal_test
-from waggle.workqueue.goals.pursuer import DueCheck, GoalPursuer
-from waggle.workqueue.goals.results import find_commit_to_check, find_harness_commit
 from waggle.workqueue.routines.keeper import RoutineKeeper
 from waggle.workqueue.routines.schedules import Schedules, describe_problem
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.workers.branch_gate import BranchTester
-from waggle.workqueue.workers.start_conditions import StartConditions
+from waggle.workqueue.workers.goal_checks import ChecksHost, GoalChecker
 from waggle.workqueue.workers.task_runner import AttemptContext
 from waggle.workqueue.workers.transfers import SyncBarrier, Transfers
-from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
 
-class SourcesHost(Protocol):
+class SourcesHost(ChecksHost, Protocol):
     """The worker, whose configuration changes with the target's policy."""
 
-    context: WorkerContext
-    options: WorkerOptions
     attempts: AttemptContext
-    branch_tester: BranchTester
     transfers: Transfers
-    wakeup: asyncio.Event
-
-    @property
-    def conditions(self) -> StartConditions:
-        """The current limits on starting agents."""
 
 
 class TaskSources:
@@ -51,13 +34,8 @@ class TaskSources:
             lambda message: notify("warning", message, ""),
             is_staggered=worker.options.until_ms is not None,
         )
-        self._pursuer = GoalPursuer(space, partial(notify, "goal"), worker.options.labels)
+        self._goals = GoalChecker(worker, space, self._announce_writes)
         self._barrier = SyncBarrier(worker.transfers)
-        self._check_job: asyncio.Task[None] | None = None
-        self._check_errors: dict[str, str] = {}
-        """Why this worker could not check a goal, by the basis of that check."""
-        self._unchecked_goals: dict[str, str] = {}
-        """Those of them that still apply, by the goal's question."""
         self._followed: Snapshot | None = None
         """The last snapshot that was followed. Only the clock can bring news for it."""
         self._awaits_sync = False
@@ -65,25 +43,24 @@ class TaskSources:
     @property
     def is_idle(self) -> bool:
         """Whether no goal or routine is about to add anything."""
-        return not (self._awaits_sync or self._check_job)
+        return self._goals.is_idle and not self._awaits_sync
 
     @property
     def is_testing(self) -> bool:
         """Whether a goal's test is running."""
-        return self._check_job is not None and not self._check_job.done()
+        return self._goals.is_testing
 
     def follow_queue(self, snapshot: Snapshot) -> None:
         """Do what `snapshot` and the clock call for, and raise the error of a finished check."""
-        if self._check_job is not None and self._check_job.done():
-            job, self._check_job, self._followed = self._check_job, None, None
-            job.result()
+        if self._goals.collect_finished_run():
+            self._followed = None
         with self._announce_writes():
             self._awaits_sync = self._advance_routines(snapshot)
             if self._followed is not snapshot:
                 self._followed = snapshot
                 self._keeper.tidy_up(snapshot.target)
                 self._keeper.record_failures(snapshot.target, snapshot)
-                self._advance_goals(snapshot)
+                self._goals.advance(snapshot)
 
     def clamp_to_next_period(self, snapshot: Snapshot, pause_s: float) -> float:
         """Shorten a pause so that it ends when a routine's period is due."""
@@ -94,15 +71,11 @@ class TaskSources:
 
     def list_failures(self, snapshot: Snapshot) -> list[str]:
         """Return the goals that this worker could not advance, and the invalid schedules."""
-        return [
-            *(f"goal {shorten_id(task)}: {why}" for task, why in self._pursuer.given_up.items()),
-            *self._check_errors.values(),
-            *self.describe_routine_problems(snapshot).values(),
-        ]
+        return [*self._goals.list_failures(), *self.describe_routine_problems(snapshot).values()]
 
     def describe_goal_problems(self) -> dict[str, str]:
         """Return why this worker cannot advance some goals, by their questions."""
-        return {**self._pursuer.given_up, **self._unchecked_goals}
+        return self._goals.describe_problems()
 
     def describe_routine_problems(self, snapshot: Snapshot) -> dict[str, str]:
         """Return why some routines do not run, by name. Only a worker finds out some reasons."""
@@ -111,11 +84,7 @@ class TaskSources:
 
     async def stop(self) -> None:
         """Cancel a running check. The next worker repeats it."""
-        if self._check_job is not None:
-            self._check_job.cancel()
-            with contextlib.suppress(asyncio.CancelledError):  # the cancellation was requested
-                await self._check_job
-            self._check_job = None
+        await self._goals.stop()
 
     @contextlib.contextmanager
     def _announce_writes(self) -> Iterator[None]:
@@ -137,34 +106,3 @@ class TaskSources:
             return True
         self._keeper.advance(snapshot.target, lambda _tasks: snapshot, is_fetched=is_synced)
         return False
-
-    def _advance_goals(self, snapshot: Snapshot) -> None:
-        worker = self._worker
-        self._unchecked_goals = {}
-        for due in self._pursuer.advance(snapshot, worker.conditions.is_over_budget):
-            if error := self._check_errors.get(due.basis):
-                self._unchecked_goals[due.goal.question] = error
-            has_tests = bool(worker.options.tests)
-            commit = find_commit_to_check(snapshot, due.results, has_tests=has_tests)
-            if commit is None or due.basis in self._check_errors:
-                continue
-            if not due.goal.test:
-                self._pursuer.record_check(due, commit, "")
-            elif self._check_job is None:
-                self._check_job = asyncio.create_task(self._check_goal(due, due.goal.test, commit))
-                self._check_job.add_done_callback(lambda _job: worker.wakeup.set())
-
-    async def _check_goal(self, due: DueCheck, test: str, commit: str) -> None:
-        notify, question = self._worker.context.notify, due.goal.question
-        notify("goal", f"running its test on commit {commit[:12]}", question)
-        runner = self._worker.branch_tester.tests.build_runner((test,))
-        try:
-            base = find_harness_commit(self._space, due.goal, commit)
-            failure = await run_goal_test(runner, base, commit)
-        except WaggleError as error:
-            problem = f"goal {shorten_id(question)}: {error.message}. {error.next_step}"
-            self._check_errors[due.basis] = problem
-            notify("warning", problem, "")
-            return
-        with self._announce_writes():
-            self._pursuer.record_check(due, commit, failure)

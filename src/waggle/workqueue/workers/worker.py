@@ -19,6 +19,7 @@ from waggle.base.utils.waiting import finish_despite_cancellation, wait_at_most
 from waggle.core.events import EventName
 from waggle.core.state import claims
 from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
+from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.scheduling import budget
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
@@ -86,6 +87,7 @@ class Worker:
         self._policy_error = ""
         """Why that policy prevents agents from starting, or ""."""
         self._policy_retry_ms: int | None = None
+        self._goal_needs = GoalNeeds()
         self._waits = WaitReporter(context)
         self._companion = CompanionRunner(context, self.wakeup)
         self._effects = EffectRounds(context, attempts.space, self.wakeup)
@@ -348,11 +350,12 @@ class Worker:
         return snapshot, self.attempts is attempts and not is_blocked
 
     async def _refresh_and_reload_config(self) -> Snapshot:
-        """Refresh the snapshot and reload `.waggle.toml` if the target moved."""
+        """Refresh the snapshot and reload `.waggle.toml` if the target or a goal has changed."""
         snapshot = await self.refresh()
         while self._is_policy_outdated(snapshot):
             self._policy_commit, self._policy_error = snapshot.target.commit, ""
             self._policy_retry_ms = None
+            self._goal_needs = read_goal_needs(self.attempts.space)
             try:
                 config = await self.context.reload_config(self._policy_commit)
             except WaggleError as error:
@@ -371,7 +374,9 @@ class Worker:
     def _is_policy_outdated(self, snapshot: Snapshot) -> bool:
         retry_ms = self._policy_retry_ms
         is_retry_due = retry_ms is not None and self.context.now_ms() >= retry_ms
-        return is_retry_due or snapshot.target.commit != self._policy_commit
+        if is_retry_due or snapshot.target.commit != self._policy_commit:
+            return True
+        return read_goal_needs(self.attempts.space) != self._goal_needs
 
     async def _refresh_and_prepare(self) -> Snapshot:
         """Return a new snapshot, after making ready what its tasks need before they can start."""

@@ -23,6 +23,7 @@ from waggle.isolation.sandbox.network.gateway import (
 from waggle.isolation.sandbox.services.checks import list_service_warnings, require_usable_services
 from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES, RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
 from waggle.workqueue.integration.branch_tests import build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings
@@ -95,6 +96,8 @@ class WorkerFactory:
         self._started_ms = now_ms()
         self._loaded_policy = LoadedPolicy(policy=WorkPolicy())
         self._effective_policy = self._loaded_policy.policy
+        self._own_readable = test_env.sandbox.policy.readable
+        self._goal_needs = GoalNeeds()
 
     def get_policy(self) -> WorkPolicy:
         """Return the policy of the latest configuration, with the user's options."""
@@ -106,7 +109,7 @@ class WorkerFactory:
         saved_settings.claim_primary_target(self._space, onto, environ, is_default=is_default)
 
     async def reload_config(self, target_commit: str) -> WorkerConfig | None:
-        """Return the configuration for a new target commit, or None if its policy is unchanged.
+        """Return the configuration for a target commit and the goals, or None if unchanged.
 
         Raise the same errors as reading and resolving the policy.
         """
@@ -114,7 +117,8 @@ class WorkerFactory:
         services = policy.load_services(self._repository, loaded_policy.policy, target_commit)
         running = self.test_env.sandbox.policy.services
         has_same_files = (services and services.files) == (running and running.files)
-        if loaded_policy == self._loaded_policy and has_same_files:
+        has_same_goals = read_goal_needs(self._space) == self._goal_needs
+        if loaded_policy == self._loaded_policy and has_same_files and has_same_goals:
             return None
         effective_policy = self._resolve_policy(loaded_policy)
         changes = describe_policy_changes(self._effective_policy, effective_policy)
@@ -138,8 +142,10 @@ class WorkerFactory:
         )
         config = self._resolve_tests(requested, target_commit)
         sandbox = self.test_env.sandbox
+        goal_needs = read_goal_needs(self._space)
         access = replace(
             sandbox.policy,
+            readable=(*self._own_readable, *goal_needs.readable),
             ports=config.ports,
             env=effective_policy.env,
             allowed_hosts=effective_policy.network,
@@ -192,6 +198,7 @@ class WorkerFactory:
         )
         attempts = self._build_attempt_context(options.jobs, delivery, config)
         self.test_env = test_env
+        self._goal_needs = goal_needs
         self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
         return WorkerConfig(options=options, attempts=attempts, tests=tests)
 

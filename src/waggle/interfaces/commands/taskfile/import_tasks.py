@@ -226,12 +226,16 @@ def import_queue_file(
     """Import a task file. New tasks get the target `onto`, and `tests` unless they have any."""
     options = options or ImportOptions()
     writers: list[EntryWriter] = []
+    path = os.path.join(context.cwd, path)
+    goal_terms = planned_goals.load_goal(context, path)
 
     def build_template(own_tests: tuple[str, ...], wants_answer: bool) -> TaskAdd:  # noqa: FBT001 - a callback
         commands = () if wants_answer else own_tests or tests
-        return build_task_body(
-            context, TaskAddRequest(title="template", test=commands, answer=wants_answer, onto=onto)
-        )
+        request = TaskAddRequest(title="template", test=commands, answer=wants_answer, onto=onto)
+        template = build_task_body(context, request)
+        if goal_terms and not wants_answer:
+            return msgspec.structs.replace(template, work=goal_terms.work)
+        return template
 
     def open_writer() -> EntryWriter:
         ensure_store(context)
@@ -256,8 +260,6 @@ def import_queue_file(
         resolve_terms=cache(partial(resolve_list_terms, context)),
     )
     started_ms = context.runtime.now_ms()
-    path = os.path.join(context.cwd, path)
-    goal_terms = planned_goals.load_goal(context, path)
     outcome = import_task_file(path, destination, options)
     goal = None
     if goal_terms and outcome.task_by_line:

@@ -8,6 +8,7 @@ free_places    finds the questions that have a place for the caller
 terms          the options that say how a question is decided
 term_edits     the options of `task edit` that change those terms
 listing        lists and shows tasks
+goal_edits     the edits through which a person corrects or closes a goal
 text_edits     refreshes the queue after a new text
 given_answers  the answers of a task's dependencies
 output         their result types and text output

@@ -9,7 +9,7 @@ from msgspec import UNSET, Struct, convert
 from msgspec.structs import replace
 
 from waggle.base.errors import EXIT_FAILED, WaggleError
-from waggle.base.utils.clock import SAMPLES_MAX
+from waggle.base.utils.clock import GOAL_ROUNDS_MAX, SAMPLES_MAX
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.ledger import task_locks
@@ -60,6 +60,7 @@ from waggle.interfaces.commands.tasks.add import (
 )
 
 if TYPE_CHECKING:
+    from waggle.workqueue.integration.goal_chains import Goal
     from waggle.workqueue.records.targets import TargetMove
 
 
@@ -166,6 +167,24 @@ class EditRequest(Struct, frozen=True, kw_only=True):
             maximum=SAMPLES_MAX,
         ),
     ] = None
+    rounds: Annotated[
+        int | None,
+        opt("for a goal, allow N rounds in all", "N", minimum=1, maximum=GOAL_ROUNDS_MAX),
+    ] = None
+    goal_test: Annotated[
+        str | None, opt("for a goal, set its test, with the files of your last commit", "CMD")
+    ] = None
+    no_goal_test: Annotated[bool, opt("for a goal, remove its test")] = False
+
+    @property
+    def has_goal_terms(self) -> bool:
+        """Whether it sets something that only a goal has."""
+        return self.no_goal_test or (self.rounds, self.goal_test) != (None, None)
+
+    @property
+    def has_globs(self) -> bool:
+        """Whether it says which files a test run takes from agents."""
+        return bool(self.work or self.protect or self.no_globs)
 
     @property
     def has_terms(self) -> bool:
@@ -207,6 +226,7 @@ def _write_task_edit(
     if isinstance(body, TaskEdit):
         is_order = bool(body.assignee) and not context.in_race
         body = replace(body, orders_effect=is_order, sandboxed=context.in_race)
+        extra_bodies += (_build_goal_closing(context, body),)
     written, body = context.append(body, *filter(None, extra_bodies), content=content)
     update_fences(context.space, [body.task])
     kinds = {item.KIND for item in (body, *extra_bodies) if item}
@@ -214,6 +234,27 @@ def _write_task_edit(
     if changes_queue and not is_race_agent(context.environ):
         refresh_snapshot(context, body.task)
     return written.id, body.task
+
+
+def _find_goal(context: Context, task: str) -> Goal | None:
+    """Return the goal whose question `task` is, if it is one."""
+    view = context.space.read_snapshot()
+    if not view.has_entries("goals"):
+        return None
+    from waggle.workqueue.integration.goal_chains import find_goal  # most projects have no goal
+
+    return find_goal(view, task)
+
+
+def _build_goal_closing(context: Context, edit: TaskEdit) -> Body | None:
+    """Return the entry that has to follow `edit` if that closes a goal. Raise `not_allowed`."""
+    is_closing = edit.state == "done" and edit.result is None
+    goal = _find_goal(context, edit.task) if is_closing else None
+    if goal is None:
+        return None
+    from waggle.interfaces.commands.tasks import goal_edits  # slow to load
+
+    return goal_edits.build_closing(context, goal)
 
 
 def _describe_written_task(context: Context, entry: str, task_id: str) -> TaskWritten:
@@ -268,7 +309,46 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
     A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates
     that have not landed are then out of date until an agent revises them, unless you pass `--keep`.
     `--answer`, `--no-answer`, `--attempts` and `--lead` apply only until the task has started.
+
+    A person corrects a goal through its question: `--prompt` rewords it, and `--goal-test`,
+    `--work`, `--protect` and `--rounds` change how it is checked.
     """
+    task = context.resolve_task(request.task).id
+    goal = _find_goal(context, task)
+    if goal is not None:
+        return _edit_goal(context, goal, request)
+    if request.has_goal_terms:
+        raise WaggleError(
+            "usage",
+            f"--rounds and --goal-test apply to a goal, but task {shorten_id(task)} is not a "
+            "goal's question; nothing was changed",
+            "Use the id that `waggle status` shows for the goal.",
+        )
+    return _edit_task(context, request, context.expand_file_argument(request.prompt or ""))
+
+
+def _edit_goal(context: Context, goal: Goal, request: EditRequest) -> TaskWritten:
+    """Do as `_edit_task` for a question of `goal`, whose globs and title belong to the goal."""
+    from waggle.interfaces.commands.tasks import goal_edits  # these are slow to load
+    from waggle.workqueue.goals.text import build_question_title
+
+    prompt = context.expand_file_argument(request.prompt or "")
+    if prompt.strip() and request.title is None:
+        request = replace(request, title=build_question_title(prompt))
+    if not (request.has_goal_terms or request.has_globs):
+        return _edit_task(context, request, prompt)
+    options = convert(request, goal_edits.GoalOptions, from_attributes=True)
+    entries = goal_edits.build_term_entries(context, goal, options)
+    request = replace(request, work=(), protect=(), no_globs=False)
+    outcome = _edit_task(context, request, prompt, entries)
+    effects = [outcome.effect, *goal_edits.describe_edit(entries)]
+    return replace(outcome, effect="; ".join(filter(None, effects)))
+
+
+def _edit_task(
+    context: Context, request: EditRequest, prompt: str, entries: Sequence[Body] = ()
+) -> TaskWritten:
+    """Append the edit that `request` asks for, with its full `prompt`, and further `entries`."""
     if request.no_review and is_race_agent(context.environ):
         raise WaggleError(
             "not_allowed",
@@ -277,10 +357,7 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         )
     from waggle.core.state import prompts
 
-    task, prompt = (
-        context.resolve_task(request.task).id,
-        context.expand_file_argument(request.prompt or ""),
-    )
+    task = context.resolve_task(request.task).id
     requested: dict[Field, object] = {
         "title": request.title,
         "prompt": None if request.prompt is None else prompts.truncate_for_entry(prompt),
@@ -298,7 +375,9 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
     values = {name: value for name, value in requested.items() if value is not None}
     settings = _build_setting_entries(context, task, request)
     if settings and not (values or request.keep):
-        return _append_task_edit(context, *settings)
+        return _append_task_edit(context, settings[0], *settings[1:], *entries)
+    if entries and not (values or request.keep):
+        return _append_task_edit(context, TaskEdit(task=task), *entries)
     if not (values or request.keep):
         raise WaggleError(
             "invalid",
@@ -309,9 +388,8 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
         context.space, context.writer, task, values, request.supersedes
     )
     body = TaskEdit(task=task, over=superseded, **values)  # type: ignore[arg-type] # validated on append
-    if request.has_terms:
-        return _append_terms_edit(context, body, settings, prompt, keep=request.keep)
-    return _append_text_edit(context, body, settings, prompt, keep=request.keep)
+    append_edit = _append_terms_edit if request.has_terms else _append_text_edit
+    return append_edit(context, body, [*settings, *entries], prompt, keep=request.keep)
 
 
 def _resolve_terms(context: Context, task: str, request: EditRequest) -> TaskTerms:
@@ -340,7 +418,7 @@ def _build_setting_entries(
 ) -> list[TaskBound | TargetMove]:
     """Return the entries for the options in `request` that are not fields of `task`."""
     entries: list[TaskBound | TargetMove] = []
-    if request.work or request.protect or request.no_globs:
+    if request.has_globs:
         resolved_task = context.resolve_task(task)
         require_own_globs(context, resolved_task)
         current_bounds = (

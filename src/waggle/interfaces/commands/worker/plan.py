@@ -18,27 +18,30 @@ from waggle.agents.races import run_planning
 from waggle.agents.runs.query import query_agent
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
 from waggle.base.git.revisions import resolve_head_commit
-from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.clock import GOAL_ROUNDS_MAX
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_dollars, sanitize_line, shorten_id
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
-from waggle.interfaces.commands import sandbox_options
+from waggle.interfaces.commands import goal_trial, sandbox_options
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.device.store_setup import ensure_store
+from waggle.interfaces.commands.goal_trial import GoalTrial
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.sandbox_options import SandboxOpt
 from waggle.interfaces.commands.taskfile.import_tasks import import_queue_file
 from waggle.interfaces.commands.taskfile.planned_goals import PLANS_DIR, save_goal
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
+from waggle.workqueue.goals.briefing import describe_test
 from waggle.workqueue.goals.rounds import DEFAULT_ROUNDS, GoalTerms
+from waggle.workqueue.integration.goal_chains import GoalTest
 from waggle.workqueue.project import allow_list
 from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
-from waggle.workqueue.records.goals import ROUNDS_MAX
 from waggle.workqueue.settings.policy import read_policy
+from waggle.workqueue.settings.suite_config import TestOptions
 from waggle.workqueue.taskfile.formats.model import UnimportedPart
 from waggle.workqueue.taskfile.importer import ImportOptions
 from waggle.workqueue.taskfile.line import QueueLine
@@ -96,6 +99,15 @@ class Planned(Model, frozen=True, kw_only=True):
     """The question that checks the goal, if it was added."""
     rounds: int | None = None
     """The most rounds that the goal can take, if it is checked."""
+    goal_test: GoalTrial | None = None
+    """How the goal's test did before the work."""
+
+
+class _GoalRequest(msgspec.Struct, frozen=True, kw_only=True):
+    rounds: int | None
+    test: str | None
+    work: tuple[str, ...]
+    protect: tuple[str, ...]
 
 
 def _format_planned(result: Planned) -> Iterator[str]:
@@ -122,7 +134,12 @@ def _format_planned(result: Planned) -> Iterator[str]:
         yield f"  {result.next}"
     else:
         yield f"{result.added} added"
-    if result.goal:
+    if result.goal and result.goal_test and result.goal_test.problem:
+        yield (
+            "no agent works on them until the goal's test can start; `waggle task edit "
+            f"{shorten_id(result.goal)} --goal-test CMD` corrects it"
+        )
+    elif result.goal:
         yield (
             f"task {shorten_id(result.goal)} then checks the goal, which can take "
             f"{format_count(result.rounds or 1, 'round')}; `waggle work` runs them"
@@ -170,12 +187,19 @@ def plan(  # noqa: PLR0913 - the command's options
             "check the goal, and add what it lacks, for at most N rounds",
             "N",
             minimum=1,
-            maximum=ROUNDS_MAX,
+            maximum=GOAL_ROUNDS_MAX,
         ),
     ] = None,
     goal_test: Annotated[
         str | None, opt("a command that must pass for the goal to be met", "CMD")
     ] = None,
+    work: Annotated[
+        tuple[str, ...], opt("let agents' changes to these files count for that test", "GLOB")
+    ] = (),
+    protect: Annotated[
+        tuple[str, ...], opt("ignore agents' changes to these files in that test", "GLOB")
+    ] = (),
+    readable: sandbox_options.ReadableOpt = (),
 ) -> Planned:
     """Have an agent propose tasks for a goal.
 
@@ -184,15 +208,27 @@ def plan(  # noqa: PLR0913 - the command's options
 
     With --rounds or --goal-test, the plan ends in the question whether the goal is met. If it is
     not, workers add the answer's follow-ups as the next round, without asking you. --goal-test
-    alone allows 3 rounds.
+    alone allows 3 rounds. That test runs once before the agent starts, and agents' changes to its
+    files never count.
     """
     command_lines.refuse_endpoints([agent], "inspect the repository")
     tests = tuple(map(context.make_cwd_command_portable, test))
     text = context.expand_file_argument(goal)
     ensure_store(context)
-    terms = _build_goal_terms(context, text, rounds, goal_test)
-    options = SandboxOptions(choice=sandbox, network=network, ports=port)
-    path, proposal = _load_or_request_proposal(context, text, agent, options)
+    if not text.strip():
+        raise WaggleError(
+            "usage", "the goal is empty", "Describe what you want to achieve. Nothing was started."
+        )
+    readable = tuple(os.path.abspath(os.path.join(context.cwd, path)) for path in readable)
+    request = _GoalRequest(rounds=rounds, test=goal_test, work=work, protect=protect)
+    access = TestOptions(readable=readable, port=port, network=network, sandbox=sandbox)
+    terms, trial = _build_goal_terms(context, text, request, access)
+    if trial and not yes:
+        _confirm_doubtful_test(context, trial)
+    about_test = describe_test(terms.test, terms.first_run) if terms and terms.test else ""
+    prompt = build_planning_prompt(text, about_test)
+    options = SandboxOptions(choice=sandbox, network=network, ports=port, readable=readable)
+    path, proposal = _load_or_request_proposal(context, prompt, agent, options)
     if terms:
         save_goal(path, terms)
     selected = (
@@ -214,46 +250,49 @@ def plan(  # noqa: PLR0913 - the command's options
         denied_hosts=proposal.denied_hosts,
         goal=question,
         rounds=terms.rounds_max if terms else None,
+        goal_test=trial,
     )
 
 
 def _build_goal_terms(
-    context: Context, text: str, rounds: int | None, test: str | None
-) -> GoalTerms | None:
-    """Return how the goal `text` is checked, if it is. Raise `usage` before any agent is paid."""
-    if rounds is None and test is None:
-        return None
-    if test is not None and not (test.strip() and len(test) <= TITLE_CHARS_MAX):
+    context: Context, text: str, request: _GoalRequest, access: TestOptions
+) -> tuple[GoalTerms | None, GoalTrial | None]:
+    """Return how the goal `text` is checked, if it is, and how its test does before the work."""
+    if request.test is None and (request.work or request.protect):
         raise WaggleError(
             "usage",
-            f"--goal-test must be a command of up to {TITLE_CHARS_MAX} characters",
-            "Give one that exits with 0 once the goal is met. Nothing was started.",
+            "--work and --protect apply to a goal's test, and there is none; nothing was started",
+            "Add --goal-test CMD, or omit them.",
         )
-    if context.space.scan_for_secrets(f"{text}\n{test or ''}", place="prompt"):
+    if request.rounds is None and request.test is None:
+        return None, None
+    goal_trial.refuse_secrets(context, text)
+    terms = GoalTerms(
+        text=text,
+        rounds_max=request.rounds or DEFAULT_ROUNDS,
+        work=context.make_globs_root_relative(request.work),
+        protect=context.make_globs_root_relative(request.protect),
+        readable=access.readable,
+    )
+    if request.test is None:
+        return terms, None
+    command = goal_trial.prepare_command(context, request.test)
+    test = GoalTest(command=command, work=terms.work, protect=terms.protect)
+    head = resolve_head_commit(context.cwd_repository)
+    run, trial = goal_trial.try_goal_test(context, test, head, access)
+    return msgspec.structs.replace(terms, test=command, first_run=run), trial
+
+
+def _confirm_doubtful_test(context: Context, trial: GoalTrial) -> None:
+    """Let a user at a terminal stop before the planner is paid for a test that shows nothing."""
+    if not (context.interactive and (trial.problem or trial.passed)):
+        return
+    if not context.confirm("Plan the goal with this test anyway?"):
         raise WaggleError(
-            "invalid",
-            "the goal or its test looks like it contains a secret, and would be stored in the log",
-            "Remove the secret, or let the test read it from a variable. Nothing was started.",
+            "failed",
+            "no agent was started, because you declined to plan with this test",
+            "Correct and commit the test, and run the command again.",
         )
-    if test:
-        _warn_about_uncommitted_files(context, test)
-        test = context.make_cwd_command_portable(test)
-    return GoalTerms(text=text, rounds_max=rounds or DEFAULT_ROUNDS, test=test)
-
-
-def _warn_about_uncommitted_files(context: Context, test: str) -> None:
-    """Say which files that `test` names differ from the last commit, since no worker gets those."""
-    named = [word for word in test.split() if os.path.lexists(os.path.join(context.cwd, word))]
-    git = Git(context.cwd_repository.git_dir, context.cwd_repository.work_tree)
-    for word in named:
-        pathspec = f":(top,literal){os.path.join(context.subdirectory, word)}"
-        with suppress(WaggleError):  # the path is outside the repository
-            if git.run_text("status", "--porcelain", "--untracked-files=normal", "--", pathspec):
-                context.emit(
-                    "warning",
-                    f"{word} has uncommitted changes, which the goal's test will not see; commit "
-                    "them before you run `waggle work`",
-                )
 
 
 def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> str:
@@ -268,7 +307,7 @@ def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> 
 
 
 def _load_or_request_proposal(
-    context: Context, goal: str, agent: str, options: SandboxOptions
+    context: Context, prompt: str, agent: str, options: SandboxOptions
 ) -> tuple[str, StoredProposal]:
     """Return the path of the plan and its proposal. A retry with the same key pays no agent."""
     key = context.get_stored_idempotency_key()
@@ -276,20 +315,16 @@ def _load_or_request_proposal(
     path = os.path.join(context.space.store_dir, PLANS_DIR, f"{name.hexdigest()}.md")
     if key and (cached := read_cache_file(f"{path}.json", StoredProposal)):
         return path, cached
-    proposal = _request_proposal(context, goal, agent, path, options)
+    proposal = _request_proposal(context, prompt, agent, path, options)
     write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
     save_plan(path, proposal.lines)
     return path, proposal
 
 
 def _request_proposal(
-    context: Context, goal: str, agent: str, path: str, options: SandboxOptions
+    context: Context, prompt: str, agent: str, path: str, options: SandboxOptions
 ) -> StoredProposal:
     """Ask an agent for tasks. Raise `failed` if it fails or proposes none."""
-    if not goal.strip():
-        raise WaggleError(
-            "usage", "the goal is empty", "Describe what you want to achieve. Nothing was started."
-        )
     base = resolve_head_commit(context.cwd_repository)
     with suppress(WaggleError):  # planning needs no valid test settings
         options = msgspec.structs.replace(
@@ -310,7 +345,7 @@ def _request_proposal(
             test_env,
             base,
             spec,
-            build_planning_prompt(goal),
+            prompt,
             tempfile.mkdtemp(prefix="plan-", dir=context.worktrees_dir),
             log_path,
             timeout_s=PLAN_TIMEOUT_S,

@@ -1,0 +1,128 @@
+"""The edits through which a person corrects or closes a goal."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import UNSET, Struct
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.revisions import resolve_head_commit
+from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.core.log.format.entry import Body
+from waggle.core.log.journal.identity import get_default_agent_name
+from waggle.interfaces.commands import goal_trial
+from waggle.interfaces.commands.context import Context
+from waggle.workqueue.goals.needs import load_readable_paths
+from waggle.workqueue.goals.results import find_harness_commit
+from waggle.workqueue.integration.goal_chains import Goal, apply_edits
+from waggle.workqueue.records.goals import GoalEdit
+from waggle.workqueue.settings.suite_config import TestOptions
+
+
+class GoalOptions(Struct, frozen=True, kw_only=True):
+    """The options of `task edit` that set a goal's terms."""
+
+    rounds: int | None
+    goal_test: str | None
+    no_goal_test: bool
+    work: tuple[str, ...]
+    protect: tuple[str, ...]
+    no_globs: bool
+
+    @property
+    def has_globs(self) -> bool:
+        """Whether they say which files the test takes from agents."""
+        return bool(self.work or self.protect or self.no_globs)
+
+
+def build_closing(context: Context, goal: Goal) -> GoalEdit:
+    """Return the entry which shows that a person has closed `goal`. Raise `not_allowed`."""
+    _require_person(context, goal, "close a goal, which waives its test")
+    return GoalEdit(question=goal.first_question, closes=True)
+
+
+def build_term_entries(context: Context, goal: Goal, options: GoalOptions) -> list[Body]:
+    """Return the edit of `goal` that `options` ask for, with a run of the test if that changes."""
+    _require_person(context, goal, "change a goal's test or its rounds")
+    edit = _build_edit(context, goal, options)
+    edited = apply_edits(goal, [(0, edit)])
+    test = edited.test_terms
+    if test is None or test == goal.test_terms:
+        return [edit]
+    head = resolve_head_commit(context.cwd_repository)
+    base = find_harness_commit(context.space, edited, head)
+    readable = load_readable_paths(context.space.store_dir, goal.first_question)
+    run, _ = goal_trial.try_goal_test(context, test, base, TestOptions(readable=readable))
+    return [edit, replace(run, question=goal.first_question)]
+
+
+def _build_edit(context: Context, goal: Goal, options: GoalOptions) -> GoalEdit:
+    if options.goal_test is not None and options.no_goal_test:
+        raise WaggleError(
+            "usage",
+            "--goal-test contradicts --no-goal-test; nothing was changed",
+            "Omit one of them.",
+        )
+    edit = GoalEdit(question=goal.first_question)
+    if options.rounds is not None:
+        edit = replace(edit, rounds_max=_validate_rounds(goal, options.rounds))
+    if options.no_goal_test:
+        edit = replace(edit, test=None)
+    if options.goal_test is not None:
+        command = goal_trial.prepare_command(context, options.goal_test)
+        edit = replace(edit, test=command, base=resolve_head_commit(context.cwd_repository))
+    if options.has_globs:
+        work = context.make_globs_root_relative(options.work)
+        protect = context.make_globs_root_relative(options.protect)
+        if not options.no_globs:
+            # The command that a stop names must not undo what was opened before.
+            work = tuple(dict.fromkeys((*goal.work, *work)))
+            protect = tuple(dict.fromkeys((*goal.protect, *protect)))
+        edit = replace(edit, work=work, protect=protect)
+    return edit
+
+
+def _validate_rounds(goal: Goal, rounds: int) -> int:
+    if rounds < len(goal.rounds):
+        raise WaggleError(
+            "usage",
+            f"the goal is already in round {len(goal.rounds)}; nothing was changed",
+            f"--rounds counts all its rounds. Use --rounds {len(goal.rounds)} to make this one "
+            "the last, or a higher number to allow more.",
+        )
+    return rounds
+
+
+def _require_person(context: Context, goal: Goal, action: str) -> None:
+    """Raise `not_allowed` unless the caller acts as the user, and can unlock the operator's key."""
+    environ = {name: value for name, value in context.environ.items() if name != "WAGGLE_AGENT"}
+    if context.in_race or context.agent.name != get_default_agent_name(environ):
+        raise WaggleError(
+            "not_allowed",
+            f"only a person can {action}, and this command acts as the agent "
+            f"{context.agent.name}; nothing was changed",
+            f"Tell the user what goal {shorten_id(goal.question)} needs, so that they can run the "
+            "command under their own name.",
+        )
+    context.load_operator_key()
+
+
+def describe_edit(entries: list[Body]) -> Iterator[str]:
+    """Yield what the edits of a goal among `entries` have set."""
+    for edit in entries:
+        if not isinstance(edit, GoalEdit):
+            continue
+        if edit.rounds_max is not UNSET:
+            yield f"the goal can take up to round {edit.rounds_max}"
+        if edit.test is None:
+            yield "the goal has no test, so only its question decides"
+        elif edit.test is not UNSET:
+            yield (
+                f"the goal's test is `{edit.test}`, with the files of commit {str(edit.base)[:12]}"
+                ", which workers on other devices must be able to fetch"
+            )
+        if edit.work:
+            yield f"changes to {format_truncated_list(edit.work, 3)} count for its test"
+        yield "`waggle work` continues it"

@@ -1,0 +1,64 @@
+"""The one text of a goal. A person can reword it through the question of any round."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from waggle.agents.records.steering import GOAL_WRITER
+from waggle.base.utils.ids import get_writer_name
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import prompts
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.workqueue.goals.questions import build_question_text
+from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, Goal
+
+
+class GoalText(Struct, frozen=True, kw_only=True):
+    """A goal's current wording."""
+
+    title: str
+    prompt: str
+    """Both are as its question has them. A goal of one line has no prompt."""
+    heading: str
+    """One line for people. A title from before the last rewording would mislead them."""
+    is_trusted: bool
+
+    @property
+    def wording(self) -> str:
+        """The whole goal."""
+        return (self.prompt or self.title).removeprefix(TITLE_PREFIX)
+
+
+def read_goal_text(space: LocalSpace, goal: Goal) -> GoalText:
+    """Return the text of the question of `goal` that a person has edited last."""
+    view = space.read_snapshot()
+
+    def get_edit_time(question: Task) -> tuple[int, int]:
+        fields = read_task_fields(view.db, question.id, "title", "prompt")
+        heads = (field.latest_head for field in fields.values())
+        edits = (head for head in heads if get_writer_name(head.by) != GOAL_WRITER)
+        return max((edit.at for edit in edits if view.may_decide(edit.by)), default=0), question.at
+
+    questions = list_tasks_by_id(view.db, goal.questions)
+    untrusted = {item.id for item in questions if prompts.find_untrusted_editor(space, item.id)}
+    # Under this worker's name, another device's text would pass for a trusted one.
+    usable = [item for item in questions if item.id not in untrusted or item.id == goal.question]
+    latest = max(usable, key=get_edit_time)
+    title = latest.body.title
+    prompt = prompts.load_full_prompt(space, latest) if latest.body.prompt else ""
+    fields = read_task_fields(view.db, latest.id, "title", "prompt")
+    heading = title
+    if prompt and fields["prompt"].latest_head.at > fields["title"].latest_head.at:
+        heading = build_question_title(prompt)
+    return GoalText(
+        title=title,
+        prompt=prompt,
+        heading=heading.removeprefix(TITLE_PREFIX),
+        is_trusted=latest.id not in untrusted,
+    )
+
+
+def build_question_title(prompt: str) -> str:
+    """Return the title of a goal's question that has `prompt`."""
+    title, _ = build_question_text(prompt.removeprefix(TITLE_PREFIX))
+    return title

@@ -1,0 +1,244 @@
+"""Runs the tests of goals for a worker, one at a time: before the work, after it, for effects."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Coroutine, Iterator
+from functools import partial
+from typing import Protocol
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import shorten_id
+from waggle.core.events import EventName
+from waggle.core.log.space import LocalSpace
+from waggle.isolation.worktree.commits import get_tree_id, open_common_git
+from waggle.workqueue.goals.goal_test import GoalTester
+from waggle.workqueue.goals.pursuer import DueCheck, GoalPursuer
+from waggle.workqueue.goals.reports import describe_run
+from waggle.workqueue.goals.results import find_commit_to_check, find_harness_commit
+from waggle.workqueue.integration.goal_chains import (
+    Goal,
+    find_first_run,
+    list_test_runs,
+)
+from waggle.workqueue.integration.goal_outcomes import is_met
+from waggle.workqueue.integration.goal_runs import find_run, list_guarded_commits
+from waggle.workqueue.records.goals import GoalRun
+from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers.branch_gate import BranchTester
+from waggle.workqueue.workers.start_conditions import StartConditions
+from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
+
+RETRY_DELAY_MS = 3_600_000
+"""A test that could not run on this device is tried again after this long."""
+
+
+class ChecksHost(Protocol):
+    """The worker, whose configuration changes with the target's policy."""
+
+    context: WorkerContext
+    options: WorkerOptions
+    branch_tester: BranchTester
+    wakeup: asyncio.Event
+
+    @property
+    def conditions(self) -> StartConditions:
+        """The current limits on starting agents."""
+
+
+class _DueRun(Struct, frozen=True):
+    """A run of a goal's test that the log lacks."""
+
+    goal: Goal
+    subject: str
+    start: Callable[[], Coroutine[None, None, None]]
+    is_first: bool = False
+
+    @property
+    def key(self) -> object:
+        """What two requests for the same run share."""
+        return self.goal.question, self.goal.test_terms, self.subject, self.is_first
+
+
+class GoalChecker:
+    """Advances the goals, and runs their tests."""
+
+    def __init__(
+        self,
+        worker: ChecksHost,
+        space: LocalSpace,
+        announce_writes: Callable[[], contextlib.AbstractContextManager[None]],
+    ) -> None:
+        """Store the dependencies. The worker sends what is appended within `announce_writes`."""
+        self._worker = worker
+        self._space = space
+        self._announce_writes = announce_writes
+        self._notify = partial(worker.context.notify, "goal")
+        self._pursuer = GoalPursuer(space, self._notify, worker.options.labels)
+        self._job: asyncio.Task[None] | None = None
+        self._retry_ms: dict[object, int] = {}
+        """When each run that gave no result may be repeated."""
+        self._errors: dict[object, str] = {}
+        self._unchecked: dict[str, str] = {}
+        """The errors of the runs that are still due, by the goal's question."""
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether no test is running, or has a result that the worker has not acted on."""
+        return self._job is None
+
+    @property
+    def is_testing(self) -> bool:
+        """Whether a goal's test is running."""
+        return self._job is not None and not self._job.done()
+
+    def collect_finished_run(self) -> bool:
+        """Return whether a run has just ended, and raise its error."""
+        if self._job is None or not self._job.done():
+            return False
+        job, self._job = self._job, None
+        job.result()
+        return True
+
+    def list_failures(self) -> list[str]:
+        """Return the goals that this worker could not advance."""
+        given_up = self._pursuer.given_up.items()
+        return [
+            *(f"goal {shorten_id(task)}: {why}" for task, why in given_up),
+            *self._unchecked.values(),
+        ]
+
+    def describe_problems(self) -> dict[str, str]:
+        """Return why this worker cannot advance some goals, by their questions."""
+        return {**self._pursuer.given_up, **self._unchecked}
+
+    async def stop(self) -> None:
+        """Cancel a running test. The next worker repeats it."""
+        if self._job is not None:
+            self._job.cancel()
+            with contextlib.suppress(asyncio.CancelledError):  # the cancellation was requested
+                await self._job
+            self._job = None
+
+    def advance(self, snapshot: Snapshot) -> None:
+        """Do what the log allows for each goal, and start the first run that is due."""
+        checks = self._pursuer.advance(snapshot, self._worker.conditions.is_over_budget)
+        due = [
+            *self._iter_first_runs(snapshot),
+            *self._iter_checks(checks, snapshot),
+            *self._iter_runs_for_effects(snapshot),
+        ]
+        now_ms = self._worker.context.now_ms()
+        self._retry_ms = {key: at_ms for key, at_ms in self._retry_ms.items() if at_ms > now_ms}
+        self._errors = {key: text for key, text in self._errors.items() if key in self._retry_ms}
+        failed = (run for run in due if run.key in self._errors)
+        self._unchecked = {run.goal.question: self._errors[run.key] for run in failed}
+        for run in due:
+            if self._job is None and run.key not in self._retry_ms:
+                self._retry_ms[run.key] = now_ms + RETRY_DELAY_MS
+                self._job = asyncio.create_task(self._run(run))
+                self._job.add_done_callback(lambda _job: self._worker.wakeup.set())
+
+    # --- which runs are due ----------------------------------------------------------------------
+
+    def _iter_first_runs(self, snapshot: Snapshot) -> Iterator[_DueRun]:
+        """Yield a run for each unmet goal whose test has not started on this device."""
+        view = self._space.read_snapshot()
+        for goal in self._pursuer.unmet:
+            if not goal.test or not self._has_test_files(goal):
+                continue
+            base = find_harness_commit(self._space, goal, snapshot.target.commit)
+            tree = get_tree_id(self._space.repository, base)
+            first = find_first_run(view, goal)
+            has_started_here = any(
+                replica == view.replica and run.is_first and run.tree == tree and not run.problem
+                for replica, run in list_test_runs(view, goal)
+            )
+            if not (first and first.tree == tree and has_started_here):
+                yield _DueRun(goal, tree, partial(self._run_before_work, goal, base), is_first=True)
+
+    def _iter_checks(self, checks: list[DueCheck], snapshot: Snapshot) -> Iterator[_DueRun]:
+        has_tests = bool(self._worker.options.tests)
+        for check in checks:
+            commit = find_commit_to_check(snapshot, check.results, has_tests=has_tests)
+            if commit is None:
+                continue
+            if check.goal.test:
+                yield _DueRun(check.goal, check.basis, partial(self._check_round, check, commit))
+            else:
+                self._pursuer.record_check(check, commit, None)
+
+    def _iter_runs_for_effects(self, snapshot: Snapshot) -> Iterator[_DueRun]:
+        """Yield a run for each commit on which an effect that needs a goal is about to run."""
+        view, repository = self._space.read_snapshot(), self._space.repository
+        pending = {snapshot.queue.candidates[item].task for item in snapshot.branch.candidates}
+        for goal, requested in list_guarded_commits(self._space).items():
+            if not self._pursuer.is_responsible(goal, snapshot) or not is_met(self._space, goal):
+                continue
+            commits = list(filter(open_common_git(repository).find_commit, requested))
+            if pending.isdisjoint(goal.tasks):
+                commits.append(snapshot.target.commit)
+            # A person may land the branch when no worker is running any more.
+            if snapshot.branch.commits and snapshot.has_passing_tip:
+                commits.append(snapshot.tip)
+            for commit in dict.fromkeys(commits):
+                tree = get_tree_id(repository, commit)
+                if find_run(view, goal, tree) is None:
+                    yield _DueRun(goal, tree, partial(self._run_for_effect, goal, commit))
+
+    def _has_test_files(self, goal: Goal) -> bool:
+        git = open_common_git(self._space.repository)
+        return goal.test_base is None or bool(git.find_commit(goal.test_base))
+
+    # --- running ---------------------------------------------------------------------------------
+
+    async def _run(self, due: _DueRun) -> None:
+        try:
+            await due.start()
+        except WaggleError as error:
+            problem = f"goal {shorten_id(due.goal.question)}: {error.message}. {error.next_step}"
+            self._errors[due.key] = problem
+            self._worker.context.notify("warning", problem, "")
+            return
+        # A first run stays due if it cannot start, or while devices see different targets.
+        if not due.is_first:
+            self._retry_ms.pop(due.key, None)
+
+    def _build_tester(self, goal: Goal, base: str) -> GoalTester:
+        test = goal.test_terms
+        assert test is not None  # noqa: S101 - only a goal with a test has a due run
+        runner = self._worker.branch_tester.tests.build_runner((test.command,))
+        return GoalTester(runner, test, base)
+
+    async def _run_before_work(self, goal: Goal, base: str) -> None:
+        run = await self._build_tester(goal, base).run_before_work()
+        run = replace(run, question=goal.first_question)
+        if run != find_first_run(self._space.read_snapshot(), goal) or not run.problem:
+            self._record_run(goal, run)
+        event: EventName = "warning" if run.problem else "goal"
+        message = f"before the work, {describe_run(run)}"
+        self._worker.context.notify(event, message, goal.question)
+
+    async def _test_work(self, goal: Goal, commit: str) -> GoalRun:
+        self._notify(f"running its test on commit {commit[:12]}", goal.question)
+        base = find_harness_commit(self._space, goal, commit)
+        run = await self._build_tester(goal, base).run_on_work(commit)
+        return replace(run, question=goal.first_question)
+
+    async def _check_round(self, check: DueCheck, commit: str) -> None:
+        run = await self._test_work(check.goal, commit)
+        with self._announce_writes():
+            self._pursuer.record_check(check, commit, run)
+
+    async def _run_for_effect(self, goal: Goal, commit: str) -> None:
+        run = await self._test_work(goal, commit)
+        self._record_run(goal, run)
+        self._notify(f"on commit {commit[:12]}, {describe_run(run)}", goal.question)
+
+    def _record_run(self, goal: Goal, run: GoalRun) -> None:
+        with self._announce_writes():
+            self._pursuer.record_run(goal, run)
