@@ -33,6 +33,8 @@ _HARMLESS_SUFFIXES = (
     "USER", "USERNAME", "VERSION",
 )  # fmt: skip
 """A name that ends with one of these describes something other than the secret."""
+_EFFECT_KEY_VARIABLE = "WAGGLE_KEY"
+"""`waggle once` sets it to a key that is in the log already, and its command may call waggle."""
 _SAMPLE_FILE_SUFFIXES = (".example", ".sample", ".template", ".dist", ".defaults")
 """The suffixes of `.env` files that are published as templates."""
 _PLACEHOLDERS = ("example", "changeme", "change-me", "change_me", "your", "dummy", "placeholder")
@@ -78,7 +80,8 @@ class LocalSecrets:
     def __init__(self, work_tree: str | None, environ: Mapping[str, str]) -> None:
         """Collect the secrets in `environ`. `work_tree` is None for a bare repository."""
         self._work_tree = work_tree
-        self._environ_secrets = dict(_select_secrets(environ.items()))
+        variables = (item for item in environ.items() if item[0] != _EFFECT_KEY_VARIABLE)
+        self._environ_secrets = dict(_select_secrets(variables))
         self._cached_listing: tuple[int, list[str]] = (-1, [])
         self._cached_files: dict[str, tuple[int, int, dict[str, str]]] = {}
 

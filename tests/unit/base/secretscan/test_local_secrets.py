@@ -105,3 +105,8 @@ def test_vote_whose_key_is_a_secret_is_quarantined(
 @pytest.mark.parametrize("title", ["make the test pass", "Reads well, passes 41 of 44 tests!"])
 def test_ordinary_sentences_are_not_secrets(title: str) -> None:
     assert not scan_text(title, location="title")
+
+
+def test_the_key_of_an_effect_is_no_secret() -> None:
+    environ = {"WAGGLE_KEY": "task:mail/a24f523536e5ebfb", "MAIL_KEY": "b24f523536e5ebfb"}
+    assert list(LocalSecrets(None, environ).get_variable_names_by_secret().values()) == ["MAIL_KEY"]
