@@ -39,7 +39,10 @@ _GUIDES: dict[str, tuple[str, dict[str, str]]] = {
         "On a question",
         {"the rule for questions": "task-rules.md#agents-that-you-start-yourself"},
     ),
-    "import": ("Reads Markdown lists", {"Import tasks": "../how-to/import-tasks.md"}),
+    "import": (
+        "Reads Markdown lists",
+        {"Import tasks": "../how-to/import-tasks.md", "routines": "../how-to/routines.md"},
+    ),
     "work": (
         "Workers on all devices",
         {

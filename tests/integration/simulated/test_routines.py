@@ -81,3 +81,22 @@ def test_a_refusal_ends_its_period_before_an_offering_device_has_noticed(world):
     actors.run_worker(world, "a")
     assert list_period_states(world, "a") == ["unfinished", "dropped"]
     assert not world.oracle.list_briefs()
+
+
+def test_an_approval_that_its_device_gets_after_the_next_period_sends_only_the_new_brief(world):
+    settings = actors.SETTINGS + actors.SCHEDULE.format(title="Write the brief")
+    world.push_settings(settings + 'overlap = "replace"\n')
+    (world.root / "a/.git/waggle/effects.toml").unlink()
+    world.offer_mail("b", needs_approval=True)
+    for day in range(2):
+        world.clock.advance(faults.DAY_S)
+        actors.run_worker(world, "b")
+        space = world.get_space("a")
+        space.sync()
+        (effect,) = space.effects().tasks
+        space.effects.approve(effect.request)
+        space.sync()
+        assert world.oracle.list_briefs() == [], day
+    actors.run_worker(world, "b")
+    assert world.oracle.list_briefs() == ["brief of Sat 2026-03-28 02:30 CET"]
+    assert list_period_states(world, "b") == ["done", "dropped"]

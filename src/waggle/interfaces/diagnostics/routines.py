@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from contextlib import suppress
 from itertools import islice
 
-from waggle.agents import command_lines
 from waggle.agents.records.runs import list_run_usage
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import sanitize_line
@@ -18,7 +16,7 @@ from waggle.interfaces.diagnostics.findings import Diagnoses, make_ok, make_warn
 from waggle.isolation.clients import CLIENTS_BY_NAME
 from waggle.isolation.clients.endpoints.spec import PROVIDERS
 from waggle.workqueue.routines.schedules import Schedule, parse_schedules
-from waggle.workqueue.settings.policy import WorkPolicy, parse_policy
+from waggle.workqueue.settings.policy import parse_policy
 
 CODE = "routines"
 NEXT_RUNS = 3
@@ -31,7 +29,7 @@ def check_routines(content: bytes, space: LocalSpace | None, now_ms: int) -> Dia
     except WaggleError:  # the check of the settings reports this, and invalid schedules
         return
     schedules = parse_schedules(settings.schedules).valid.values()
-    known = _list_known_names(settings, space) if schedules else set()
+    known = _list_known_names(space) if schedules and space else set()
     for schedule in schedules:
         timing = schedule.timing
         times = map(timing.format_time, islice(timing.iter_later_ms(now_ms), NEXT_RUNS))
@@ -57,14 +55,11 @@ def list_unknown_agents(schedule: Schedule, known: Collection[str]) -> list[str]
     ]
 
 
-def _list_known_names(settings: WorkPolicy, space: LocalSpace | None) -> set[str]:
-    """Return the agents in `settings`, this device's effects, and all that the log has seen."""
-    names = set()
-    for agent in settings.agents:
-        with suppress(WaggleError):  # a worker reports an invalid one
-            names.add(command_lines.resolve_agent_spec(agent).name)
-    if space is not None:
-        db = space.refresh_view()
-        names.update(list_offered_names(space), (run.name for run in list_run_usage(db)))
-        names.update(report.body.offer for report in list_reports(db))
-    return names
+def _list_known_names(space: LocalSpace) -> set[str]:
+    """Return this device's effects, and the agents and effects that the log has seen."""
+    db = space.refresh_view()
+    return {
+        *list_offered_names(space),
+        *(run.name for run in list_run_usage(db)),
+        *(report.body.offer for report in list_reports(db)),
+    }

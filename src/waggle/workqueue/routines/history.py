@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Literal
 
 from msgspec import Struct
 
-from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.task_lists import map_open_tasks_to_blockers
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
@@ -140,6 +140,12 @@ def _read_added_period(view: ViewSnapshot, start_ms: int, task_set: task_sets.Ta
     )
 
 
+def has_later_period(periods: Iterable[Period], start_ms: int, now_ms: int) -> bool:
+    """Return whether one of `periods` began after `start_ms`."""
+    # A period far ahead comes from a wrong clock, and must not stop the routine until then.
+    return any(start_ms < period.start_ms <= now_ms + DRIFT_MS_MAX for period in periods)
+
+
 def list_periods(
     view: ViewSnapshot, schedule: Schedule, since_ms: int, now_ms: int, limit: int
 ) -> list[Period]:
@@ -147,7 +153,7 @@ def list_periods(
     recorded = islice(iter_recorded_periods(view, schedule.name), limit)
     periods = {item.start_ms: item for item in recorded}
     for start_ms in islice(schedule.timing.iter_past_ms(since_ms, now_ms), limit):
-        is_latest = all(other <= start_ms or other > now_ms for other in periods)
+        is_latest = not has_later_period(periods.values(), start_ms, now_ms)
         is_due = is_latest and not schedule.is_too_late(start_ms, now_ms)
         periods.setdefault(start_ms, Period(start_ms=start_ms, state="due" if is_due else "missed"))
     return sorted(periods.values(), key=lambda period: -period.start_ms)[:limit]

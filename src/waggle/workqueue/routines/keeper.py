@@ -14,7 +14,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import BusyError, HeldError, InvalidError, LimitError
-from waggle.base.utils.clock import DRIFT_MS_MAX
 from waggle.base.utils.repeats import limit_repeats
 from waggle.base.utils.sqlite import hold_lock
 from waggle.base.utils.text import WITHHELD_TEXT, format_count, sanitize_line, truncate_text
@@ -92,7 +91,7 @@ class RoutineKeeper:
         """Store the dependencies. A process that is about to exit must not be `is_staggered`."""
         self._space = space
         self._notify = notify
-        self._warn_once = limit_repeats(warn, space.runtime.now_ms)
+        self._warn = limit_repeats(warn, space.runtime.now_ms)
         self._is_staggered = is_staggered
         self._read_schedules = lru_cache(1)(partial(read_schedules, space.repository))
         self._refused: dict[str, str] = {}
@@ -110,11 +109,11 @@ class RoutineKeeper:
             schedules = self._read_schedules(target.commit)
         except InvalidError as error:
             if self._space.read_snapshot().has_entries(ROUTINE_FOLD.name):
-                self._warn_once(f"no routine runs: {error.message}")
+                self._warn(f"no routine runs: {error.message}")
             return None
         if self._space.is_enrolled:
             if schedules.valid:
-                self._warn_once("an invited worker starts no routine, but works on their tasks")
+                self._warn("an invited worker starts no routine, but works on their tasks")
             return None
         refused = {
             name: self._refused[schedule.digest]
@@ -176,22 +175,19 @@ class RoutineKeeper:
         """Record changed schedules and drop the unwanted periods. The caller holds `LOCK`."""
         self._record_versions(target, schedules, is_fetched=is_fetched and not target.is_stale)
         for drop in list(self._iter_due_drops(target, schedules)):
-            drops.drop_tasks(self._space, drop.tasks, drop.cause)
-            schedule = schedules.valid.get(drop.name)
-            period = f" for {schedule.timing.format_time(drop.start_ms)}" if schedule else ""
-            self._notify(
-                f"{drop.name}: dropped {format_count(len(drop.tasks), 'unfinished task')}{period}, "
-                f"because {drops.REASON_BY_CAUSE[drop.cause]}"
-            )
+            self._drop_period(schedules, drop)
 
     def tidy_up(self, target: Target) -> None:
-        """Name the invalid schedules, and settle what devices did to a period while apart."""
+        """Do what needs no sync: name invalid schedules, end removed ones, and undo mistakes."""
         schedules = self.load_schedules(target)
         withdraw_surplus_sets(self._space, KEEPER)
         if schedules is None:
             return
         for name, problem in schedules.problems.items():
-            self._warn_once(describe_problem(name, problem))
+            self._warn(describe_problem(name, problem))
+        for drop in self._recall_due_drops(target, schedules):
+            if drop.cause == "removed":  # otherwise an agent could start on it during the sync
+                self._drop_period(schedules, drop)
         for name in sorted({version.body.name for version in self._list_versions()}):
             for period in history.list_recent_periods(self._space.read_snapshot(), name):
                 drops.undo_mistaken_drops(self._space, period)
@@ -227,7 +223,7 @@ class RoutineKeeper:
                 may_be_behind=may_target_be_behind(space, target, current),
             )
             if not rule.may_replace_version(facts):
-                self._warn_once(
+                self._warn(
                     f"this device does not run the routine {name} for now: it was last recorded "
                     f"from a commit that {target.name} lacks here"
                 )
@@ -240,6 +236,15 @@ class RoutineKeeper:
                 self._notify(f"{name}: its next period is {schedule.timing.format_time(next_ms)}")
 
     # --- drops -----------------------------------------------------------------------------------
+
+    def _drop_period(self, schedules: Schedules, drop: _DueDrop) -> None:
+        drops.drop_tasks(self._space, drop.tasks, drop.cause)
+        schedule = schedules.valid.get(drop.name)
+        period = f" for {schedule.timing.format_time(drop.start_ms)}" if schedule else ""
+        self._notify(
+            f"{drop.name}: dropped {format_count(len(drop.tasks), 'unfinished task')}{period}, "
+            f"because {drops.REASON_BY_CAUSE[drop.cause]}"
+        )
 
     def _recall_due_drops(self, target: Target, schedules: Schedules) -> tuple[_DueDrop, ...]:
         """Return the due drops, without reading every open period in each turn of a loop."""
@@ -298,9 +303,7 @@ class RoutineKeeper:
         """Return the facts about `due` that the log shows without a snapshot."""
         space = self._space
         view = space.read_snapshot()
-        # A period far ahead comes from a wrong clock, and must not stop the routine until then.
-        horizon_ms = space.runtime.now_ms() + DRIFT_MS_MAX
-        is_overtaken = any(due.start_ms < item.start_ms <= horizon_ms for item in recorded)
+        is_overtaken = history.has_later_period(recorded, due.start_ms, space.runtime.now_ms())
         if is_overtaken or not may_fill_slot(view, due.slot):
             return rule.PeriodFacts(is_added=True)
         earlier = [item for item in recorded if item.tasks and item.start_ms < due.start_ms]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import cached_property
+from itertools import takewhile
 
 from waggle.agents.records.steering import list_task_messages
 from waggle.base.errors import InvalidError, WaggleError
@@ -77,10 +78,9 @@ class LapseReader:
             return False
         if effect.is_resolved or self._read_resumed_ms(task) > effect.last_attempt_ms:
             return False  # a person has asked for one more attempt
-        latest = next(history.iter_recorded_periods(self._view, item.name, only_added=True), None)
-        if latest is None:
-            return False
-        return item.period.start_ms < latest.start_ms <= self._space.runtime.now_ms()
+        added = history.iter_recorded_periods(self._view, item.name, only_added=True)
+        later = takewhile(lambda period: period.start_ms > item.period.start_ms, added)
+        return history.has_later_period(later, item.period.start_ms, self._space.runtime.now_ms())
 
     # --- the schedule ----------------------------------------------------------------------------
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from waggle.base.errors import WaggleError
-from waggle.workqueue.routines.schedules import parse_schedules
+from waggle.workqueue.routines.schedules import explain_misplaced_schedule, parse_schedules
 from waggle.workqueue.settings.policy import parse_policy
 
 GOOD = {"cron": "0 7 * * mon-fri", "tasks": "[answer] Write the brief"}
@@ -17,7 +17,15 @@ GOOD = {"cron": "0 7 * * mon-fri", "tasks": "[answer] Write the brief"}
         ({"cron": "61 7 * * *"}, "'61 7 * * *'"),
         ({"cron": "0 0 30 2 *"}, "'0 0 30 2 *'"),
         ({"cron": "* * * * * *"}, "five fields"),
-        ({"cron": "@daily"}, "'@daily'"),
+        ({"cron": "@reboot"}, "'@reboot' is none of @hourly"),
+        ({"cron": "0 7 * * fri-mon"}, "'0 7 * * fri-mon'"),
+        ({"overlap": "queue"}, "neither 'skip' nor 'replace'"),
+        ({"max_delay": "soon"}, "max_delay = 'soon'"),
+        ({"max_delay": "2"}, "max_delay = '2'"),
+        ({"max_delay": "nanh"}, "max_delay"),
+        ({"max_delay": "inf"}, "max_delay"),
+        ({"max_delay": ""}, "max_delay"),
+        ({"max_delay": 120}, "max_delay"),
         ({"cron": 7}, "cron"),
         ({"timezone": "Europe/Atlantis"}, "'Europe/Atlantis'"),
         ({"timezone": "../etc/passwd"}, "'../etc/passwd'"),
@@ -71,3 +79,41 @@ def test_a_protection_below_a_schedule_is_an_error_and_not_ignored(setting):
 def test_a_schedule_may_have_the_name_of_a_setting():
     loaded = parse_policy(b'[schedules.review]\ncron = "x"\n[schedules.network]\ncron = "x"\n')
     assert (list(loaded.policy.schedules), loaded.warnings) == (["review", "network"], ())
+
+
+def test_a_schedule_without_the_newer_settings_keeps_its_released_digests():
+    plain, replacing = parse_schedules(
+        {"a": GOOD, "b": GOOD | {"overlap": "replace"}}
+    ).valid.values()
+    assert (plain.digest, plain.timing_digest) == (
+        "390a27df06a61a2a838c155257505a0e",
+        "dda3a214172118037060b87c70c840ce",
+    )
+    assert (plain.replaces, plain.max_delay_ms) == (False, None)
+    assert (replacing.digest != plain.digest, replacing.timing_digest) == (
+        True,
+        plain.timing_digest,
+    )
+
+
+def test_max_delay_includes_its_last_moment():
+    schedule = parse_schedules({"brief": GOOD | {"max_delay": "1.5h"}}).valid["brief"]
+    assert [schedule.is_too_late(7, 7 + ms) for ms in (5_400_000, 5_400_001)] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("document", "place"),
+    [
+        ({"schedule": {"brief": GOOD}}, "in [schedule.brief]"),
+        ({"schedules": GOOD}, "in [schedules]"),
+        ({"schedules": {"brief ": GOOD}}, "in [schedules.brief"),
+        ({"routines": [GOOD]}, "in [routines]"),
+        (GOOD, "in no table"),
+    ],
+)
+def test_the_settings_of_a_schedule_under_another_heading_are_a_typo(document, place):
+    assert place in explain_misplaced_schedule(document)
+
+
+def test_other_settings_are_no_typo():
+    assert not explain_misplaced_schedule({"schedules": {"brief": GOOD}, "env": {"cron": "1"}})

@@ -56,3 +56,36 @@ def test_a_period_has_begun_at_its_first_millisecond_and_not_at_the_start_of_the
     timing, seven = parse_timing("0 7 * * *", "UTC"), to_ms("2027-01-04T07:00")
     assert list(timing.iter_past_ms(seven - 1, seven)) == [seven]
     assert list(timing.iter_past_ms(seven - DAY_MS, seven - 1)) == []
+
+
+@pytest.mark.parametrize(
+    ("cron", "days"),
+    [
+        ("0 0 * * mon-sun", "Sat Sun Mon Tue"),
+        ("0 0 * * SAT-SUN", "Sat Sun Sat Sun"),
+        ("0 0 * * wed,6-0", "Sat Sun Wed Sat"),
+        ("0 0 * * mon-sun/2", "Sun Mon Wed Fri"),
+        ("0 0 * * sun-sun", "Sun Sun Sun Sun"),
+        ("0 0 * * sun-mon", "Sun Mon Sun Mon"),
+    ],
+)
+def test_a_range_can_end_on_sunday(cron, days):
+    timing = parse_timing(cron, "UTC")
+    starts = islice(timing.iter_later_ms(to_ms("2027-01-01T12:00")), 4)
+    assert " ".join(timing.format_time(start)[:3] for start in starts) == days
+
+
+@pytest.mark.parametrize(
+    ("name", "first"),
+    [
+        ("@hourly", "2027-01-01T13:00"),
+        ("@daily", "2027-01-02T00:00"),
+        (" @Midnight", "2027-01-02T00:00"),
+        ("@weekly", "2027-01-03T00:00"),
+        ("@monthly", "2027-02-01T00:00"),
+        ("@yearly", "2028-01-01T00:00"),
+        ("@annually", "2028-01-01T00:00"),
+    ],
+)
+def test_the_standard_names_are_read(name, first):
+    assert parse_timing(name, "UTC").find_next_ms(to_ms("2027-01-01T12:00")) == to_ms(first)
