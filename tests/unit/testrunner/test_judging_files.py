@@ -42,6 +42,7 @@ def find(command):
         ("/usr/bin/python3 -u perf/size.py shop.py", {"perf/**"}),
         ("python -m perf.size", {"perf/**"}),
         ("uv run perf/size.py", {"perf/**"}),
+        ("locust -f perf/size.py", {"perf/**"}),
         ("go run ./bench", {"bench/**"}),
         ("cd bench && node size.js", {"bench/**"}),
         ("npm run size", {"bench/**"}),

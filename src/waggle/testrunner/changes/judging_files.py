@@ -135,7 +135,8 @@ class _JudgingFileFinder:
             if path not in self._paths:
                 if is_test:
                     self._missing.add(path)
-            elif is_test and is_source:
+            elif is_source and (is_test or _is_measuring_dir(posixpath.dirname(path))):
+                # A runner that is not known here, such as locust, takes its test as an argument.
                 self.programs.add(path)
             elif not (is_source or _is_prose_or_manifest(path)):
                 self._data.add(path)
@@ -144,12 +145,15 @@ class _JudgingFileFinder:
         """Return whether `directory` belongs to a program in it, and not to the product."""
         if not directory or path_classifier.is_test_path(posixpath.join(directory, "any")):
             return False  # tests are protected anyway, and agents may add some
-        names = directory.split("/")
-        if _MEASURING_DIR.fullmatch(names[-1]):
+        if _is_measuring_dir(directory):
             return True
-        if not _PRODUCT_DIRS.isdisjoint(names):
+        if not _PRODUCT_DIRS.isdisjoint(directory.split("/")):
             return False
         return not any(posixpath.join(directory, name) in self._paths for name in _PACKAGE_FILES)
+
+
+def _is_measuring_dir(directory: str) -> bool:
+    return bool(_MEASURING_DIR.fullmatch(posixpath.basename(directory)))
 
 
 def _remove_recipe_prefix(argv: Sequence[str]) -> Sequence[str]:
