@@ -57,17 +57,16 @@ def test_another_process_replays_a_history_to_the_same_entries():
     assert replay.stdout.strip() == str(history.run_history(history.parse_history(REPLAYED)).logs)
 
 
-def test_a_failure_shrinks_to_the_operations_that_cause_it(monkeypatch):
+def test_a_failure_shrinks_to_the_operations_that_cause_it():
     def run_history(operations, _until):
         oracle = Oracle(lambda _text: None)
         names = [operation.name for operation in operations]
         oracle.require("promise", not {"once", "restore_hub"} <= set(names), "it ran twice")
         return oracle
 
-    monkeypatch.setattr(history, "run_history", run_history)
     long = history.parse_history(
         "sync a 1, once a 2, meet b 3, days a 4, restore_hub a 5, sync b 6"
     )
-    assert history.format_history(history.shrink_history(long, "promise")) == (
+    assert history.format_history(history.shrink_history(long, "promise", run_history)) == (
         "once a 2, restore_hub a 5"
     )

@@ -12,6 +12,7 @@ live      what daemons send each other directly
 attention the promises about what needs a person
 settling  the promises that hold once the faults have stopped
 scenarios helpers for tests that play one chosen history
+month     workers that live for 30 days, with their own operations and promises
 history   generating, running and shrinking a list of operations
 
 docs/development/testing.md explains how to run it and how to add a promise.

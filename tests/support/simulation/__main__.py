@@ -10,11 +10,14 @@ import os
 import sys
 from collections import Counter
 
-from .history import format_history, generate_history, parse_history, run_history, shrink_history
+from . import history as short_history
+from .history import format_history, parse_history, shrink_history
+from .month import history as month_history
 
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser("python -m tests.support.simulation", description=__doc__)
+    parser.add_argument("--month", action="store_true", help="run workers for 30 days")
     parser.add_argument("--seeds", default="0:20", metavar="FIRST[:END]")
     parser.add_argument("--with", dest="needed", default="", metavar="OPERATION,...")
     parser.add_argument("--without", dest="excluded", default="", metavar="OPERATION,...")
@@ -30,7 +33,7 @@ def measure_cpu_s() -> float:
     return sum(os.times()[:4])
 
 
-def iter_histories(arguments: argparse.Namespace):
+def iter_histories(arguments: argparse.Namespace, generate_history):
     if arguments.replay:
         yield "replay", parse_history(arguments.replay)
         return
@@ -46,19 +49,21 @@ def main() -> int:
     if arguments.replay:  # the workers' progress is logged
         logging.basicConfig(stream=sys.stdout, format="      %(message).200s")
         logging.getLogger("waggle").setLevel(logging.INFO)
+    kind = month_history if arguments.month else short_history
+    command = "--month --replay" if arguments.month else "--replay"
     situations = Counter()
     totals = Counter()
-    for label, history in iter_histories(arguments):
+    for label, history in iter_histories(arguments, kind.generate_history):
         if arguments.shrink:
-            history = shrink_history(history, arguments.shrink)  # noqa: PLW2901
+            history = shrink_history(history, arguments.shrink, kind.run_history)  # noqa: PLW2901
         log = print if is_verbose else lambda _text: None
-        outcome = run_history(history, arguments.shrink or "", log)
+        outcome = kind.run_history(history, arguments.shrink or "", log)
         situations += outcome.situations
         totals.update(histories=1, operations=len(history), failures=int(bool(outcome.broken)))
         for promise, (text, count) in outcome.broken.items():
             print(f"{label} breaks {promise} at operation {count}: {text}", flush=True)
         if outcome.broken:
-            print(f'  --replay "{format_history(history)}"', flush=True)
+            print(f'  {command} "{format_history(history)}"', flush=True)
         is_over = arguments.cpu is not None and measure_cpu_s() >= arguments.cpu
         if is_over or (arguments.first and outcome.broken):
             break

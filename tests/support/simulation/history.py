@@ -183,13 +183,17 @@ def _use_environ(root: Path) -> Iterator[None]:
 
 @contextmanager
 def open_world(
-    names: str = "ab", *, is_trusting: bool = True, log: Callable[[str], None] = lambda _text: None
+    names: str = "ab",
+    *,
+    is_trusting: bool = True,
+    log: Callable[[str], None] = lambda _text: None,
+    world_type: type[World] = World,
 ) -> Iterator[World]:
     """Yield a world with the devices `names`, and delete it afterwards."""
     template, _ = _create_template(names, is_trusting=is_trusting)
     with tempfile.TemporaryDirectory(prefix="sim-", ignore_cleanup_errors=True) as directory:
         root = Path(directory)
-        with _use_environ(root), closing(World(root, names, log)) as world:
+        with _use_environ(root), closing(world_type(root, names, log)) as world:
             world.copy_from(template)
             world.on_mail = functools.partial(actors.check_mail, world)
             world.copy_directory("hub.git", "hub.backup")
@@ -251,10 +255,10 @@ def run_history(
             broken = {promise: (text, count) for promise, text in oracle.broken.items()} | broken
             if until in broken or "no-crash" in broken:
                 break
-        return Outcome(broken, oracle.situations, _read_log_ends(world))
+        return Outcome(broken, oracle.situations, read_log_ends(world))
 
 
-def _read_log_ends(world: World) -> dict[str, object]:
+def read_log_ends(world: World) -> dict[str, object]:
     ends = {}
     for name in world.devices:
         with world.use(name) as space, space.stored() as local:
@@ -262,7 +266,9 @@ def _read_log_ends(world: World) -> dict[str, object]:
     return ends
 
 
-def shrink_history(history: Sequence[Operation], promise: str) -> list[Operation]:
+def shrink_history(
+    history: Sequence[Operation], promise: str, run: Callable[..., Outcome]
+) -> list[Operation]:
     """Remove ever shorter runs of operations from `history`, as long as `promise` still breaks."""
     history = list(history)
     size = len(history)
@@ -271,7 +277,7 @@ def shrink_history(history: Sequence[Operation], promise: str) -> list[Operation
         start = 0
         while start < len(history):
             shorter = history[:start] + history[start + size :]
-            if promise in run_history(shorter, promise).broken:
+            if promise in run(shorter, promise).broken:
                 history = shorter
             else:
                 start += size

@@ -120,14 +120,19 @@ class Programs:
             if self._mood.mail == "lost":
                 raise ConnectionError
 
-        try:
-            with space:
-                space.once(key, send_mail)
-        except NothingHappenedError:
-            return _EndedEffect(75)
-        except (Killed, ConnectionError, WaggleError):
-            return _EndedEffect(1)
-        return _EndedEffect(0)
+        return run_once(space, key, send_mail)
+
+
+def run_once(space: Space, key: str, effect: Callable[[], None]) -> _EndedEffect:
+    """Run `effect` as `waggle once` would in a process that has opened `space`."""
+    try:
+        with space:
+            space.once(key, effect)
+    except NothingHappenedError:
+        return _EndedEffect(75)
+    except (Killed, ConnectionError, WaggleError):
+        return _EndedEffect(1)
+    return _EndedEffect(0)
 
 
 @dataclass

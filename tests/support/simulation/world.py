@@ -7,7 +7,7 @@ import os
 import shutil
 import subprocess
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
@@ -142,12 +142,17 @@ class World:
         ).stdout
 
     def push_settings(self, text: str) -> None:
-        """Commit `text` as `.waggle.toml` to the remote's target, as a colleague would."""
+        self.push_files({".waggle.toml": text})
+
+    def push_files(self, texts: Mapping[str, str]) -> None:
+        """Commit `texts`, by their paths, to the remote's target, as a colleague would."""
         if (self.root / "editor/.waggle.toml").exists():
             self.git("-C", "editor", "fetch", "../hub.git", "main")
             self.git("-C", "editor", "reset", "--hard", "FETCH_HEAD")
-        (self.root / "editor/.waggle.toml").write_text(text)
-        self.git("-C", "editor", "add", ".waggle.toml")
+        for path, text in texts.items():
+            (self.root / "editor" / path).parent.mkdir(exist_ok=True)
+            (self.root / "editor" / path).write_text(text)
+        self.git("-C", "editor", "add", *texts)
         self.git("-C", "editor", "commit", "--allow-empty", "-m", "Change the settings")
         self.git("-C", "editor", "push", "../hub.git", "main")
 
@@ -164,6 +169,11 @@ class World:
     def start_process(self, name: str, mood: Mood | None = None) -> Process:
         self._processes[name] += 1
         process = Process(self.clock, f"{name} {self._processes[name]}")
+        self.attach_programs(name, process, mood or self.mood)
+        return process
+
+    def attach_programs(self, name: str, process: Process, mood: Mood) -> None:
+        """Give `process`, which runs on the device `name`, the programs that it can start."""
 
         def open_runner():
             runner = self.start_process(name)
@@ -175,10 +185,9 @@ class World:
         def record_mail(key, text, files):
             self.on_mail(name, key, text, files)
 
-        started = Programs(process, mood or self.mood, record_agent, record_mail, open_runner)
+        started = Programs(process, mood, record_agent, record_mail, open_runner)
         process.run_program = started.run_program
         process.runtime.spawn_effect = started.spawn_effect
-        return process
 
     def open_space(self, name: str, process: Process) -> Space:
         return Space(find_repository(str(self.root / name), {}), "main", process.runtime)
@@ -224,14 +233,17 @@ class World:
 
     def start_worker(self, name: str, mood: Mood, *, lands: bool) -> None:
         """Start a worker on `name`, unless it has one. It runs only in `step_worker`."""
-        if self.devices[name].worker is not None:
-            return
+        if self.devices[name].worker is None:
+            self.oracle.record_worker_start(name)
+            self.launch_worker(name, mood, agent=programs.AGENT, land=lands)
+
+    def launch_worker(self, name: str, mood: Mood | None, **options) -> None:
+        """Give `name` a worker with the `options` of `waggle work`, before its first round."""
         process = self.start_process(name, mood)
-        self.oracle.record_worker_start(name)
 
         def work():
             with self.open_space(name, process) as space:
-                space.work(agent=programs.AGENT, no_box=True, land=lands)
+                space.work(no_box=True, **options)
 
         def end_round():
             process.wait(ROUND_S)

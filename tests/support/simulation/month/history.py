@@ -1,0 +1,101 @@
+"""Generates and runs the operations of a month, which are written and shrunk like any history."""
+
+from __future__ import annotations
+
+import traceback
+from collections.abc import Callable, Collection, Sequence
+from random import Random
+
+from tests.support.simulation.history import Operation, Outcome, read_log_ends
+
+from . import events
+from .world import MonthWorld, open_month
+
+DAYS = 30
+EVENTS = {
+    "day": events.pass_day,
+    "routine": events.add_routine,
+    "edit": events.edit_routine,
+    "remove": events.remove_routine,
+    "budget": events.change_budget,
+    "price": events.change_price,
+    "ponder": events.ask_expensive_questions,
+    "expire": events.expire_login,
+    "outage": events.break_mail,
+    "repair": events.repair_faults,
+    "warning": events.cause_warning,
+    "goal": events.plan_goal,
+    "tempt": events.tempt_agent,
+    "undo": events.undo_goal,
+    "redo": events.redo_goal,
+    "deploy": events.order_deployment,
+}
+STORIES = (
+    "ponder",
+    "price budget",
+    "expire / repair",
+    "outage / repair",
+    "edit",
+    "edit",
+    "warning",
+    "remove / routine",
+    "tempt goal deploy",
+    "goal / undo / deploy / redo",
+)
+"""Every month has all of these, and some again. They overlap, and `/` is one to three days."""
+EXTRA_STORIES = (
+    *STORIES,
+    "outage / remove / repair / routine",
+    "expire / edit / repair",
+    "ponder / ponder",
+    "goal undo deploy",
+)
+EXTRA_STORY_COUNT = 5
+
+
+def generate_history(
+    seed: int, needed: Collection[str] = (), excluded: Collection[str] = ()
+) -> list[Operation]:
+    """Return the month of `seed`, on two devices if that is odd.
+
+    It has none of the operations `excluded`, and more of those `needed`.
+    """
+    rng = Random(seed)
+    devices = "ab" if seed % 2 else "a"
+    wanted = [story for story in EXTRA_STORIES if not set(needed).isdisjoint(story.split())]
+    names_by_day: list[list[str]] = [["routine"], *([] for _ in range(DAYS - 1))]
+    for story in (*STORIES, *rng.choices(wanted or EXTRA_STORIES, k=EXTRA_STORY_COUNT)):
+        steps = story.split("/")
+        day = rng.randrange(DAYS - 3 * (len(steps) - 1))
+        for step in steps:
+            names_by_day[day] += [name for name in step.split() if name not in excluded]
+            day += rng.choice([1, 1, 2, 3])
+    names = [name for today in names_by_day for name in (*today, "day")]
+    return [Operation(name, rng.choice(devices), rng.randrange(100)) for name in names]
+
+
+def perform(world: MonthWorld, operation: Operation) -> None:
+    name, user, number = operation
+    world.log(f"{name} {user} {number}")
+    world.clock.advance(1)
+    EVENTS[name](world, user, Random(number))
+
+
+def run_history(
+    history: Sequence[Operation], until: str = "", log: Callable[[str], None] = lambda _text: None
+) -> Outcome:
+    """Run `history` and two days without faults, or stop as soon as the promise `until` breaks."""
+    devices = "ab" if any(operation.device == "b" for operation in history) else "a"
+    ending = [Operation(name, "a", 0) for name in ("repair", "day", "day")]
+    broken: dict[str, tuple[str, int]] = {}
+    with open_month(devices, log) as world:
+        oracle = world.oracle
+        for count, operation in enumerate([*history, *ending], 1):
+            try:
+                perform(world, operation)
+            except Exception:  # noqa: BLE001 - it is reported, and can be shrunk like any failure
+                oracle.require("no-crash", holds=False, text=traceback.format_exc())
+            broken = {promise: (text, count) for promise, text in oracle.broken.items()} | broken
+            if until in broken or "no-crash" in broken:
+                break
+        return Outcome(broken, oracle.situations, read_log_ends(world))
