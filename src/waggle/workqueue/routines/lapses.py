@@ -72,7 +72,7 @@ class LapseReader:
         )
 
     def is_overtaken(self, item: OpenPeriod, task: Task) -> bool:
-        """Return whether the routine has gone on since the effect `task` failed for good."""
+        """Return whether the effect `task` has failed, and only a person may have it retried."""
         effect = self.effects.get(task.id)
         if effect is None or not effect.has_failed:
             return False
