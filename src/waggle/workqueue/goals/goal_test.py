@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.globs import filter_matching_paths, filter_protected_paths
-from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import (
     WITHHELD_TEXT,
     format_test_names,
@@ -28,6 +27,7 @@ from waggle.isolation.worktree.commits import get_tree_id, to_display_path
 from waggle.testrunner.changes.judging_files import JudgingFiles, find_judging_files
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.changes.script_deps import list_module_files
+from waggle.testrunner.runs.runner import parse_run_output
 from waggle.testrunner.suites.excuses import get_test_file
 from waggle.testrunner.suites.start_problems import explain_start_problem
 from waggle.testrunner.suites.suite_run import SuiteRun, explain_invalid_run
@@ -246,7 +246,7 @@ def list_failing(run: SuiteRun, programs: Sequence[str], paths: Collection[str])
 def _describe_failure(tested: TestedTree) -> str:
     failure = explain_failure(tested.suite)
     if failure and not (tested.suite.failing_cases or tested.suite.flaky):
-        failure += _quote_last_line(tested)
+        failure += _quote_error(tested)
     return failure
 
 
@@ -270,11 +270,12 @@ def _format_names(names: Iterable[str]) -> str:
     return format_test_names(sorted(names), NAMES_SHOWN_MAX)
 
 
-def _quote_last_line(tested: TestedTree) -> str:
-    """Return the end of the output of a run that names no failing test, if it has any."""
-    output = "".join(read_last_lines(test_run.log) for test_run in tested.test_runs[:1])
-    last_line = sanitize_line(output.strip().rpartition("\n")[2])
-    return f" ({last_line})" if last_line else ""
+def _quote_error(tested: TestedTree) -> str:
+    """Return the error of a run that names no failing test, if it printed anything."""
+    outputs = [parse_run_output(test_run) for test_run in tested.test_runs]
+    if not outputs or not outputs[0].text.strip():
+        return ""
+    return f" ({sanitize_line(outputs[0].error_line)})"
 
 
 async def _explain_empty_pass(runner: SuiteRunner, base: str, mixed: str, run: SuiteRun) -> str:
