@@ -22,12 +22,26 @@ def test_tip():
 def test_tip_is_lower():
     assert 0 < TIP < TAX
 """
+OTHER_TESTS = """
+import shop
+
+def test_rate():
+    assert shop.RATE
+
+def test_rate_is_small():
+    assert shop.RATE < 9
+
+def test_long_broken():
+    assert shop.RATE == 2
+"""
 AGENT = """
 import os, re, sys
 prompt = sys.stdin.read()
 if os.environ.get("WAGGLE_ANSWER"):
     print("ANSWER: no\\nFOLLOW-UP: " + {follow_up!r} if "and did not" in prompt else "ANSWER: yes")
     sys.exit()
+if os.path.exists("checks"):
+    assert "checks/test_goal.py" in prompt and "test_long_broken" in prompt
 verb, path, text = prompt.partition("\\n")[0].split(" ", 2)
 os.makedirs(os.path.dirname(path) or ".", exist_ok=True)
 open(path, "a" if verb == "Append" else "w").write(text + "\\n")
@@ -56,7 +70,7 @@ def test_a_suite_whose_acceptance_test_does_not_even_load_holds_no_round(team):
         {
             ".waggle.toml": f'tests = ["{PYTEST} checks"]\n',
             "shop.py": "RATE = 1\n",
-            "checks/test_shop.py": "import shop\n\ndef test_rate():\n    assert shop.RATE\n",
+            "checks/test_shop.py": OTHER_TESTS,
             "checks/test_goal.py": ACCEPTANCE_TEST,
         }
     )

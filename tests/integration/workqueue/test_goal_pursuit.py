@@ -23,6 +23,7 @@ from waggle.core.winners.chosen_answers import hash_task_text
 from waggle.core.winners.samples import append_sample, build_sample
 from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.goal_status import describe_next_step, list_goal_statuses
+from waggle.workqueue.effects.answers import read_effect_answers
 from waggle.workqueue.effects.facts import FactReader, list_needed_tasks
 from waggle.workqueue.effects.rule import decide_effect
 from waggle.workqueue.goals import rounds
@@ -377,6 +378,8 @@ def test_what_depends_on_a_goal_waits_until_it_is_met_and_its_last_round_has_lan
     assert f"task {late_task[:8]} to land" in pursuit.explain_effect_wait(deployment)
     pursuit.land()
     assert pursuit.explain_effect_wait(deployment) == ""
+    (answer,) = read_effect_answers(pursuit.space, pursuit.read_task(deployment))
+    assert answer.text == "yes\n"
 
     pursuit.edit(pursuit.goal.question, note="Describe the plums too")
     assert pursuit.read_state(announcement) == "waiting"

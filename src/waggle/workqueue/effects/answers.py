@@ -11,13 +11,15 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.ledger.once import compute_command_digest
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import EffectRequest
-from waggle.core.state.tasks import Task
+from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes import conclusions, json_values
+from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.candidates import list_tasks_of
 from waggle.core.votes.markers import find_marker_end, locate_answer
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.samples import format_conclusion
 from waggle.workqueue.effects.rule import EffectAnswer
+from waggle.workqueue.integration.goal_chains import find_goal
 
 _OPENING_FENCE = re.compile(r"(`{3,}+|~{3,}+)[^\n`]*+\n")
 
@@ -25,7 +27,8 @@ _OPENING_FENCE = re.compile(r"(`{3,}+|~{3,}+)[^\n`]*+\n")
 def read_effect_answers(space: LocalSpace, task: Task) -> tuple[EffectAnswer, ...]:
     """Return the answers of the direct dependencies of `task`, as its effect gets them."""
     answers = []
-    for question, candidate in AnswerReader(space).list_given_answers(task):
+    for dependency, given in AnswerReader(space).list_given_answers(task):
+        question, candidate = _find_last_goal_answer(space, dependency) or (dependency, given)
         text: str | None
         try:
             stored = read_answer_text(space, candidate)
@@ -37,8 +40,22 @@ def read_effect_answers(space: LocalSpace, task: Task) -> tuple[EffectAnswer, ..
                 with suppress(ValueError):  # a person has approved an answer that does not fit
                     text = format_conclusion(question, candidate, stored)
             text = text.rstrip() + "\n"
-        answers.append(EffectAnswer(question.id, question.body.title, candidate.id, text))
+        title = question.body.title
+        answers.append(EffectAnswer(dependency.id, title, candidate.id, text, question.id))
     return tuple(sorted(answers, key=lambda answer: answer.task))
+
+
+def _find_last_goal_answer(space: LocalSpace, task: Task) -> tuple[Task, BallotCandidate] | None:
+    """Return the last question and answer of the goal that `task` checks, if it checks one.
+
+    Whoever depends on an earlier round's question means the goal, and must not get its no.
+    """
+    goal = find_goal(space.read_snapshot(), task.id)
+    if goal is None:
+        return None
+    question = find_task(space.refresh_view(), goal.question)
+    chosen = AnswerReader(space).read_decision(question).chosen
+    return (question, chosen) if chosen else None
 
 
 def extract_effect_text(stored: str, conclusion: conclusions.Span | None) -> str:

@@ -230,7 +230,11 @@ class FactReader:
         chosen = self._snapshot.queue.tasks[dependency.task].answer
         if given is None:
             return replace(dependency, state="answer_changed") if chosen else dependency
-        if dependency.answer not in {given.candidate, ""}:
+        expected = dependency.answer
+        if given.question != given.task:
+            last_question = self._snapshot.queue.tasks.get(given.question)
+            expected = last_question.answer if last_question else ""
+        if expected not in {given.candidate, ""}:
             return replace(dependency, state="answer_changed")
         if given.text is None:
             return replace(dependency, state="answer_missing")

@@ -84,6 +84,8 @@ class EffectAnswer(Struct, frozen=True):
     candidate: str
     text: str | None
     """The file's content, or None if the answer's text has not arrived."""
+    question: str = ""
+    """The task that it answers. For a goal, that is the question of its last round."""
 
 
 class CommitRequest(Struct, frozen=True, kw_only=True):

@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from waggle.agents.runs.prompt_parts import format_blockquote
 from waggle.agents.runs.task_text import TaskPurpose
 from waggle.base.utils.text import format_test_names, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
+from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.goals.text import read_goal_text
 from waggle.workqueue.integration.failure_output import format_output_for_prompt
 from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, Goal, list_goals, list_test_runs
+from waggle.workqueue.integration.goal_runs import list_expected_failures
+from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.records.goals import GoalRun
+from waggle.workqueue.scheduling import status_cache
 
 NAMES_SHOWN_MAX = 20
+NAMES_CHARS_MAX = 2000
 _GOAL = """
 
 This task is one step towards the goal below, and other tasks do the rest. This is the goal's
@@ -28,11 +35,11 @@ def describe_purpose(space: LocalSpace, task: Task) -> TaskPurpose | None:
             run = _find_latest_run(space, goal)
             return TaskPurpose(text=format_output_for_prompt(run.output).rstrip() if run else "")
         if task.id in goal.tasks or task.body.parent in goal.tasks:
-            return _describe_goal(space, goal)
+            return _describe_goal(space, goal, task)
     return None
 
 
-def _describe_goal(space: LocalSpace, goal: Goal) -> TaskPurpose:
+def _describe_goal(space: LocalSpace, goal: Goal, task: Task) -> TaskPurpose:
     wording = read_goal_text(space, goal)
     text, titles = "", {}
     if wording.is_trusted:
@@ -40,7 +47,23 @@ def _describe_goal(space: LocalSpace, goal: Goal) -> TaskPurpose:
         titles = dict.fromkeys(goal.questions, TITLE_PREFIX + wording.heading)
     if goal.test:
         text += describe_test(goal.test, _find_latest_run(space, goal))
-    return TaskPurpose(text=text, titles=titles)
+    return TaskPurpose(text=text + _describe_other_failures(space, task), titles=titles)
+
+
+def _describe_other_failures(space: LocalSpace, task: Task) -> str:
+    """Return the paragraph about the tests that the branch of `task` fails for other reasons."""
+    status = status_cache.find_status(space.store_dir, find_task_target(space, task.id))
+    if status is None:
+        return ""
+    goals = Excuses(expected=list_expected_failures(space))
+    others = [name for name in status.already_failing if not goals.is_expected(name)]
+    if not others:
+        return ""
+    return f"\n\nThese tests of the project fail without this task too: {_format_names(others)}."
+
+
+def _format_names(names: Sequence[str]) -> str:
+    return sanitize_line(format_test_names(names, NAMES_SHOWN_MAX), NAMES_CHARS_MAX)
 
 
 def _find_latest_run(space: LocalSpace, goal: Goal) -> GoalRun | None:
@@ -57,11 +80,11 @@ def describe_test(command: str, run: GoalRun | None) -> str:
     if run is None or run.problem:
         return text
     if run.frozen:
-        text += f" Leave its files as they are: {sanitize_line(', '.join(run.frozen), 1000)}."
+        text += f" Leave its files as they are: {sanitize_line(', '.join(run.frozen), NAMES_CHARS_MAX)}."
     if run.passed:
         return f"{text} It passed when it last ran."
     if run.failing:
-        names = sanitize_line(format_test_names(run.failing, NAMES_SHOWN_MAX), 2000)
+        names = _format_names(run.failing)
         text += f" These already fail, and may until their part of the goal is done: {names}."
     else:
         text += " It failed when it last ran."
