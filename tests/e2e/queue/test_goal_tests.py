@@ -141,3 +141,28 @@ def test_a_deployment_waits_while_a_later_task_has_undone_its_goal(team, tmp_pat
     team.json("task", "add", "Write pears.txt ripe again")
     assert work(team, "--land").status == 0
     assert list_deployed_files(team) == [["pears.txt"]]
+
+
+def test_a_failure_for_lack_of_a_service_is_announced_and_uses_no_round(team):
+    refusal = "raise ConnectionRefusedError('localhost:5432: Connection refused')"
+    team.commit({"test_goal.py": f"def test_goal():\n    {refusal}\n"})
+    ran = plan(team, "- Write pears.txt pears", f"{PYTEST} test_goal.py")
+    assert "may fail because of this machine" in ran.err
+    assert work(team, "--test", "true").status == 10
+    assert (read_goal(team)["round"], read_goal(team)["cause"]) == (1, "machine")
+
+
+@pytest.mark.parametrize(
+    ("command", "can_start"),
+    [
+        ("make sise", False),
+        (f"{PYTHON} -m pytset", False),
+        (f"{PYTEST} test_goal.py::test_other", False),
+        (f"{PYTHON} -c 'import not_written_yet'", True),
+        (f"{PYTHON} not_written_yet.py | grep 5", True),
+    ],
+)
+def test_plan_tells_a_mistyped_test_from_one_that_lacks_the_work(team, command, can_start):
+    team.commit({"Makefile": "size:\n\tfalse\n", "test_goal.py": "def test_goal():\n    pass\n"})
+    trial = plan(team, "- Write pears.txt pears", command, "--json").result["goal_test"]
+    assert (trial["passed"], not trial["problem"]) == (False, can_start)

@@ -472,7 +472,10 @@ def test_a_question_that_an_agent_marks_as_done_stops_its_goal_for_a_person(purs
 
 def test_failures_are_expected_until_the_goals_changes_have_landed(world):
     pursuit = Pursuit(world, test="pytest")
-    pursuit.append(pursuit.run_test("main", is_first=True, failing=("test_goal.py",)))
+    first_run = pursuit.run_test("main", is_first=True, failing=("test_goal.py",))
+    pursuit.append(replace(first_run, machine_sign="nothing is listening on port 5432"))
+    assert list_expected_failures(pursuit.space) == ()
+    pursuit.append(first_run)
     pursuit.test_outcome = {"failing": ("what an agent's code has reported",)}
     pursuit.finish_round()
     assert pursuit.answer("ANSWER: yes").state == "met"

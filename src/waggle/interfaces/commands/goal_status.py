@@ -10,7 +10,7 @@ from waggle.base.utils.clock import GOAL_ROUNDS_MAX
 from waggle.base.utils.text import format_count, sanitize_line, shorten_id, shorten_prose
 from waggle.core.log.space import LocalSpace
 from waggle.workqueue.goals.goal_state import GoalStatus
-from waggle.workqueue.goals.rule import CANNOT_START, MARKED_DONE, UNCOUNTED_FILES
+from waggle.workqueue.goals.rule import CANNOT_START, MACHINE, MARKED_DONE, UNCOUNTED_FILES
 from waggle.workqueue.records.goals import GOAL_FOLD
 
 ROWS_MAX = 3
@@ -105,13 +105,18 @@ def _describe_remedy(goal: GoalStatus) -> str:
     """Return the command that removes the cause for which `goal` has stopped."""
     name = shorten_id(goal.task)
     edit = f"waggle task edit {name}"
-    if goal.cause == CANNOT_START:
-        return f"`{edit} --goal-test CMD` corrects its test"
-    if goal.cause == MARKED_DONE:
-        return f"`{edit} --state open` continues it, `waggle task done {name}` closes it"
-    if goal.cause == UNCOUNTED_FILES:
-        options = " ".join(f"--work {shlex.quote(glob.escape(path))}" for path in goal.uncounted)
-        return f"`{edit} {sanitize_line(options, 2500)}` lets those changes count"
+    globs = " ".join(f"--work {shlex.quote(glob.escape(path))}" for path in goal.uncounted)
+    remedies = {
+        CANNOT_START: (
+            f"`{edit} --goal-test CMD` corrects its test, `{edit} --work GLOB` lets agents write "
+            "what is missing"
+        ),
+        MACHINE: f"once a worker has what the test needs, `{edit} --note TEXT` checks it again",
+        MARKED_DONE: f"`{edit} --state open` continues it, `waggle task done {name}` closes it",
+        UNCOUNTED_FILES: f"`{edit} {sanitize_line(globs, 2500)}` lets those changes count",
+    }
+    if goal.cause in remedies:
+        return remedies[goal.cause]
     if goal.limit in {"rounds", "unchanged"} and goal.round < GOAL_ROUNDS_MAX:
         rounds = max(goal.rounds_max, goal.round + 1)
         return f"`{edit} --rounds {rounds}` allows another round"

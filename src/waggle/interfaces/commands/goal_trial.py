@@ -44,11 +44,18 @@ class GoalTrial(Model, frozen=True, kw_only=True):
     failure: str = ""
     problem: str = ""
     """Why it could not start."""
+    machine_sign: str = ""
+    """What points to this machine as the cause of its failure."""
     output: str = ""
     frozen: tuple[str, ...] = ()
     """Globs of the files that it never takes from agents, besides tests and their settings."""
     under_test: tuple[str, ...] = ()
     """The programs that it runs only for their output, which agents may change."""
+
+    @property
+    def is_doubtful(self) -> bool:
+        """Whether it did anything but fail for lack of the work."""
+        return bool(self.passed or self.problem or self.machine_sign)
 
 
 def prepare_command(context: Context, command: str) -> str:
@@ -113,7 +120,8 @@ def try_goal_test(
     trial = replace(
         trial, passed=run.passed, failure=run.failure, problem=run.problem, output=run.output
     )
-    context.emit("warning" if run.problem or run.passed else "notice", describe_run(run))
+    trial = replace(trial, machine_sign=run.machine_sign)
+    context.emit("warning" if trial.is_doubtful else "notice", describe_run(run))
     for line in _format_details(trial):
         context.emit("notice", line)
     return run, trial

@@ -57,6 +57,10 @@ class Blocker(Struct, frozen=True, kw_only=True):
     """Whether no candidate could pass either. Otherwise the problem is only a warning."""
 
 
+class MissingTarget(Blocker, frozen=True, kw_only=True):
+    """A script, a target or a test that the command asks its tool for, and that does not exist."""
+
+
 class FinishedRun(Struct, frozen=True, kw_only=True):
     """One run of a test command on the base."""
 
@@ -80,6 +84,7 @@ class ErrorPattern(Struct, frozen=True):
     message: str
     next_step: str = INSTALL_HINT
     """An empty hint suggests the ecosystem's own setup command."""
+    kind: type[Blocker] = Blocker
 
     def match_blocker(self, run: FinishedRun, ecosystem: Ecosystem | None = None) -> Blocker | None:
         """Return the blocker if the pattern occurs in the output of `run`, otherwise None."""
@@ -89,7 +94,7 @@ class ErrorPattern(Struct, frozen=True):
         next_step = self.next_step.replace("{command}", run.command) or (
             ecosystem or Ecosystem()
         ).suggest_setup(run)
-        return Blocker(message=self.message.format(*match.groups()), next_step=next_step)
+        return self.kind(message=self.message.format(*match.groups()), next_step=next_step)
 
 
 class OutputPatterns(Struct, frozen=True, kw_only=True):

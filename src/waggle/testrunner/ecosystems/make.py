@@ -14,6 +14,7 @@ from waggle.testrunner.ecosystems.base import (
     TEST_OPTION_HINT,
     Ecosystem,
     ErrorPattern,
+    MissingTarget,
     OutputPatterns,
     RunnerSummary,
     TestCommand,
@@ -116,6 +117,7 @@ class _Make(Ecosystem):
             r"No rule to make target '(\w+)'\. ",
             "the Makefile has no target `{0}`",
             TEST_OPTION_HINT,
+            MissingTarget,
         ),
         ErrorPattern(
             r"FATAL: (?:mkdir|lstat)\('(/[^']*)'",

@@ -80,7 +80,8 @@ def describe_test(command: str, run: GoalRun | None) -> str:
     if run is None or run.problem:
         return text
     if run.frozen:
-        text += f" Leave its files as they are: {sanitize_line(', '.join(run.frozen), NAMES_CHARS_MAX)}."
+        files = sanitize_line(", ".join(run.frozen), NAMES_CHARS_MAX)
+        text += f" Leave its files as they are: {files}."
     if run.passed:
         return f"{text} It passed when it last ran."
     if run.failing:

@@ -15,7 +15,7 @@ from waggle.workqueue.goals import questions
 from waggle.workqueue.goals.answers import build_next_steps, read_answer
 from waggle.workqueue.goals.questions import TaskResult
 from waggle.workqueue.goals.results import read_results
-from waggle.workqueue.goals.rule import GoalAnswer, GoalFacts, needs_uncounted_files
+from waggle.workqueue.goals.rule import GoalAnswer, GoalFacts, find_lasting_cause
 from waggle.workqueue.goals.text import read_goal_text
 from waggle.workqueue.integration.goal_chains import (
     Goal,
@@ -82,7 +82,7 @@ def read_goal(
         # A failure stands against any pass, as it does for the integration branch.
         has_passed=bool(current) and not failed,
         test_failure=failed[-1].failure if failed else "",
-        needs_uncounted_files=run is not None and needs_uncounted_files(run, previous),
+        lasting_cause=find_lasting_cause(run, previous) if run else "",
         is_extended=goal.extended_at > find_last_check_time(view, question.id),
         is_marked_done=is_done_without_answer(view, question),
         question_failure=asked.reason if asked.state == "stopped" else "",

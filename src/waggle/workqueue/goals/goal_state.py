@@ -31,7 +31,7 @@ class GoalStatus(Model, frozen=True, kw_only=True):
     commit: str | None = None
     """The commit on which it was checked."""
     cause: str = ""
-    """If no agent can repair the stop: `test_cannot_start`, `uncounted_files` or `marked_done`."""
+    """What no agent can fix: `test_cannot_start`, `machine`, `uncounted_files`, `marked_done`."""
     uncounted: tuple[str, ...] = ()
     """The changed files that its test ignores, and with which it would pass."""
     output: str = ""

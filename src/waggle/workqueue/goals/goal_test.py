@@ -29,6 +29,7 @@ from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.changes.script_deps import list_module_files
 from waggle.testrunner.runs.runner import parse_run_output
 from waggle.testrunner.suites.excuses import get_test_file
+from waggle.testrunner.suites.machine_failures import find_machine_failure
 from waggle.testrunner.suites.start_problems import explain_start_problem
 from waggle.testrunner.suites.suite_run import SuiteRun, explain_invalid_run
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
@@ -87,7 +88,9 @@ class GoalTester:
             return build_unstarted_run(self._space, self._test, self._base, error)
         run = self._build_run(self._base, tested, files, _describe_failure(tested))
         problem = self._explain_start_problem(tested, files)
-        return replace(run, is_first=True, problem=make_safe_line(self._space, problem))
+        sign = "" if problem else await self._find_machine_sign(self._base, tested)
+        problem = make_safe_line(self._space, problem)
+        return replace(run, is_first=True, problem=problem, machine_sign=sign)
 
     async def run_on_work(self, commit: str) -> GoalRun:
         """Run the test on the work in `commit`. Raise `environment` if this device cannot."""
@@ -99,6 +102,7 @@ class GoalTester:
         if failure := _describe_failure(tested):
             await self._require_startable(tested, files)
             run = self._build_run(commit, tested, files, failure)
+            run = await self._add_machine_sign(run, mixed, tested)
             if mixed != commit:
                 run = await self._add_uncounted_files(run, mixer, paths, commit)
         else:
@@ -133,7 +137,8 @@ class GoalTester:
         if not tested.test_runs or not explain_failure(tested.suite):
             return ""
         env = self._runner.environments.base_env
-        return explain_start_problem(env, tested.test_runs[0], files.missing)
+        test_run, may_be_work = tested.test_runs[0], bool(self._test.work)
+        return explain_start_problem(env, test_run, files.missing, may_be_work=may_be_work)
 
     async def _require_startable(self, tested: TestedTree, files: JudgingFiles) -> None:
         """Raise `environment` if the failure `tested` is this device's, and not the work's."""
@@ -146,6 +151,25 @@ class GoalTester:
                 f"the goal's test cannot start on this device: {problem}",
                 "Provide what it needs, and run `waggle work` again.",
             )
+
+    async def _find_machine_sign(self, commit: str, tested: TestedTree) -> str:
+        """Return what shows that this machine makes `tested` fail, as the queue would, or ""."""
+        if not (tested.suite.failing and tested.test_runs):
+            return ""
+        test_run, names = tested.test_runs[0], tested.suite.failing
+        sign = await find_machine_failure(self._runner, commit, tested, test_run, names)
+        return make_safe_line(self._space, sign.message) if sign else ""
+
+    async def _add_machine_sign(self, run: GoalRun, mixed: str, tested: TestedTree) -> GoalRun:
+        """Return the failed `run` with such a sign, unless only the agents' work has caused it."""
+        sign = await self._find_machine_sign(mixed, tested)
+        if not sign:
+            return run
+        before = await self._runner.test_commit(self._base, "base")
+        if not await self._find_machine_sign(self._base, before):
+            return run
+        failure = make_safe_line(self._space, f"{run.failure}; as before the work, {sign}")
+        return replace(run, failure=failure, machine_sign=sign)
 
     async def _add_uncounted_files(
         self, run: GoalRun, mixer: TreeMixer, paths: WorkPaths, commit: str

@@ -23,4 +23,9 @@ def describe_run(run: GoalRun) -> str:
         return "the goal's test already passes, so it cannot show that the work was done"
     if run.passed:
         return "the goal's test passed"
+    if run.machine_sign and run.is_first:
+        return (
+            f"the goal's test may fail because of this machine: {run.machine_sign}. Its failures "
+            "are therefore not expected, and can hold changes"
+        )
     return f"the goal's test does not pass: {run.failure}"

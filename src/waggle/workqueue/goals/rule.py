@@ -15,6 +15,7 @@ from waggle.workqueue.records.goals import GoalLimit, GoalRun
 
 CANNOT_START = "test_cannot_start"
 UNCOUNTED_FILES = "uncounted_files"
+MACHINE = "machine"
 MARKED_DONE = "marked_done"
 """The causes of a stop that no agent can repair. Older versions know only its `limit`."""
 
@@ -39,8 +40,8 @@ class GoalFacts(Struct, frozen=True, kw_only=True):
     has_test: bool = False
     has_passed: bool = False
     test_failure: str = ""
-    needs_uncounted_files: bool = False
-    """Whether the test would pass with changes that it ignores, and no round can replace those."""
+    lasting_cause: str = ""
+    """Why the test would fail after another round too, if that is known."""
     is_extended: bool = False
     """Whether a person has set the number of rounds since the check, and so wants another."""
     is_marked_done: bool = False
@@ -93,9 +94,9 @@ def _explain_missing_answer(facts: GoalFacts) -> GoalDecision | None:
 
 def _decide_unmet_goal(facts: GoalFacts, answer: GoalAnswer) -> GoalDecision:
     finding = _describe_finding(facts, answer)
-    if facts.needs_uncounted_files and not facts.is_extended:
+    if facts.lasting_cause and not facts.is_extended:
         reason = f"another round would not help; {finding}"
-        return GoalDecision("stopped", "no_follow_up", reason, cause=UNCOUNTED_FILES)
+        return GoalDecision("stopped", "no_follow_up", reason, cause=facts.lasting_cause)
     if facts.number >= facts.rounds_max:
         return GoalDecision("stopped", "rounds", f"no round is left; {finding}")
     if not (facts.has_changed or facts.is_extended):
@@ -121,16 +122,17 @@ def _describe_finding(facts: GoalFacts, answer: GoalAnswer) -> str:
     return f"{finding}, {conjunction} the goal's test did not pass: {facts.test_failure}"
 
 
-def needs_uncounted_files(run: GoalRun, previous: GoalRun | None) -> bool:
-    """Return whether only a person can help after `run`. `previous` ended the round before.
+def find_lasting_cause(run: GoalRun, previous: GoalRun | None) -> str:
+    """Return why only a person can help after `run`, or "". `previous` ended the round before.
 
     An agent that has edited the test itself can still do the real work, so it gets one more round.
     """
     if not run.uncounted:
-        return False
-    if not run.is_test_edited:
-        return True
-    return previous is not None and bool(previous.uncounted) and previous.counted == run.counted
+        return MACHINE if run.machine_sign else ""
+    is_repeated = previous is not None and previous.uncounted and previous.counted == run.counted
+    if run.is_test_edited and not is_repeated:
+        return ""
+    return UNCOUNTED_FILES
 
 
 class WeighedAnswer(Struct, frozen=True):

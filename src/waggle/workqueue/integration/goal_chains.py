@@ -225,10 +225,10 @@ def list_test_runs(view: ViewSnapshot, goal: Goal) -> list[tuple[str, goals.Goal
 
 
 def find_first_run(view: ViewSnapshot, goal: Goal) -> goals.GoalRun | None:
-    """Return how the test of `goal` did before the work. It can start if any device could."""
+    """Return how the test of `goal` did before the work. A device that can run it best counts."""
     runs = [run for _, run in list_test_runs(view, goal) if run.is_first]
-    started = [run for run in runs if run.tree == runs[-1].tree and not run.problem]
-    return next(reversed(started or runs), None)
+    current = [run for run in reversed(runs) if run.tree == runs[-1].tree]
+    return min(current, key=lambda run: (bool(run.problem), bool(run.machine_sign)), default=None)
 
 
 def hold_goal_tasks(view: ViewSnapshot, tasks: Mapping[str, QueuedTask]) -> dict[str, QueuedTask]:

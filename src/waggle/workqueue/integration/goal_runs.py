@@ -67,7 +67,9 @@ def list_expected_failures(space: LocalSpace) -> tuple[str, ...]:
     """Return the tests and test files that failed before the work on a goal that is open."""
     view = space.read_snapshot()
     runs = (find_first_run(view, goal) for goal in list_open_goals(view))
-    return tuple(sorted({name for run in runs if run and not run.problem for name in run.failing}))
+    # A test that fails through the machine fails with any change, so it must go on holding them.
+    sound = [run for run in runs if run and not (run.problem or run.machine_sign)]
+    return tuple(sorted({name for run in sound for name in run.failing}))
 
 
 def _is_open(view: ViewSnapshot, goal: Goal) -> bool:

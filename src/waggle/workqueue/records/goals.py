@@ -80,7 +80,7 @@ class GoalRun(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "goal.run"
     UNINVITED_ACTION: ClassVar[str] = _PURSUE_GOALS
     TEXTS: ClassVar[tuple[str, ...]] = (
-        "failure", "problem", "failing", "output", "frozen", "uncounted",
+        "failure", "problem", "machine_sign", "failing", "output", "frozen", "uncounted",
     )  # fmt: skip
     REFS: ClassVar[tuple[str, ...]] = ("question",)
     question: Id
@@ -94,6 +94,8 @@ class GoalRun(Body, frozen=True, kw_only=True, omit_defaults=True):
     failure: ShortText = ""
     problem: ShortText = ""
     """Why it could not start, which no change of an agent would help."""
+    machine_sign: ShortText = ""
+    """What points to the machine as the cause of the failure, also before the work."""
     failing: Annotated[tuple[RunName, ...], Meta(max_length=RUN_NAMES_MAX)] = ()
     """The failing tests, or their files if there are too many or the runner names none."""
     output: Annotated[str, Meta(max_length=RUN_OUTPUT_CHARS_MAX)] = ""

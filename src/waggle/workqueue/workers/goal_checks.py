@@ -146,7 +146,7 @@ class GoalChecker:
     # --- which runs are due ----------------------------------------------------------------------
 
     def _iter_first_runs(self, snapshot: Snapshot) -> Iterator[_DueRun]:
-        """Yield a run for each unmet goal whose test has not started on this device."""
+        """Yield a run for each unmet goal whose test has not run soundly on this device."""
         view = self._space.read_snapshot()
         for goal in self._pursuer.unmet:
             if not goal.test or not self._has_test_files(goal):
@@ -154,11 +154,11 @@ class GoalChecker:
             base = find_harness_commit(self._space, goal, snapshot.target.commit)
             tree = get_tree_id(self._space.repository, base)
             first = find_first_run(view, goal)
-            has_started_here = any(
-                replica == view.replica and run.is_first and run.tree == tree and not run.problem
-                for replica, run in list_test_runs(view, goal)
+            has_run_here = any(
+                run.tree == tree and not (run.problem or run.machine_sign)
+                for run in self._list_own_first_runs(goal)
             )
-            if not (first and first.tree == tree and has_started_here):
+            if not (first and first.tree == tree and has_run_here):
                 yield _DueRun(goal, tree, partial(self._run_before_work, goal, base), is_first=True)
 
     def _iter_checks(self, checks: list[DueCheck], snapshot: Snapshot) -> Iterator[_DueRun]:
@@ -190,6 +190,10 @@ class GoalChecker:
                 if find_run(view, goal, tree) is None:
                     yield _DueRun(goal, tree, partial(self._run_for_effect, goal, commit))
 
+    def _list_own_first_runs(self, goal: Goal) -> list[GoalRun]:
+        runs = list_test_runs(self._space.read_snapshot(), goal)
+        return [run for replica, run in runs if replica == self._space.replica and run.is_first]
+
     def _has_test_files(self, goal: Goal) -> bool:
         git = open_common_git(self._space.repository)
         return goal.test_base is None or bool(git.find_commit(goal.test_base))
@@ -217,9 +221,13 @@ class GoalChecker:
     async def _run_before_work(self, goal: Goal, base: str) -> None:
         run = await self._build_tester(goal, base).run_before_work()
         run = replace(run, question=goal.first_question)
-        if run != find_first_run(self._space.read_snapshot(), goal) or not run.problem:
+        obstacle = run.problem or run.machine_sign
+        first = find_first_run(self._space.read_snapshot(), goal)
+        # A test with an obstacle is tried every hour, which must not fill the log.
+        is_news = first is None or first.tree != run.tree or bool(first.problem and not run.problem)
+        if is_news or not obstacle:
             self._record_run(goal, run)
-        event: EventName = "warning" if run.problem else "goal"
+        event: EventName = "warning" if obstacle else "goal"
         message = f"before the work, {describe_run(run)}"
         self._worker.context.notify(event, message, goal.question)
 

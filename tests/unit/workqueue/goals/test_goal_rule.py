@@ -16,8 +16,8 @@ from waggle.workqueue.goals.rule import (
     GoalFacts,
     WeighedAnswer,
     decide_goal,
+    find_lasting_cause,
     find_unbeaten_dissent,
-    needs_uncounted_files,
 )
 from waggle.workqueue.records.goals import GoalRun
 
@@ -132,7 +132,7 @@ def test_a_yes_needs_more_votes_or_samples_than_the_dissent(yes, no, stands):
 
 
 def test_only_a_person_lifts_a_stop_that_another_round_would_not_help():
-    for stopped in (replace(UNMET, needs_uncounted_files=True), replace(UNMET, has_changed=False)):
+    for stopped in (replace(UNMET, lasting_cause="machine"), replace(UNMET, has_changed=False)):
         assert decide_goal(stopped).state == "stopped"
         assert decide_goal(replace(stopped, is_extended=True)).action == "add_round"
         assert decide_goal(replace(stopped, is_extended=True, number=2)).limit == "rounds"
@@ -142,9 +142,10 @@ def test_an_edit_of_the_test_itself_gets_one_more_round_unless_work_that_counts_
     failed = GoalRun(question="", terms="", tree="", counted="a")
     new_tests = replace(failed, uncounted=("tests/test_new.py",))
     raised_limit = replace(failed, uncounted=("size.js",), is_test_edited=True)
-    assert not needs_uncounted_files(failed, failed)
-    assert needs_uncounted_files(new_tests, None)
-    assert not needs_uncounted_files(raised_limit, None)
-    assert not needs_uncounted_files(raised_limit, failed)
-    assert not needs_uncounted_files(replace(raised_limit, counted="b"), raised_limit)
-    assert needs_uncounted_files(raised_limit, raised_limit)
+    assert find_lasting_cause(failed, failed) == ""
+    assert find_lasting_cause(replace(failed, machine_sign="no database"), None) == "machine"
+    assert find_lasting_cause(new_tests, None) == "uncounted_files"
+    assert find_lasting_cause(raised_limit, None) == ""
+    assert find_lasting_cause(raised_limit, failed) == ""
+    assert find_lasting_cause(replace(raised_limit, counted="b"), raised_limit) == ""
+    assert find_lasting_cause(raised_limit, raised_limit) == "uncounted_files"

@@ -285,7 +285,7 @@ def _build_goal_terms(
 
 def _confirm_doubtful_test(context: Context, trial: GoalTrial) -> None:
     """Let a user at a terminal stop before the planner is paid for a test that shows nothing."""
-    if not (context.interactive and (trial.problem or trial.passed)):
+    if not (context.interactive and trial.is_doubtful):
         return
     if not context.confirm("Plan the goal with this test anyway?"):
         raise WaggleError(

@@ -22,6 +22,7 @@ from waggle.testrunner.ecosystems.base import (
     Ecosystem,
     ErrorPattern,
     FinishedRun,
+    MissingTarget,
     OutputPatterns,
     RunnerSummary,
 )
@@ -164,6 +165,7 @@ class _JavaScript(Ecosystem):
             r"Missing script: \"?([\w:-]+)",
             "package.json has no script `{0}`",
             "Specify the project's test command with --test CMD.",
+            MissingTarget,
         ),
     )
     test_declaration_pattern = r"\b(?:it|test|describe)\("

@@ -7,7 +7,7 @@ import re
 import shlex
 from collections.abc import Sequence
 
-from waggle.testrunner.ecosystems.base import Blocker, FinishedRun, format_setup_hint
+from waggle.testrunner.ecosystems.base import Blocker, FinishedRun, MissingTarget, format_setup_hint
 from waggle.testrunner.ecosystems.manifests import normalize_package_name
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.ecosystems.python.packages import (
@@ -149,8 +149,8 @@ def _find_pytest_usage_blocker(run: FinishedRun) -> Blocker | None:
     )
     if not_found:
         exists = run.project.find_existing(not_found[1].partition("::")[0])
-        return Blocker(
-            message=f"{not_found[1]} is not in the commit that the race starts from",
+        return MissingTarget(
+            message=f"{not_found[1]} is not in the commit that the work starts from",
             next_step="Commit it first." if exists else "Choose tests that exist with --test CMD.",
         )
     plugin = next(
