@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import glob
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
 from waggle.base.utils.clock import GOAL_ROUNDS_MAX
@@ -103,6 +101,9 @@ def describe_next_step(goal: GoalStatus) -> str:
 
 def _describe_remedy(goal: GoalStatus) -> str:
     """Return the command that removes the cause for which `goal` has stopped."""
+    import glob  # most runs of `status` need neither
+    import shlex
+
     name = shorten_id(goal.task)
     edit = f"waggle task edit {name}"
     globs = " ".join(f"--work {shlex.quote(glob.escape(path))}" for path in goal.uncounted)

@@ -29,7 +29,7 @@ _OUTPUT_JUDGES = frozenset({"grep", "egrep", "fgrep", "diff", "cmp", "jq"})
 _FILE_INSPECTORS = frozenset({"grep", "egrep", "fgrep", "test", "[", "[[", "cat", "wc", "jq"})
 """Programs whose arguments are what is tested."""
 _PRODUCT_DIRS = frozenset({"app", "bin", "cmd", "exe", "internal", "lib", "pkg", "src"})
-_MEASURING_DIR = re.compile(r"(?:bench|perf|accept|check)[^/]*")
+_MEASURING_DIR = re.compile(r"bench(?:es|marks?)?|perf(?:ormance)?|acceptance|checks?")
 _PACKAGE_FILES = frozenset({"__init__.py", *MARKERS})
 
 
@@ -66,12 +66,14 @@ class _JudgingFileFinder:
         self._directories = collect_parent_dirs(tree.paths)
         self.programs: set[str] = set()
         self._data: set[str] = set()
+        self._own_directories: set[str] = set()
         self._missing: set[str] = set()
         self._under_test: set[str] = set()
 
     def summarize(self) -> JudgingFiles:
         """Return what the scripts that were read have named."""
         globs = set(map(glob.escape, self._data | self._missing))
+        globs.update(f"{glob.escape(directory)}/**" for directory in self._own_directories)
         for program in self.programs:
             directory = posixpath.dirname(program)
             if self._is_own_directory(directory):
@@ -128,7 +130,10 @@ class _JudgingFileFinder:
         for argument in arguments:
             word = argument.rpartition("=")[2].partition("::")[0]
             path = join_path(directory, word)
-            if not _is_project_path(path) or path in self._directories:
+            if not _is_project_path(path):
+                continue
+            if path in self._directories:
+                self._own_directories.update(filter(_is_measuring_dir, [path]))
                 continue
             is_test = path_classifier.is_test_path(path)
             is_source = posixpath.splitext(path)[1] in path_classifier.SOURCE_SUFFIXES
@@ -165,12 +170,12 @@ def _iter_program_words(argv: Sequence[str]) -> Iterator[str]:
     if "/" in argv[0]:
         yield argv[0]
     for index, word in enumerate(argv):
-        is_variable = index == 0 and word.startswith("$")  # such as $(PYTHON)
+        is_variable = index == 0 and word.startswith("$")  # it names an interpreter
         if is_variable or _INTERPRETER.fullmatch(posixpath.basename(word)):
             yield from _iter_interpreted_words(argv[index + 1 :])
             return
     if "run" in argv[1:3]:
-        # `uv run` takes a file, but a bare word after `npm run` is the name of a script.
+        # A bare word after it is the name of a script in a manifest, and not of a file.
         words = _iter_interpreted_words(argv[argv.index("run") + 1 :])
         yield from (word for word in words if "." in word)
 

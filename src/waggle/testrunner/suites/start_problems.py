@@ -6,6 +6,7 @@ import posixpath
 import re
 from collections.abc import Sequence
 
+from waggle.isolation.sandbox.access_advice import Grant, advise_access
 from waggle.testrunner.changes.path_classifier import is_test_path
 from waggle.testrunner.ecosystems.base import MissingTarget
 from waggle.testrunner.ecosystems.readers.shell import parse_script
@@ -70,5 +71,6 @@ def _explain_hidden_file(output: TestOutput) -> str:
     for command in parse_script(output.command).commands:
         for path in command.argv[1:]:
             if path.startswith(("/", "~", "$HOME")) and _was_not_found(path, output):
-                return f"it cannot open {path}, which a sandbox shows only with --readable"
+                lead = f"it cannot open {path}. If that exists, share it with"
+                return advise_access(lead, Grant("read"))
     return ""

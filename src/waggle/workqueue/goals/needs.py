@@ -43,7 +43,9 @@ def save_readable_paths(store_dir: str, first_question: str, paths: Sequence[str
 def load_readable_paths(store_dir: str, first_question: str) -> tuple[str, ...]:
     """Return the paths that were saved for a goal, as far as they still exist."""
     path = os.path.join(store_dir, _PATHS_DIR, first_question)
-    saved = read_saved_file(path, list[str], "pass its paths to `waggle work --readable`")
+    saved = read_saved_file(
+        path, list[str], "give `waggle work` access to the paths of the goal's test"
+    )
     return tuple(filter(os.path.exists, saved or ()))
 
 

@@ -22,7 +22,7 @@ RUN_NAME_CHARS_MAX = 200
 RUN_FILES_MAX = 10
 RUN_OUTPUT_CHARS_MAX = 2000
 RunName = Annotated[str, Meta(max_length=RUN_NAME_CHARS_MAX)]
-Digest = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
+GoalDigest = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
 RoundCount = Annotated[int, Meta(ge=1, le=GOAL_ROUNDS_MAX)]
 GoalLimit = Literal["", "rounds", "budget", "unchanged", "no_follow_up", "question_failed"]
 """What has stopped a goal that is not met."""
@@ -85,7 +85,7 @@ class GoalRun(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("question",)
     question: Id
     """That of the first round."""
-    terms: Digest
+    terms: GoalDigest
     """A hash of the test and its settings. A run under other terms does not apply."""
     tree: Oid
     is_first: bool = False
@@ -117,7 +117,7 @@ class GoalCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
     TEXTS: ClassVar[tuple[str, ...]] = ("failure",)
     REFS: ClassVar[tuple[str, ...]] = ("question",)
     question: Id
-    basis: Digest
+    basis: GoalDigest
     """A hash of the goal's text, the edits of its test, and the results of all its tasks."""
     commit: Oid
     passed: bool = False

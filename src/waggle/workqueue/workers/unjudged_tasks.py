@@ -15,7 +15,7 @@ SPAN_MS = 24 * 3600 * 1000
 """Failures that are further apart do not show that all judging is broken."""
 
 
-class _Failure(Struct, frozen=True):
+class _FailedJudgement(Struct, frozen=True):
     error: WaggleError
     at_ms: int
     count: int
@@ -29,13 +29,13 @@ class UnjudgedTasks:
     def __init__(self, *, has_end_time: bool) -> None:
         """Start without any. Only a worker that would run on anyway tries a task again."""
         self._delays_ms = VENDOR_BACKOFF_MS if has_end_time else ()
-        self._failures: dict[str, _Failure] = {}
+        self._failures: dict[str, _FailedJudgement] = {}
 
     def record_failure(self, task: str, error: WaggleError, now_ms: int) -> int | None:
         """Return when `task` is tried again after `error`, or None if this worker gives it up."""
         earlier = self._failures[task].count if task in self._failures else 0
         due_ms = now_ms + self._delays_ms[earlier] if earlier < len(self._delays_ms) else None
-        self._failures[task] = _Failure(error, now_ms, earlier + 1, due_ms)
+        self._failures[task] = _FailedJudgement(error, now_ms, earlier + 1, due_ms)
         return due_ms
 
     def record_success(self, task: str) -> None:

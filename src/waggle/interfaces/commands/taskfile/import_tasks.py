@@ -232,10 +232,7 @@ def import_queue_file(
     def build_template(own_tests: tuple[str, ...], wants_answer: bool) -> TaskAdd:  # noqa: FBT001 - a callback
         commands = () if wants_answer else own_tests or tests
         request = TaskAddRequest(title="template", test=commands, answer=wants_answer, onto=onto)
-        template = build_task_body(context, request)
-        if goal_terms and not wants_answer:
-            return msgspec.structs.replace(template, work=goal_terms.work)
-        return template
+        return planned_goals.open_goal_files(build_task_body(context, request), goal_terms)
 
     def open_writer() -> EntryWriter:
         ensure_store(context)

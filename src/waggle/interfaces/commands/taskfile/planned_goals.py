@@ -30,6 +30,13 @@ def load_goal(context: Context, path: str) -> GoalTerms | None:
     return read_saved_file(path + _GOAL_SUFFIX, GoalTerms, "run `waggle plan` again")
 
 
+def open_goal_files(task: TaskAdd, terms: GoalTerms | None) -> TaskAdd:
+    """Return `task` with leave to change the files that the test of its goal takes from agents."""
+    if terms is None or task.wants_answer:
+        return task
+    return msgspec.structs.replace(task, work=terms.work)
+
+
 def add_goal(
     context: Context, path: str, terms: GoalTerms, tasks: Sequence[str], template: TaskAdd
 ) -> str:

@@ -18,14 +18,13 @@ from waggle.agents.races import run_planning
 from waggle.agents.runs.query import query_agent
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
 from waggle.base.git.revisions import resolve_head_commit
-from waggle.base.utils.clock import GOAL_ROUNDS_MAX
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_dollars, sanitize_line, shorten_id
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
-from waggle.interfaces.commands import goal_trial, sandbox_options
+from waggle.interfaces.commands import sandbox_options
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.goal_trial import GoalTrial
@@ -33,11 +32,10 @@ from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.sandbox_options import SandboxOpt
 from waggle.interfaces.commands.taskfile.import_tasks import import_queue_file
 from waggle.interfaces.commands.taskfile.planned_goals import PLANS_DIR, save_goal
+from waggle.interfaces.commands.worker import plan_goal
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.workqueue.goals.briefing import describe_test
-from waggle.workqueue.goals.rounds import DEFAULT_ROUNDS, GoalTerms
-from waggle.workqueue.integration.goal_chains import GoalTest
 from waggle.workqueue.project import allow_list
 from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings.policy import read_policy
@@ -101,13 +99,6 @@ class Planned(Model, frozen=True, kw_only=True):
     """The most rounds that the goal can take, if it is checked."""
     goal_test: GoalTrial | None = None
     """How the goal's test did before the work."""
-
-
-class _GoalRequest(msgspec.Struct, frozen=True, kw_only=True):
-    rounds: int | None
-    test: str | None
-    work: tuple[str, ...]
-    protect: tuple[str, ...]
 
 
 def _format_planned(result: Planned) -> Iterator[str]:
@@ -181,24 +172,10 @@ def plan(  # noqa: PLR0913 - the command's options
     network: sandbox_options.NetworkOpt = (),
     sandbox: SandboxOpt = None,
     port: sandbox_options.PortOpt = (),
-    rounds: Annotated[
-        int | None,
-        opt(
-            "check the goal, and add what it lacks, for at most N rounds",
-            "N",
-            minimum=1,
-            maximum=GOAL_ROUNDS_MAX,
-        ),
-    ] = None,
-    goal_test: Annotated[
-        str | None, opt("a command that must pass for the goal to be met", "CMD")
-    ] = None,
-    work: Annotated[
-        tuple[str, ...], opt("let agents' changes to these files count for that test", "GLOB")
-    ] = (),
-    protect: Annotated[
-        tuple[str, ...], opt("ignore agents' changes to these files in that test", "GLOB")
-    ] = (),
+    rounds: plan_goal.RoundsOpt = None,
+    goal_test: plan_goal.GoalTestOpt = None,
+    work: plan_goal.GoalWorkOpt = (),
+    protect: plan_goal.GoalProtectOpt = (),
     readable: sandbox_options.ReadableOpt = (),
 ) -> Planned:
     """Have an agent propose tasks for a goal.
@@ -215,16 +192,14 @@ def plan(  # noqa: PLR0913 - the command's options
     tests = tuple(map(context.make_cwd_command_portable, test))
     text = context.expand_file_argument(goal)
     ensure_store(context)
-    if not text.strip():
-        raise WaggleError(
-            "usage", "the goal is empty", "Describe what you want to achieve. Nothing was started."
-        )
     readable = tuple(os.path.abspath(os.path.join(context.cwd, path)) for path in readable)
-    request = _GoalRequest(rounds=rounds, test=goal_test, work=work, protect=protect)
+    request = plan_goal.GoalRequest(
+        text=text, rounds=rounds, test=goal_test, work=work, protect=protect
+    )
     access = TestOptions(readable=readable, port=port, network=network, sandbox=sandbox)
-    terms, trial = _build_goal_terms(context, text, request, access)
+    terms, trial = plan_goal.build_terms(context, request, access)
     if trial and not yes:
-        _confirm_doubtful_test(context, trial)
+        plan_goal.confirm_doubtful_test(context, trial)
     about_test = describe_test(terms.test, terms.first_run) if terms and terms.test else ""
     prompt = build_planning_prompt(text, about_test)
     options = SandboxOptions(choice=sandbox, network=network, ports=port, readable=readable)
@@ -252,47 +227,6 @@ def plan(  # noqa: PLR0913 - the command's options
         rounds=terms.rounds_max if terms else None,
         goal_test=trial,
     )
-
-
-def _build_goal_terms(
-    context: Context, text: str, request: _GoalRequest, access: TestOptions
-) -> tuple[GoalTerms | None, GoalTrial | None]:
-    """Return how the goal `text` is checked, if it is, and how its test does before the work."""
-    if request.test is None and (request.work or request.protect):
-        raise WaggleError(
-            "usage",
-            "--work and --protect apply to a goal's test, and there is none; nothing was started",
-            "Add --goal-test CMD, or omit them.",
-        )
-    if request.rounds is None and request.test is None:
-        return None, None
-    goal_trial.refuse_secrets(context, text)
-    terms = GoalTerms(
-        text=text,
-        rounds_max=request.rounds or DEFAULT_ROUNDS,
-        work=context.make_globs_root_relative(request.work),
-        protect=context.make_globs_root_relative(request.protect),
-        readable=access.readable,
-    )
-    if request.test is None:
-        return terms, None
-    command = goal_trial.prepare_command(context, request.test)
-    test = GoalTest(command=command, work=terms.work, protect=terms.protect)
-    head = resolve_head_commit(context.cwd_repository)
-    run, trial = goal_trial.try_goal_test(context, test, head, access)
-    return msgspec.structs.replace(terms, test=command, first_run=run), trial
-
-
-def _confirm_doubtful_test(context: Context, trial: GoalTrial) -> None:
-    """Let a user at a terminal stop before the planner is paid for a test that shows nothing."""
-    if not (context.interactive and trial.is_doubtful):
-        return
-    if not context.confirm("Plan the goal with this test anyway?"):
-        raise WaggleError(
-            "failed",
-            "no agent was started, because you declined to plan with this test",
-            "Correct and commit the test, and run the command again.",
-        )
 
 
 def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> str:
