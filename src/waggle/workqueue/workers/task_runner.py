@@ -179,7 +179,6 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         progress: AttemptProgress,
     ) -> None:
         base = run.base or plan.base
-        brokers = self.open_brokers(task.id)
         options = self._build_run_options(plan)
         start_commit, plan = await asyncio.to_thread(
             prepare_start_commit, self.space.repository, base, plan
@@ -195,6 +194,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             progress.wakeup.set()
             return await self._deliver(delivery, submission)
 
+        brokers = self.open_brokers(task.id)  # after the last wait, where a stop would leak them
         attempt = get_attempt_class(run)(
             self.space,
             task,
