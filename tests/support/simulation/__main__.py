@@ -9,6 +9,7 @@ import logging
 import os
 import sys
 from collections import Counter
+from functools import partial
 
 from . import history as short_history
 from .history import format_history, parse_history, shrink_history
@@ -18,6 +19,7 @@ from .month import history as month_history
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser("python -m tests.support.simulation", description=__doc__)
     parser.add_argument("--month", action="store_true", help="run workers for 30 days")
+    parser.add_argument("--days", type=int, default=month_history.DAYS, help="shorten a --month")
     parser.add_argument("--seeds", default="0:20", metavar="FIRST[:END]")
     parser.add_argument("--with", dest="needed", default="", metavar="OPERATION,...")
     parser.add_argument("--without", dest="excluded", default="", metavar="OPERATION,...")
@@ -33,10 +35,13 @@ def measure_cpu_s() -> float:
     return sum(os.times()[:4])
 
 
-def iter_histories(arguments: argparse.Namespace, generate_history):
+def iter_histories(arguments: argparse.Namespace):
     if arguments.replay:
         yield "replay", parse_history(arguments.replay)
         return
+    generate_history = short_history.generate_history
+    if arguments.month:
+        generate_history = partial(month_history.generate_history, days=arguments.days)
     first, _, end = arguments.seeds.partition(":")
     needed = list(filter(None, arguments.needed.split(",")))
     for seed in range(int(first), int(end or int(first) + 1)):
@@ -53,7 +58,7 @@ def main() -> int:
     command = "--month --replay" if arguments.month else "--replay"
     situations = Counter()
     totals = Counter()
-    for label, history in iter_histories(arguments, kind.generate_history):
+    for label, history in iter_histories(arguments):
         if arguments.shrink:
             history = shrink_history(history, arguments.shrink, kind.run_history)  # noqa: PLW2901
         log = print if is_verbose else lambda _text: None
@@ -64,6 +69,8 @@ def main() -> int:
             print(f"{label} breaks {promise} at operation {count}: {text}", flush=True)
         if outcome.broken:
             print(f'  {command} "{format_history(history)}"', flush=True)
+        elif arguments.month:  # each takes minutes
+            print(f"{label} keeps every promise", flush=True)
         is_over = arguments.cpu is not None and measure_cpu_s() >= arguments.cpu
         if is_over or (arguments.first and outcome.broken):
             break

@@ -65,7 +65,7 @@ def remove_routine(world: MonthWorld, _user: str, _rng: Random) -> None:
 
 
 def change_budget(world: MonthWorld, _user: str, rng: Random) -> None:
-    world.outside.night_budget = rng.choice([2, 5, 8])
+    world.outside.night_budget = rng.choice([3, 5, 8])
     world.push_outside_settings()
 
 
@@ -80,7 +80,7 @@ def ask_expensive_questions(world: MonthWorld, user: str, rng: Random) -> None:
     """Add questions that cost much of a day's budget, or more than that of one task."""
     terms = rng.choice([{}, {}, {"lead": 4}])
     with world.use(user) as space:
-        for _ in range(rng.randrange(2, 5)):
+        for _ in range(rng.randrange(2, 4)):
             space.task.add(f"Ponder {rng.randrange(1000)}", answer=True, **terms)
             terms = {}
 

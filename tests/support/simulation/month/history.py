@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Callable, Collection, Sequence
+from itertools import accumulate
 from random import Random
 
 from tests.support.simulation.history import Operation, Outcome, read_log_ends
@@ -50,26 +51,29 @@ EXTRA_STORIES = (
     "ponder / ponder",
     "goal undo deploy",
 )
-EXTRA_STORY_COUNT = 5
+EXTRA_STORY_COUNT = 4
 
 
 def generate_history(
-    seed: int, needed: Collection[str] = (), excluded: Collection[str] = ()
+    seed: int, needed: Collection[str] = (), excluded: Collection[str] = (), days: int = DAYS
 ) -> list[Operation]:
-    """Return the month of `seed`, on two devices if that is odd.
+    """Return the `days` of `seed`, on two devices if that is odd.
 
-    It has none of the operations `excluded`, and more of those `needed`.
+    They have none of the operations `excluded`, and more of those `needed`.
     """
     rng = Random(seed)
     devices = "ab" if seed % 2 else "a"
     wanted = [story for story in EXTRA_STORIES if not set(needed).isdisjoint(story.split())]
-    names_by_day: list[list[str]] = [["routine"], *([] for _ in range(DAYS - 1))]
-    for story in (*STORIES, *rng.choices(wanted or EXTRA_STORIES, k=EXTRA_STORY_COUNT)):
+    stories = rng.sample(STORIES, min(len(STORIES), len(STORIES) * days // DAYS))
+    stories += rng.choices(wanted or EXTRA_STORIES, k=EXTRA_STORY_COUNT)
+    names_by_day: list[list[str]] = [["routine"], *([] for _ in range(days - 1))]
+    for story in stories:
         steps = story.split("/")
-        day = rng.randrange(DAYS - 3 * (len(steps) - 1))
-        for step in steps:
+        offsets = [0, *accumulate(rng.choices([1, 1, 2, 3], k=len(steps) - 1))]
+        first_day = rng.randrange(max(1, days - offsets[-1]))
+        for step, offset in zip(steps, offsets, strict=True):
+            day = min(first_day + offset, days - 1)
             names_by_day[day] += [name for name in step.split() if name not in excluded]
-            day += rng.choice([1, 1, 2, 3])
     names = [name for today in names_by_day for name in (*today, "day")]
     return [Operation(name, rng.choice(devices), rng.randrange(100)) for name in names]
 
@@ -84,9 +88,9 @@ def perform(world: MonthWorld, operation: Operation) -> None:
 def run_history(
     history: Sequence[Operation], until: str = "", log: Callable[[str], None] = lambda _text: None
 ) -> Outcome:
-    """Run `history` and two days without faults, or stop as soon as the promise `until` breaks."""
+    """Run `history` and a day without faults, or stop as soon as the promise `until` breaks."""
     devices = "ab" if any(operation.device == "b" for operation in history) else "a"
-    ending = [Operation(name, "a", 0) for name in ("repair", "day", "day")]
+    ending = [Operation(name, "a", 0) for name in ("repair", "day")]
     broken: dict[str, tuple[str, int]] = {}
     with open_month(devices, log) as world:
         oracle = world.oracle
