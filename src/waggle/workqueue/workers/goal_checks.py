@@ -35,6 +35,8 @@ from waggle.workqueue.workers.worker_setup import WorkerContext, WorkerOptions
 
 RETRY_DELAY_MS = 3_600_000
 """A test that could not run on this device is tried again after this long."""
+GIVEN_UP_MS = 24 * 3_600_000
+"""A goal that this worker has left is taken up again this often, because the cause may be gone."""
 
 
 class ChecksHost(Protocol):
@@ -79,6 +81,7 @@ class GoalChecker:
         self._announce_writes = announce_writes
         self._notify = partial(worker.context.notify, "goal")
         self._pursuer = GoalPursuer(space, self._notify, worker.options.labels)
+        self._taken_up_ms = worker.context.now_ms()
         self._job: asyncio.Task[None] | None = None
         self._retry_ms: dict[object, int] = {}
         """When each run that gave no result may be repeated."""
@@ -126,13 +129,16 @@ class GoalChecker:
 
     def advance(self, snapshot: Snapshot) -> None:
         """Do what the log allows for each goal, and start the first run that is due."""
+        now_ms = self._worker.context.now_ms()
+        if now_ms - self._taken_up_ms >= GIVEN_UP_MS:
+            self._taken_up_ms = now_ms
+            self._pursuer.given_up.clear()
         checks = self._pursuer.advance(snapshot, self._worker.conditions.is_over_budget)
         due = [
             *self._iter_first_runs(snapshot),
             *self._iter_checks(checks, snapshot),
             *self._iter_runs_for_effects(snapshot),
         ]
-        now_ms = self._worker.context.now_ms()
         self._retry_ms = {key: at_ms for key, at_ms in self._retry_ms.items() if at_ms > now_ms}
         self._errors = {key: text for key, text in self._errors.items() if key in self._retry_ms}
         failed = (run for run in due if run.key in self._errors)
