@@ -1,6 +1,6 @@
 """Which agent is asked next for a review that is owed, and when. Pure.
 
-Another suitable agent is tried first. Then the worker waits, and in the end a person is called.
+Another suitable agent is tried first. Then the worker waits, and in the end a person decides.
 """
 
 from __future__ import annotations
@@ -14,10 +14,6 @@ from waggle.agents.records.query_costs import FailedReview
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.workqueue.scheduling import usage_limits
 from waggle.workqueue.scheduling.usage_limits import AgentBackoff
-
-DAILY_TRIES_MAX = 7
-"""How often a worker that stays then asks again, once a day. A login may have been renewed."""
-DAILY_DELAY_MS = 24 * 3600 * 1000
 
 
 class ReviewTurn(Struct, frozen=True):
@@ -50,8 +46,6 @@ def find_review_turn(
         # A limit whose end is known only takes time, as it does for an author.
         tries = [item for item in failures if item.command == command and not item.until_ms]
         due_ms = _find_retry_time_ms(tries, delays_ms, started_ms)
-        if due_ms is None and has_end_time and _is_daily_try_due(tries, len(delays_ms), now_ms):
-            due_ms = now_ms
         if due_ms is None:
             continue
         if backoff := backoffs.get(command):
@@ -61,15 +55,6 @@ def find_review_turn(
         return None
     due_ms, _, preference = min(turns)
     return ReviewTurn(agents[preference], due_ms)
-
-
-def _is_daily_try_due(tries: Sequence[FailedReview], retries: int, now_ms: int) -> bool:
-    """Return whether an agent that has had its `retries` gets a late one.
-
-    Such a try is never announced as a later turn, because a person must be called meanwhile.
-    """
-    has_waited = now_ms >= timestamp_to_millis(tries[-1].at) + DAILY_DELAY_MS
-    return has_waited and len(tries) <= retries + DAILY_TRIES_MAX
 
 
 def _find_retry_time_ms(

@@ -50,19 +50,6 @@ def test_worker_with_an_end_time_waits_longer_but_not_without_bound():
     assert seconds == [0, 5, 25, 325, 925, 2125, 4525, 8125]
 
 
-def test_worker_that_stays_then_asks_once_a_day_for_a_week():
-    failures = [fail("a", number) for number in range(8)]
-    days = []
-    for hour in range(1, 30 * 24):
-        now_ms = hour * 3_600_000 + 7
-        assert find_turn(["a"], failures, now_ms) is None
-        if turn := find_turn(["a"], failures, now_ms, has_end_time=True):
-            assert turn.due_ms == now_ms  # a later turn would keep a person from being called
-            days.append(hour / 24)
-            failures.append(fail("a", now_ms))
-    assert days == [1, 2, 3, 4, 5, 6, 7]
-
-
 def test_limit_with_a_known_end_uses_up_no_try():
     failures = [fail("a", number, until_ms=60_000) for number in range(10)]
     backoffs = {"a": AgentBackoff(60_000, "")}
