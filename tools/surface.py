@@ -31,7 +31,7 @@ from waggle.core.sync.zenoh import LiveSettings
 from waggle.interfaces import compat
 from waggle.interfaces.api import space
 from waggle.interfaces.api.methods import METHODS, build_signature, to_python_name
-from waggle.interfaces.api.step_agents import ProgramOptions
+from waggle.interfaces.api.step_options import ProgramOptions
 from waggle.interfaces.cli.click_app import build_root_group
 from waggle.interfaces.cli.help_topics import TOPIC_NAMES
 from waggle.interfaces.commands.operation import load_command

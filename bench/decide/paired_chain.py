@@ -16,7 +16,7 @@ import waggle
 from bench.decide import workload
 from bench.decide.waggle_chain import iter_steps
 from bench.decide.workload import EARLY_STEP, ScriptedModel
-from waggle.interfaces.api.step_result import DecidedStep
+from waggle.core.winners.step_result import DecidedStep
 
 
 class PairedRun(msgspec.Struct, frozen=True):

@@ -16,8 +16,8 @@ from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.candidates import RulingEffect
 from waggle.core.votes.track_records import VoterGroup
 from waggle.core.winners.samples import build_sample, extract_conclusion
+from waggle.core.winners.step_result import OpenQuestionError
 from waggle.interfaces.api.space import Space
-from waggle.interfaces.api.step_result import OpenQuestionError
 
 TERMS = Terms(lead=2, attempts=8)
 _QUESTION = Task(

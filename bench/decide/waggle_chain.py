@@ -12,8 +12,8 @@ from typing import Any
 import waggle
 from bench.decide import workload
 from bench.decide.workload import ScriptedModel
+from waggle.core.winners.step_result import DecidedStep
 from waggle.interfaces.api.space import Space
-from waggle.interfaces.api.step_result import DecidedStep
 
 ATTEMPTS_MAX = 100
 """The peers sample without a limit, so waggle gets the highest that it accepts."""

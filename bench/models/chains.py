@@ -23,9 +23,9 @@ from bench.models.arms import (
 )
 from bench.models.records import ChainRecord, StepRecord
 from bench.models.workload import EXAMPLES, STEPS, Step, build_chain
+from waggle.agents.steps.step_agents import StepAgent
+from waggle.core.winners.step_result import DecidedStep, OpenQuestionError
 from waggle.interfaces.api.space import Space
-from waggle.interfaces.api.step_agents import StepAgent
-from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
 from waggle.isolation.clients.reply_schemas import REASONING_KEY, VALUE_KEY
 
 SEEDS_PER_STEP = 100

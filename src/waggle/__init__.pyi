@@ -1,6 +1,8 @@
 """Written by `make generate` from the export table in __init__.py; do not edit."""
 
 from waggle.agents.records.runs import Checkpoint as Checkpoint
+from waggle.agents.tables.table_result import DecidedRow as DecidedRow
+from waggle.agents.tables.table_result import DecidedTable as DecidedTable
 from waggle.base.errors import AmbiguousError as AmbiguousError
 from waggle.base.errors import BehindError as BehindError
 from waggle.base.errors import BusyError as BusyError
@@ -37,12 +39,12 @@ from waggle.core.votes.checks import Check as Check
 from waggle.core.votes.outcome import Outcome as Outcome
 from waggle.core.votes.rulings import Ruling as Ruling
 from waggle.core.votes.votes import Vote as Vote
+from waggle.core.winners.step_result import DecidedStep as DecidedStep
+from waggle.core.winners.step_result import OpenQuestionError as OpenQuestionError
 from waggle.interfaces.api.space import Space as Space
 from waggle.interfaces.api.space import open as open
 from waggle.interfaces.api.space import race as race
 from waggle.interfaces.api.space import start_race as start_race
-from waggle.interfaces.api.step_result import DecidedStep as DecidedStep
-from waggle.interfaces.api.step_result import OpenQuestionError as OpenQuestionError
 from waggle.interfaces.commands.race.output import RaceResult as RaceResult
 from waggle.interfaces.commands.results.output import Choice as Choice
 from waggle.interfaces.compat import choose as choose
@@ -58,7 +60,9 @@ __all__ = [
     "Checkpoint",
     "Choice",
     "DamagedError",
+    "DecidedRow",
     "DecidedStep",
+    "DecidedTable",
     "Draft",
     "Entry",
     "Event",

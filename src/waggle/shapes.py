@@ -21,6 +21,7 @@ from waggle.agents.records.query_costs import AskEnd, ReviewFailure
 from waggle.agents.records.remarks import Remark
 from waggle.agents.records.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
 from waggle.agents.records.steering import AgentMessage, AgentStop, MessageReceipt
+from waggle.agents.tables.table_result import AccuracyEstimate, AgentScore, RowProblem, TableSummary
 from waggle.base.git.remote_errors import RemoteProblem, Trouble
 from waggle.base.shared_types import (
     Change,
@@ -266,9 +267,11 @@ from waggle.workqueue.taskfile.formats.model import NotRead, UnimportedPart
 from waggle.workqueue.taskfile.writer import PlannedChange
 
 __all__ = [
+    "AccuracyEstimate",
     "Admit",
     "AdoptOperator",
     "AgentMessage",
+    "AgentScore",
     "AgentShape",
     "AgentStop",
     "Answer",
@@ -510,6 +513,7 @@ __all__ = [
     "RoutineFailure",
     "RoutinePeriod",
     "RoutineStatus",
+    "RowProblem",
     "Ruled",
     "Ruling",
     "RunAnswer",
@@ -541,6 +545,7 @@ __all__ = [
     "StatusShape",
     "StoppedRace",
     "Synced",
+    "TableSummary",
     "Taken",
     "TargetAssign",
     "TargetMove",

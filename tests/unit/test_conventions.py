@@ -177,7 +177,7 @@ FROM_TIME = {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "pe
 
 INTERFACES = tuple(
     f"interfaces/{name}"
-    for name in ("api/", "broker/", "cli/", "mcp/", "web/", "cancellable.py", "system.py")
+    for name in ("api/", "broker/", "cli/", "mcp/", "web/", "commands/cancellable.py", "system.py")
 )
 
 

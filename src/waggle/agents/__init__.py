@@ -1,5 +1,7 @@
 """Running coding agents: races, single attempts, and turning their work into candidates.
 
+tables/         one question for each row of a table
+steps/          one question that is sampled until the rule chooses
 races/          races: several agents on one task
 reviews/        judging a candidate, by its tests and by other agents
 runs/           one run of one agent, from its sandbox to its submission

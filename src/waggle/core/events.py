@@ -30,6 +30,20 @@ EventName: TypeAlias = Literal[
 ]  # fmt: skip
 
 
+class RowProgress(Model, frozen=True, kw_only=True):
+    """How far the run of a table has come."""
+
+    done: int
+    """The rows that the run has nothing more to ask about, including the open ones."""
+    total: int
+    open: int
+    cost_microusd: int
+    """What all runs of the table are known to have cost."""
+    elapsed_ms: int
+    left_ms: int | None
+    """An estimate, once the first row has ended."""
+
+
 class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
     """A progress event for an interface to display."""
 
@@ -67,6 +81,8 @@ class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
     """At the end of a run: whether its agent has edited shared files and nothing else."""
     is_answer: bool = False
     """Whether `question` holds an answer that the agent gave instead of a change."""
+    rows: RowProgress | None = None
+    """In the run of a table, its progress."""
 
 
 PHASE_BY_EVENT: dict[EventName, WorkPhase] = {

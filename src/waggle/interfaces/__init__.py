@@ -12,6 +12,5 @@ registry      the folds and extensions with which a space is opened
 declarations  their generated description
 system        the clock, randomness, the working directory and standard output
 space_handle  a store that stays open between calls
-cancellable   long-running work in its own thread
 compat        released names that were replaced
 """

@@ -17,7 +17,7 @@ from waggle.agents.runs.query import ClientAnswer
 from waggle.base.git.locate import find_repository
 from waggle.core.log.format.entry import Agent, Body, Entry
 from waggle.core.log.journal import config
-from waggle.core.log.journal.journal import Written
+from waggle.core.log.journal.journal import PendingLine, Written
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.storage.commit import format_log_ref
 from waggle.core.state.tasks import Task, list_tasks_by_id
@@ -57,6 +57,23 @@ class Device:
         self._tips: list[str] = []
         self._append_all = self.space.append_all
         self.space.append_all = self._append_unless_killed  # type: ignore[method-assign]
+        self._prepared: dict[PendingLine, tuple[Draft, Agent]] = {}
+        self._prepare = self.space.prepare
+        self.space.prepare = self._remember_draft  # type: ignore[method-assign]
+        self._write = self.space.write
+        self.space.write = self._write_singly  # type: ignore[method-assign]
+
+    def _remember_draft(self, draft: Draft, by: Agent) -> PendingLine:
+        line = self._prepare(draft, by)
+        self._prepared[line] = draft, by
+        return line
+
+    def _write_singly(self, lines: Sequence[PendingLine]) -> list[Written]:
+        """Write each prepared line by itself. A sync can end within a transaction, too."""
+        if not lines or lines[0] not in self._prepared:
+            return self._write(lines)
+        drafts = [self._prepared.pop(line) for line in lines]
+        return [self._append_unless_killed([draft], by)[0] for draft, by in drafts]
 
     def _append_unless_killed(self, drafts: Sequence[Draft], by: Agent) -> list[Written]:
         if self.writes_until_kill == 0:

@@ -49,7 +49,7 @@ from waggle.core.winners.answer_states import (
 )
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.operator_decisions import sign_rejection, sign_ruling
-from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
+from waggle.core.winners.step_result import DecidedStep, OpenQuestionError
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.tasks.places import let_rule_decide
 from waggle.isolation.sandbox.process import ProcessEnd

@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
-from waggle.agents.records.runs import Usage
+from waggle.agents.records.runs import Usage, list_run_usage
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.core.log.format.entry import Body, Count, Entry, Id, Millis, Name, Oid, ShortText
 from waggle.core.log.view.snapshot import ViewSnapshot
@@ -131,6 +131,33 @@ def list_query_usage(
         (make_timestamp(since_ms), task),
     )
     return [Usage(*row) for row in rows]
+
+
+class AgentUsage(Struct, frozen=True):
+    """The total of an agent's queries and runs. A value is None if it has never reported one."""
+
+    command: str
+    tokens: int | None
+    cost_microusd: int | None
+
+
+def sum_usage_by_agent(db: sqlite3.Connection, task: str | None = None) -> list[AgentUsage]:
+    """Return what agents have used for `task`, or for all tasks. One can appear several times."""
+    condition, values = ("task = ?", [task]) if task else ("1", [])
+    # Unlike `sum`, `total` cannot overflow on the values of an untrusted device.
+    rows = db.execute(
+        f"""SELECT command, iif(count(tokens), total(tokens), NULL),
+          iif(count(cost_microusd), total(cost_microusd), NULL)
+        FROM ask_end WHERE {condition} GROUP BY command""",
+        values,
+    )
+    usages = [AgentUsage(command, *map(_round_total, totals)) for command, *totals in rows]
+    runs = list_run_usage(db, task=task)
+    return usages + [AgentUsage(run.command, run.tokens, run.cost_microusd) for run in runs]
+
+
+def _round_total(total: float | None) -> int | None:
+    return None if total is None else round(total)
 
 
 def list_sampled_endpoints(db: sqlite3.Connection, task: str) -> list[str]:

@@ -473,13 +473,14 @@ def list_run_usage(
 
     Each run has one record, even if it was resumed, because every report covers the whole run.
     """
+    condition = "task = ?2" if task else "?2 IS NULL"  # with an OR, SQLite would use no index
     rows = db.execute(
-        """SELECT task, replica, p.name, p.command, max(r.at) AS last_at, max(r.candidate),
+        f"""SELECT task, replica, p.name, p.command, max(r.at) AS last_at, max(r.candidate),
           max(r.tokens), max(r.cost_microusd), 0, max(r.unpriced_tokens)
         FROM (SELECT task, replica, slot, at, candidate, tokens, cost_microusd,
-          0 AS unpriced_tokens FROM run_end WHERE ?2 IS NULL OR task = ?2
+          0 AS unpriced_tokens FROM run_end WHERE {condition}
           UNION ALL SELECT task, replica, slot, at, NULL, tokens, cost_microusd, unpriced_tokens
-          FROM run_usage WHERE ?2 IS NULL OR task = ?2) r
+          FROM run_usage WHERE {condition}) r
         JOIN run_plan p USING (task, replica, slot)
         GROUP BY task, replica, slot HAVING last_at >= ?1 ORDER BY last_at, replica, slot""",
         (make_timestamp(since_ms), task),

@@ -17,6 +17,7 @@ from waggle.isolation.clients.output.final_message import (
     QUESTION_MARKER,
 )
 from waggle.isolation.clients.reply_schemas import (
+    CONFIDENCE_KEY,
     REASONING_KEY,
     VALUE_KEY,
     build_reply_schema,
@@ -63,6 +64,8 @@ _VALUE_FORMAT = f'\n\nReply with only a JSON object whose "{VALUE_KEY}" fits thi
 _JSON_REASONING = (
     f'\n\nFirst reason step by step in "{REASONING_KEY}". Then give your answer in "{VALUE_KEY}".'
 )
+_JSON_CONFIDENCE = f'\n\nIn "{CONFIDENCE_KEY}", say from 0 to 100 how sure you are of your answer.'
+_CONFIDENCE_LINE = " Then add a line `CONFIDENCE: N`, where N from 0 to 100 is how sure you are."
 
 
 def build_race_instructions(command: command_lines.AgentCommand, task: Task) -> str:
@@ -117,6 +120,7 @@ def describe_answer_format(command: command_lines.AgentCommand, task: Task) -> s
     )
     if task.body.wants_reasoning:
         order = f"Give your reasoning and evidence before `{ANSWER_MARKER}`."
+    end = "End" if task.body.wants_confidence else "You may end"
     return f"""
 
 ---
@@ -125,14 +129,17 @@ def describe_answer_format(command: command_lines.AgentCommand, task: Task) -> s
 - If you are asked for a text, such as a message, that text is your conclusion. Put all of it, and \
 nothing else, in one code block that starts on the line after `{ANSWER_MARKER}`.
 - You may change files to try things, but those changes are discarded.
-- You may end with a line `CONFIDENCE: N`, where N is from 0 to 100.
+- {end} with a line `CONFIDENCE: N`, where N is from 0 to 100.
 - Nobody is watching this session. If you cannot answer without a decision, start your final \
 message with `{QUESTION_MARKER}` instead. You will be resumed with the reply."""
 
 
 def get_reply_schema(task: Task) -> str:
     """Return the schema that a client or a server gets for a whole reply to `task`, or ""."""
-    return build_reply_schema(task.body.schema, wants_reasoning=task.body.wants_reasoning)
+    body = task.body
+    return build_reply_schema(
+        body.schema, wants_reasoning=body.wants_reasoning, wants_confidence=body.wants_confidence
+    )
 
 
 def build_endpoint_prompt(task: Task, prompt: str) -> str:
@@ -144,6 +151,8 @@ def build_endpoint_prompt(task: Task, prompt: str) -> str:
         prompt += _describe_json_reply(task)
     elif not task.body.wants_reasoning:
         prompt += _BARE_FORMAT if task.body.lead else _MARKED_FORMAT
+    if task.body.wants_confidence:
+        prompt += _JSON_CONFIDENCE if task.body.schema else _CONFIDENCE_LINE
     # A small model answers the last question that it reads, which would be a dependency's.
     if 0 < len(question) <= REPEATED_QUESTION_CHARS_MAX:
         prompt += f"\n\nNow answer this:\n\n{question}"
@@ -154,7 +163,7 @@ def _describe_json_reply(task: Task) -> str:
     """Return the request for a reply that fits `get_reply_schema(task)`."""
     if task.body.wants_reasoning:
         return _JSON_REASONING + _JSON_FORMAT.format(get_reply_schema(task))
-    if is_record(task.body.schema):
+    if is_record(task.body.schema) and not task.body.wants_confidence:
         return _JSON_FORMAT.format(get_reply_schema(task))
     return _VALUE_FORMAT.format(task.body.schema)
 

@@ -1,6 +1,7 @@
 """Access to the git repository that contains a store, and to its remotes.
 
 locate          find the repository of a path without running git
+table_dirs      where the repositories of tables are
 repo            the interface for objects and refs
 libgit2         its on-disk implementation
 subprocess_git  run the git executable, unless one of the next three has the answer

@@ -1,6 +1,7 @@
 """General-purpose utilities that the other packages build on.
 
 clock           the hybrid logical clock, and the size limits of the log
+csv_records     CSV as spreadsheets save it
 debug           the debug log, which costs nothing while it is off
 files           atomic and durable writes, cache files
 globs           glob matching for repository paths

@@ -254,6 +254,10 @@ class LocalSpace:
             item.encode_linked = partial(encode_linked, draft)
         return self.write(pending)
 
+    def prepare(self, draft: Draft, by: Agent) -> PendingLine:
+        """Return the line of `draft` for `write`. Raise what `append_all` raises before a write."""
+        return self._prepare_drafts([draft], by)[0]
+
     def _prepare_drafts(self, drafts: Sequence[Draft], by: Agent) -> list[PendingLine]:
         for draft in drafts:
             if action := pools.find_forbidden_action(draft.body):

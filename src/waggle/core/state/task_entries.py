@@ -149,6 +149,8 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The JSON Schema that the conclusions of its answers must fit."""
     wants_reasoning: bool = False
     """Whether its agents are asked to reason before they answer. Only the answer counts."""
+    wants_confidence: bool = False
+    """Whether its agents are asked how sure they are, which orders a table's rows for review."""
     vote_on: Names = ()
     """The fields of a record that count, in sorted order. If it is empty, all of them do."""
     withholds_answers: bool = False

@@ -396,6 +396,12 @@ def list_tasks_of_step(db: sqlite3.Connection, step: str, excluded: str = "") ->
     return [row_to_task(db, row) for row in rows.fetchall()]
 
 
+def list_steps_added_since(db: sqlite3.Connection, at: int) -> list[str]:
+    """Return the step of each task in any state that was added after the timestamp `at`."""
+    query = f"SELECT {STEP} FROM task WHERE {IS_STEP} AND at > ?"
+    return [step for (step,) in db.execute(query, (at,))]
+
+
 def add_twins(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
     """Return `tasks` with all other tasks of the same steps."""
     found = set(tasks)

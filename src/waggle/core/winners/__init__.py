@@ -9,6 +9,7 @@ answer_states       records a choice, and the state that follows from it for old
 representatives     the candidate that other work is based on
 step_evidence       which tasks' answers count for a question: its own, and those of its twins
 steps               what devices have decided differently, or without being trusted
+step_result         what a step returns or raises
 reopened            the decisions that a change of trust has undone
 samples             builds the entry of an answer, with the conclusion that counts
 publishing          publishes an answer, a text or files as a candidate

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable
 from msgspec.structs import replace
 
 from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.journal import PendingLine
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import fields, steps
 from waggle.core.state.fences import update_fences
@@ -45,25 +46,34 @@ def choose_answer(
     return answer
 
 
-def choose_answer_of_step(space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent) -> None:
-    """Do as `choose_answer` for a question with a lead, without reading it again in between.
+def prepare_choice_of_step(
+    space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
+) -> list[PendingLine]:
+    """Return the lines that `choose_answer` writes for a question with a lead.
 
-    The caller must read it afterwards and call `record_state_after_evidence`, because another
-    choice may have come first.
+    After writing them, the caller must call `update_fences`, read the question again and call
+    `record_state_after_evidence`, because another choice may have come first.
     """
-    edit = None
-    if not task.body.review:  # nothing else can hold the count's choice
-        edit = _build_state_edit(space, task, proposal.conclusions[0].first.id)
-    record_choice(space, task, proposal, by)
-    if edit:
-        space.append(Draft(body=edit), _BOOKKEEPER)
-        update_fences(space, [task.id])
+    answer, lines = _prepare_choice(space, task, proposal, by)
+    if task.body.review:  # nothing else can hold the count's choice
+        return lines
+    if edit := _build_state_edit(space, task, answer.id):
+        lines.append(space.prepare(Draft(body=edit), _BOOKKEEPER))
+    return lines
 
 
 def record_choice(
     space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
 ) -> BallotCandidate:
     """Write only the choice, and return its answer."""
+    answer, lines = _prepare_choice(space, task, proposal, by)
+    space.write(lines)
+    return answer
+
+
+def _prepare_choice(
+    space: LocalSpace, task: Task, proposal: RuleProposal, by: Agent
+) -> tuple[BallotCandidate, list[PendingLine]]:
     if task.body.lead:
         answer = proposal.conclusions[0].first
     else:
@@ -74,12 +84,13 @@ def record_choice(
         added = read_added_body(space.refresh_view(), task.id)
         if added.wants_answer:
             questions.append(added)
+    lines = []
     if any(map(is_counted, questions)):
         vote = Vote(candidate=answer.id, score=100, reason=proposal.reason or None, raced=True)
-        space.append(Draft(body=vote), _COUNTER)
+        lines.append(space.prepare(Draft(body=vote), _COUNTER))
     if not all(map(is_counted, questions)):
-        space.append(Draft(body=ResultChosen(candidate=answer.id)), by)
-    return answer
+        lines.append(space.prepare(Draft(body=ResultChosen(candidate=answer.id)), by))
+    return answer, lines
 
 
 def _rank_first(space: LocalSpace, task: Task, proposal: RuleProposal) -> BallotCandidate:

@@ -79,12 +79,17 @@ def append_sample(
     space: LocalSpace, body: Candidate, text: str, by: Agent, key: str | None = None
 ) -> Written:
     """Append the sample `body`, with its `text` attached if that is too long for an entry."""
-    if not body.files:
-        return space.append(Draft(body=body, key=key), by)
-    content = {ANSWER_FILE: text.encode(errors="replace")}
-    written = space.append(Draft(body=body, key=key, content=content), by)
-    space.commit_journal()  # an attached file can be read only from git
+    written = space.append(build_sample_draft(body, text, key), by)
+    if body.files:
+        space.commit_journal()  # an attached file can be read only from git
     return written
+
+
+def build_sample_draft(body: Candidate, text: str, key: str | None = None) -> Draft:
+    """Return the draft that `append_sample` appends."""
+    if not body.files:
+        return Draft(body=body, key=key)
+    return Draft(body=body, key=key, content={ANSWER_FILE: text.encode(errors="replace")})
 
 
 def _read_conclusion(

@@ -136,6 +136,12 @@ class RaceOptions(TypedDict, total=False):
     schema: str | PathLike[str] | None
     explain: bool
     vote_on: str | Sequence[str]
+    rows: str | PathLike[str] | None
+    out: str | PathLike[str] | None
+    known: str | None
+    limit: int | None
+    budget: float | None
+    share: str | None
 
 class _Effects:
     def __call__(
@@ -712,6 +718,7 @@ class MethodGroup:
         *,
         yes: bool = ...,
         older: int = ...,
+        table: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Cleaned:
@@ -974,6 +981,7 @@ class MethodGroup:
         result: CandidateLike | Sequence[CandidateLike],
         *,
         reason: str = ...,
+        text: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Approvals:

@@ -5,24 +5,40 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import (
+    AsyncIterator,
+    Callable,
+    Coroutine,
+    Iterable,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from concurrent.futures import Future, InvalidStateError
 from contextlib import AsyncExitStack, ExitStack, contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack, cast
 from weakref import WeakSet
+
+from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.git.table_dirs import is_table_name
 from waggle.base.utils.polling import iter_poll_intervals
 from waggle.base.utils.sqlite import is_unwritable_error
 from waggle.core.log import space
 from waggle.core.log.format.entry import Agent, Entry
-from waggle.core.log.journal import invitation_secret
 from waggle.core.log.journal.identity import resolve_agent_fields
 from waggle.core.log.space import Runtime
 from waggle.core.sync import session_wait
+from waggle.core.winners.step_result import DecidedStep
 from waggle.interfaces import system
+from waggle.interfaces.api.contexts import (
+    create_context,
+    create_store_as_operator,
+    log_daemon_warning,
+)
 from waggle.interfaces.api.daemon_thread import DaemonThread
 from waggle.interfaces.api.error_text import rewrite_errors_in_python_syntax
 from waggle.interfaces.api.fork_guard import ForkGuard
@@ -30,9 +46,8 @@ from waggle.interfaces.api.function_agents import AgentLike, build_agent_command
 from waggle.interfaces.api.guarded_block import guarded_block
 from waggle.interfaces.api.methods import MethodGroup, build_request
 from waggle.interfaces.api.race_handle import RunningRace
-from waggle.interfaces.api.step_result import DecidedStep
-from waggle.interfaces.cancellable import CancellableThread, bind_stop_future
-from waggle.interfaces.cli.chdir import get_repo_dir_from_env
+from waggle.interfaces.api.step_options import ProgramOptions, collect_race_options
+from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.edit_upkeep import keep_edits_if_shared
 from waggle.interfaces.commands.operation import load_command
@@ -41,27 +56,22 @@ from waggle.interfaces.registry import REGISTRY
 from waggle.interfaces.space_handle import SpaceHandle
 
 if TYPE_CHECKING:
+    from waggle.agents.steps.step_agents import StepAgent
+    from waggle.agents.steps.step_request import StepRequest
+    from waggle.agents.tables.table_result import DecidedTable
     from waggle.core.events import Event
     from waggle.core.ledger.saga import Saga
     from waggle.core.log.format.chain import Head
     from waggle.core.state.tasks import Task
-    from waggle.core.sync.space_session import DaemonEvent
     from waggle.interfaces.api.methods import RaceOptions
-    from waggle.interfaces.api.step_agents import ProgramOptions, StepAgent
     from waggle.interfaces.commands.race.output import RaceResult
+    from waggle.interfaces.commands.race.request import RaceRequest
 
 R = TypeVar("R")
 IDLE_HANDLES_MAX = 4
 """The most idle connections that a space keeps for reuse. Each holds three open files."""
 _LOG = logging.getLogger("waggle")
 _LOG.addHandler(logging.NullHandler())  # silent unless the program configures logging
-_LOG_LEVELS = {
-    "warning": logging.WARNING,
-    "trouble": logging.WARNING,
-    "notice": logging.WARNING,
-    "doing": logging.DEBUG,
-    "checkpoint": logging.DEBUG,
-}
 
 
 class Space(Entries, MethodGroup):
@@ -175,7 +185,7 @@ class Space(Entries, MethodGroup):
         self, by: str | Agent | None = None, key: str | None = None, *, reads: bool = True
     ) -> Iterator[Context]:
         """Yield a command's context. A read-only command also works on an unwritable disk."""
-        context = _create_context(
+        context = create_context(
             self._repository.work_tree or self._repository.git_dir, self.name, by, key
         )
         context.runtime = self._runtime
@@ -218,7 +228,7 @@ class Space(Entries, MethodGroup):
                 spaces,
                 self._repository.git_dir,
                 os.environ,
-                report=_log_daemon_warning,
+                report=log_daemon_warning,
             )
             serve = partial(daemon.serve_or_stand_by, self._repository.store_dir)
             await stack.enter_async_context(DaemonThread(serve))
@@ -265,53 +275,119 @@ class Space(Entries, MethodGroup):
         with a warning. Raises OpenQuestionError if no answer can be chosen, the error of a
         function, and that of a model's server if no other agent is left.
         """
-        # Few programs need these.
-        from waggle.interfaces.api import decide, step_agents, step_request, value_types
+        from waggle.agents.steps import decide, step_agents, step_request  # few programs need these
 
+        terms = {"lead": lead, "attempts": attempts, "explain": explain, "key": key}
         with rewrite_errors_in_python_syntax():
-            race_options = step_agents.collect_race_options(options, judge)
-            if isinstance(check, str):
-                with self._open_context() as context:
-                    check = context.make_command_portable(check)
-            request = step_request.StepRequest(
-                prompt=prompt,
-                agents=step_request.list_values(agents),
-                key=key,
-                lead=lead,
-                attempts=attempts,
+            race_options = collect_race_options(options, judge)
+            request = replace(
+                self._build_step_request(
+                    prompt, agents, (type, schema), check, vote_on, race_options, **terms
+                ),
                 after=step_request.list_values(after),
-                value_type=value_types.build_value_type(type, schema),
-                check=check,
-                has_judge=judge is not None,
                 shared=shared,
                 title=title,
-                explain=explain,
-                vote_on=step_request.list_values(vote_on),
                 quote_after=quote_after,
-                timeout_s=options.get("timeout"),
-                silence_s=options.get("silence_timeout"),
             )
             run_programs = partial(self._race_step, race_options)
-            runner = decide.StepDecider(request, self.stored, run_programs)
+            body = step_request.build_step_body(request)
+            runner = decide.StepDecider(request, body, self.stored, run_programs)
         decided = await runner.run()
         if any(map(step_agents.is_program, request.agents)):  # the choice followed their race
             with self._open_context() as context:
                 keep_edits_if_shared(context, context.runtime.now_ms())
         return decided
 
+    async def decide_rows(  # noqa: PLR0913 - the arguments are independent
+        self,
+        prompt: str,
+        rows: Iterable[Mapping[str, Any]] | str | os.PathLike[str],
+        *,
+        agents: StepAgent | Sequence[StepAgent],
+        known: str | None = None,
+        out: str | os.PathLike[str] | None = None,
+        limit: int | None = None,
+        budget: float | None = None,
+        share: str | None = None,
+        key: str = "",
+        lead: int | None = None,
+        attempts: int | None = None,
+        check: str | Callable[[Any], object] | None = None,
+        type: Any = None,  # noqa: A002, ANN401 - as in msgspec
+        schema: Mapping[str, Any] | None = None,
+        judge: AgentLike | None = None,
+        explain: bool = False,
+        vote_on: str | Sequence[str] = (),
+        listen: Callable[[Event], None] = lambda _event: None,
+        **options: Unpack[ProgramOptions],
+    ) -> DecidedTable:
+        """Do as `decide` for each of `rows`, with its cell in place of `{{column}}` in `prompt`.
+
+        `rows` are mappings, or the path of a CSV or JSON Lines file. Each of several `agents` gives
+        one sample for a row unless `attempts` allows more. The rows with an answer in the column
+        `known` score the agents, which are then asked best first. A row that stays open or fails
+        raises nothing, so read each row's `status`, or the table's `is_complete`.
+
+        The same call pays only for new or changed rows, and another `key` asks again. `limit` asks
+        only about the first rows, and `budget` stops once the table has cost so many dollars. `out`
+        is written as by `waggle race --rows`. The table leaves this device only for the git remote
+        `share`. `listen` receives warnings, and events whose `rows` is the progress.
+        """
+        from waggle.interfaces.api import table_calls  # few programs need it
+
+        terms = {"lead": lead, "attempts": attempts, "explain": explain, "key": key}
+        path = self._repository.work_tree or self._repository.git_dir
+        self._require_open()
+        with rewrite_errors_in_python_syntax(load_command("race")):
+            race_options = collect_race_options(options, judge)
+            step = self._build_step_request(
+                prompt, agents, (type, schema), check, vote_on, race_options, **terms
+            )
+            race_options |= {"known": known, "limit": limit, "budget": budget}
+            files = table_calls.convert_paths(rows, out, share)
+            job = table_calls.prepare_job(path, step, files, race_options, listen)
+            with Space(job.repository, job.name, self._runtime) as table_space:
+                table = await job.run(table_space.stored)
+        return table_calls.convert_rows(table, step.value_type)
+
+    def _build_step_request(
+        self,
+        prompt: str,
+        agents: StepAgent | Sequence[StepAgent],
+        form: tuple[Any, Mapping[str, Any] | None],
+        check: str | Callable[[Any], object] | None,
+        vote_on: str | Sequence[str],
+        race_options: Mapping[str, Any],
+        **terms: Any,  # noqa: ANN401 - the other fields of the request
+    ) -> StepRequest:
+        from waggle.agents.steps import step_request, value_types  # few programs need these
+
+        if isinstance(check, str):
+            with self._open_context() as context:
+                check = context.make_command_portable(check)
+        return step_request.StepRequest(
+            prompt=prompt,
+            agents=step_request.list_values(agents),
+            value_type=value_types.build_value_type(*form),
+            check=check,
+            has_judge="judge" in race_options,
+            vote_on=step_request.list_values(vote_on),
+            timeout_s=race_options.get("timeout"),
+            silence_s=race_options.get("silence_timeout"),
+            **terms,
+        )
+
     async def _race_step(
         self, options: Mapping[str, Any], task: Task, programs: Sequence[str], attempts: int
     ) -> list[str]:
-        from waggle.interfaces.api import step_programs  # slow to load, and functions need no race
-        from waggle.interfaces.api.step_tasks import CALLER
+        from waggle.interfaces.commands.race.step_programs import race_step  # slow to load
 
-        if programs:
-            with self._open_context() as context:
-                step_programs.plan_runs(context, task, programs)
+        operation = load_command("race")
         path = self._repository.work_tree or self._repository.git_dir
-        given = {**options, "resume": True, "task": task.id, "attempts": attempts}
-        result = await race(path=path, space=self.name, by=CALLER, **given)
-        return step_programs.list_problems(result)
+        create_race_context = partial(create_context, path, self.name)
+        with rewrite_errors_in_python_syntax(operation):
+            request = cast("RaceRequest", build_request(operation, [], dict(options)))
+            return await race_step(create_race_context, request, task, programs, attempts)
 
     def once(self, key: str, function: Callable[..., R], *args: Any, **given: Any) -> R:  # noqa: ANN401
         """Call `function` at most once across all devices. Later calls return the same result.
@@ -403,68 +479,6 @@ def _forget_inherited_state() -> None:
 _FORK_GUARD = ForkGuard(_forget_inherited_state)
 
 
-def _log_event(event: Event) -> None:
-    """Send `event` to the `waggle` logger if its level is enabled."""
-    level = _LOG_LEVELS.get(event.event, logging.INFO)
-    if _LOG.isEnabledFor(level):
-        parts = filter(None, (event.agent, event.event, event.status, event.message))
-        _LOG.log(level, "%s", ": ".join(parts), extra={"event": event})
-
-
-def _log_daemon_warning(event: DaemonEvent) -> None:
-    if event.kind == "warning":
-        _LOG.warning("%s", event.text)
-
-
-def _create_context(
-    path: str | os.PathLike[str],
-    space: str | None,
-    by: str | Agent | None = None,
-    key: str | None = None,
-    listen: Callable[[Event], None] = lambda _event: None,
-) -> Context:
-    """Create the context for an API call. The path is resolved now, in case of a later chdir."""
-
-    def log_and_forward_event(event: Event) -> None:
-        _log_event(event)
-        listen(event)
-
-    directory, env_dir = os.fspath(path), get_repo_dir_from_env()
-    if not os.path.isabs(directory):
-        directory = os.path.join(
-            os.path.abspath(env_dir) if env_dir else system.get_cwd(), directory
-        )
-    identity = by.fields() if isinstance(by, Agent) else {"name": by}
-    # Git hooks set GIT_DIR, which would override the path that the caller passed.
-    ignored_variables = {"GIT_DIR", "GIT_WORK_TREE"}
-    environ = invitation_secret.remove_from(os.environ)
-    return Context(
-        cwd=directory,
-        environ={name: text for name, text in environ.items() if name not in ignored_variables},
-        runtime=system.create_runtime(),
-        space=space,
-        key=key,
-        acting=identity["name"],
-        model=identity.get("model"),
-        vendor=identity.get("vendor"),
-        session=identity.get("session"),
-        on_event=log_and_forward_event,
-    )
-
-
-def _initialize_store(context: Context) -> None:
-    """Create the store and, as `waggle init` does, make the caller its operator."""
-    from waggle.core.log.store_creation import initialize_store
-    from waggle.interfaces.commands.device.store_setup import ensure_operators  # these load libgit2
-
-    try:
-        operators = ensure_operators(context)
-    except (WaggleError, OSError) as error:  # a service may have no writable home directory
-        _LOG.warning("no operator key was set up; name its file in WAGGLE_OPERATOR_KEY: %s", error)
-        operators = ()
-    initialize_store(context.cwd_repository, context.runtime, operators)
-
-
 def open(  # noqa: A001 - waggle.open reads well
     path: str | os.PathLike[str] = ".", space: str | None = None, *, init: bool = False
 ) -> Space:
@@ -477,10 +491,13 @@ def open(  # noqa: A001 - waggle.open reads well
     `damaged`.
     """
     with rewrite_errors_in_python_syntax():
-        context = _create_context(path, space)
+        context = create_context(path, space)
         if init:
-            _initialize_store(context)
-        return Space(context.cwd_repository, context.space_name, context.runtime)
+            create_store_as_operator(context)
+        repository = context.cwd_repository
+        if is_table_name(context.space_name):
+            repository = context.repository
+        return Space(repository, context.space_name, context.runtime)
 
 
 async def race(
@@ -511,7 +528,7 @@ async def race(
                 with suppress(InvalidStateError):  # the race is already stopping
                     stopped.set_exception(error)
 
-        context = _create_context(path, space, by, key, forward_event)
+        context = create_context(path, space, by, key, forward_event)
         bind_stop_future(context, stopped)
         operation = load_command("race")
         request = build_request(

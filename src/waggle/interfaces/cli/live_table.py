@@ -8,18 +8,20 @@ from collections.abc import Callable, Iterator
 
 from rich.console import Console
 from rich.live import Live
+from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
 from waggle.agents.races.running import PHASE_LABELS, format_usage
 from waggle.base.utils.text import (
+    format_dollars,
     format_duration,
     replace_control_chars,
     sanitize_line,
     shorten_id,
     wrap_line,
 )
-from waggle.core.events import PHASE_BY_EVENT, Event, format_run_status
+from waggle.core.events import PHASE_BY_EVENT, Event, RowProgress, format_run_status
 from waggle.interfaces.system import print_line
 
 _STYLES = {
@@ -36,6 +38,9 @@ _STYLES = {
     "output": "dim",
 }
 
+PROGRESS_BAR_COLUMNS = 20
+PROGRESS_LINE_INTERVAL_MS = 30_000
+"""How often redirected output gets a line with the progress of a table, after the first."""
 _PHASES = {
     "set_up": "setup",
     "rehearsal": "baseline tests",
@@ -111,6 +116,7 @@ class LiveTable:
         self.phases: list[RunRow] = []
         self.console = console
         self.wants_answer = False
+        self.row_progress: RowProgress | None = None
         # The table is transient because the final report repeats what matters on one screen.
         self.live = Live(
             get_renderable=self.render_table, console=console, refresh_per_second=4, transient=True
@@ -119,6 +125,9 @@ class LiveTable:
 
     def handle_event(self, event: Event) -> None:
         """Update the table. Events that belong to no agent are printed above it."""
+        if event.rows:
+            self.row_progress = event.rows
+            return
         self.wants_answer = event.wants_answer or self.wants_answer
         if event.event in {*_PHASES, "started"}:
             self._advance_phase(event, time.monotonic())
@@ -149,6 +158,8 @@ class LiveTable:
             last.activity = event.command or event.message or ""
 
     def render_table(self) -> Table:
+        if self.row_progress:
+            return _render_row_progress(self.row_progress)
         # Leave room for the `^C` that the terminal echoes, or a stale row stays on the screen.
         width = self.console.width - len("^C")
         # A heading that is drawn while the first message is printed would end up on its line.
@@ -208,6 +219,23 @@ class QueueTable(LiveTable):
         self.console.print(Text("\n".join(wrap_line(line, self.console.width))), soft_wrap=True)
 
 
+def format_row_progress(progress: RowProgress) -> str:
+    """Return the rows, the open rows, the cost and the time left."""
+    parts = [f"{progress.done:,} of {progress.total:,} rows", f"{progress.open:,} open"]
+    if progress.cost_microusd:
+        parts.append(format_dollars(progress.cost_microusd))
+    if progress.left_ms is not None:
+        parts.append(f"about {format_duration(progress.left_ms / 1000)} left")
+    return ", ".join(parts)
+
+
+def _render_row_progress(progress: RowProgress) -> Table:
+    grid = Table.grid(padding=(0, 1))
+    bar = ProgressBar(total=progress.total, completed=progress.done, width=PROGRESS_BAR_COLUMNS)
+    grid.add_row(bar, Text(format_row_progress(progress), no_wrap=True))
+    return grid
+
+
 def _format_event_lines(event: Event) -> Iterator[str]:
     message, command = event.message or "", sanitize_line(event.command or "", 100)
     if event.event == "tests":
@@ -255,6 +283,21 @@ def print_plain_event(event: Event) -> None:
         print_line(replace_control_chars(row))
 
 
+class PlainEventPrinter:
+    """Prints every event, but the progress of a table only now and then."""
+
+    def __init__(self) -> None:
+        self._next_progress_ms = 0
+
+    def handle_event(self, event: Event) -> None:
+        """Print `event` if it is due."""
+        if event.rows is None:
+            print_plain_event(event)
+        elif event.rows.elapsed_ms >= self._next_progress_ms:
+            self._next_progress_ms = event.rows.elapsed_ms + PROGRESS_LINE_INTERVAL_MS
+            print_line(format_row_progress(event.rows))
+
+
 def print_event_if_important(event: Event) -> None:
     """Print `event` to stderr if it is a heading, a problem or the end of an agent's run."""
     lines: list[str] = []
@@ -277,6 +320,8 @@ def create_race_listener(
     """
     console = Console()
     if not console.is_terminal:
-        return (print_event_if_important if brief else print_plain_event), lambda: None
+        return (
+            print_event_if_important if brief else PlainEventPrinter().handle_event
+        ), lambda: None
     table = LiveTable(console)
     return table.handle_event, table.finish

@@ -2,6 +2,9 @@
 
   operation        how a command is declared
   context          one invocation: the caller, the directory and the space
+  cancellable      long-running work in its own thread
+  repositories     the repository that it uses
+  candidate_names  the candidate that an agent's name stands for
   file_arguments   reads an `@FILE` argument
   idempotency      decides whether a repeated key asks for the same write
   registry         the module that defines each command
@@ -31,6 +34,8 @@
   answer_text      their result type, and its text
   answer_checks    runs a question's check outside a race or a worker
   chain_status     each chain of `decide` as one line
+  table_lookup     finds tables, and the one that a row's id belongs to
+  table_status     each table as one line, and the sentences about its scores
   verdict_text     formats verdicts and questions as text
   offered_answers  what agents answered to a task that asks for a change
   briefing_lines   formats an author's report and a review

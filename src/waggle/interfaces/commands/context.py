@@ -2,27 +2,25 @@
 
 from __future__ import annotations
 
+import copy
 import functools
 import math
 import os
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import NoRepositoryError, WaggleError
 from waggle.base.git.locate import (
     Repository,
     find_repository,
-    find_store_repository,
     find_subdirectory,
-    is_owned_by_other_user,
 )
 from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX
 from waggle.base.utils.ids import normalize_id_prefix
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import decode_json
-from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Agent, Body, decode_envelope
 from waggle.core.log.format.line import (
     format_caller_key,
@@ -32,6 +30,7 @@ from waggle.core.log.format.line import (
 from waggle.core.log.journal.identity import is_race_agent, resolve_agent_fields
 from waggle.core.log.journal.journal import JOURNAL_FILE, Written
 from waggle.core.log.space import Draft, LocalSpace, Runtime
+from waggle.interfaces.commands import repositories
 from waggle.interfaces.commands.idempotency import (
     digest_request,
     has_same_caller_fields,
@@ -147,6 +146,8 @@ class Context:
         """Receives a function that stops the running command from another thread."""
         self.requested_space = space or environ.get("WAGGLE_SPACE")
         """The space that the caller specified, if any."""
+        self.may_use_personal_store = False
+        """Whether the store of the user's own tables stands in if there is no repository here."""
         self._acting = acting
         self._model = model
         self._vendor = vendor
@@ -172,9 +173,10 @@ class Context:
         """
         if operation.writes and self.key is not None:
             self._request_digest = digest_request(operation.name, request, self.environ)
-            if os.path.exists(os.path.join(self.repository.store_dir, JOURNAL_FILE)):
-                # Check the key first, because a command may have many side effects.
-                _ = self.earlier_write_with_same_key
+            with suppress(NoRepositoryError):  # a command that needs one reports that itself
+                if os.path.exists(os.path.join(self.repository.store_dir, JOURNAL_FILE)):
+                    # Check the key first, because a command may have many side effects.
+                    _ = self.earlier_write_with_same_key
         previous_write = self._last_write
         try:
             if operation.reads and operation.progress_style == "nothing":
@@ -192,6 +194,18 @@ class Context:
             ):
                 raise
             raise _wrap_error_after_write(error, last_write) from error
+
+    def create_child(self, space: str) -> Context:
+        """Return a context for the same caller in another `space`. The caller must close it."""
+        child = copy.copy(self)
+        child.requested_space = space
+        child._forget_space()  # noqa: SLF001 - the same class
+        return child
+
+    def _forget_space(self) -> None:
+        self._space = None
+        self._space_is_borrowed = False
+        self._holds = None
 
     @contextmanager
     def _hold_snapshot(self) -> Iterator[None]:
@@ -343,20 +357,19 @@ class Context:
     @property
     def repository(self) -> Repository:
         """The repository that holds the store, with the caller's working tree."""
-        return self._require_git_safe_repository(find_store_repository(self.cwd, self.environ))
+        return repositories.find_space_repository(
+            self.cwd, self.environ, self.space_name, may_be_personal=self.may_use_personal_store
+        )
 
     @property
     def cwd_repository(self) -> Repository:
         """The repository that contains the current directory, which may be an agent's clone."""
-        return self._require_git_safe_repository(find_repository(self.cwd, self.environ))
-
-    def _require_git_safe_repository(self, repository: Repository) -> Repository:
-        """Return `repository`; raise `environment` if git refuses to work in it."""
-        if is_owned_by_other_user(repository, self.environ):
-            from waggle.base.git.subprocess_git import check_safe_directory
-
-            check_safe_directory(repository.work_tree or repository.git_dir, self.environ)
-        return repository
+        try:
+            return repositories.require_git_safe(
+                find_repository(self.cwd, self.environ), self.environ
+            )
+        except NoRepositoryError:
+            return self.repository  # that of a table, or the same error
 
     @property
     def space(self) -> LocalSpace:
@@ -496,20 +509,10 @@ class Context:
         except WaggleError as error:
             if error.code == "ambiguous":
                 raise
-            from waggle.core.votes.ballot import find_candidate_by_agent  # slow to import
+            from waggle.interfaces.commands import candidate_names  # slow to import
 
             task_id = task or self.resolve_task(None, with_candidates=True).id
-            candidate_id = find_candidate_by_agent(self.space.read_snapshot(), task_id, name)
-            if candidate_id is None and error.code == "invalid":
-                raise WaggleError(
-                    "invalid",
-                    f"{name!r} is neither an id nor the name of an agent with a candidate for "
-                    f"task {shorten_id(task_id)}",
-                    f"`waggle show {shorten_id(task_id)}` lists that task's candidates. For a "
-                    "candidate of another task, use its id.",
-                ) from error
-            if candidate_id is None:
-                raise
+            candidate_id = candidate_names.find_candidate_of_agent(self.space, name, task_id, error)
             if not (task or newest or self.in_race or self.environ.get("WAGGLE_TASK")):
                 from waggle.core.state.agent_names import refuse_ambiguous_name
 

@@ -13,6 +13,7 @@ part of the option's name.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from contextlib import closing
 from functools import cached_property, reduce
 from importlib import import_module
 from operator import or_
@@ -35,6 +36,7 @@ from typing import (
 import msgspec
 from msgspec import Meta, Struct
 
+from waggle.base.errors import WaggleError
 from waggle.interfaces.commands.registry import OPERATIONS
 
 if TYPE_CHECKING:
@@ -264,7 +266,16 @@ class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
     def run(self, context: Context, request: Any) -> R:  # noqa: ANN401 - the type depends on the command
         """Run the command, and then apply the shared-file edits of whatever has been accepted."""
         started_ms = context.runtime.now_ms()
-        result = self._call_function(context, request)
+        try:
+            result = self._call_function(context, request)
+        except WaggleError as error:
+            from waggle.interfaces.commands.table_lookup import find_table_of_request
+
+            table = find_table_of_request(context, self.name, request, error)
+            if table is None:
+                raise
+            with closing(context.create_child(table)) as child:
+                return cast("R", child.execute(self, request))
         if context.has_open_space:
             from waggle.interfaces.commands.edit_upkeep import keep_edits_if_shared
 

@@ -19,7 +19,7 @@ from waggle.base.utils.clock import NAME_CHARS_MAX
 from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import escape_invisible, replace_control_chars, truncate_text
 from waggle.core.events import Event
-from waggle.interfaces.cancellable import CancellableThread, bind_stop_future
+from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import (
     AnyOperation,

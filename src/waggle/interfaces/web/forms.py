@@ -22,7 +22,7 @@ from waggle.base.utils.text import describe_validation_error
 from waggle.core.log.journal import operator_key
 from waggle.core.votes.answer_schemas import compact_schema
 from waggle.interfaces import system
-from waggle.interfaces.cancellable import CancellableThread, bind_stop_future
+from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.named_output import format_result
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command

@@ -18,6 +18,7 @@ from waggle.interfaces import system
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import operation, opt
+from waggle.interfaces.commands.table_lookup import use_personal_tables
 from waggle.interfaces.web.passphrase_gate import PassphraseGate
 from waggle.interfaces.web.public_origin import parse_public_url
 from waggle.interfaces.web.sign_ins import LINK_VALID_MINUTES, SignIns
@@ -116,6 +117,7 @@ def web(
         from waggle.interfaces.web.demo import prepare_web_demo
 
         context, on_start = prepare_web_demo(context)
+    use_personal_tables(context)
     ensure_store(context)
     if not demo:
         _prompt_to_set_key_passphrase(context)

@@ -1,7 +1,7 @@
 """A question's JSON Schema in the form in which a client or a model's API takes it. Pure.
 
 They take only an object at the root, so any other value travels in the property `VALUE_KEY`. So
-does every value that comes with reasoning.
+does every value that comes with reasoning or a confidence.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from typing import Any
 
 VALUE_KEY = "value"
 REASONING_KEY = "reasoning"
+CONFIDENCE_KEY = "confidence"
 
 _COMPOSITIONS = frozenset({"$ref", "allOf", "anyOf", "oneOf", "not", "enum", "const"})
 """The APIs refuse these keywords at the root, even beside `"type": "object"`."""
@@ -23,18 +24,24 @@ _NAME_MAPS = frozenset(
 
 
 @lru_cache(maxsize=16)
-def build_reply_schema(schema: str, *, wants_reasoning: bool) -> str:
+def build_reply_schema(
+    schema: str, *, wants_reasoning: bool, wants_confidence: bool = False
+) -> str:
     """Return the schema of a whole reply whose conclusion fits `schema`, or "" without one."""
     if not schema:
         return ""
-    wrapped = wrap_schema(schema, wants_reasoning=wants_reasoning)
+    wrapped = wrap_schema(
+        schema, wants_reasoning=wants_reasoning, wants_confidence=wants_confidence
+    )
     return json.dumps(wrapped, separators=(",", ":"), ensure_ascii=False)
 
 
-def wrap_schema(schema: str, *, wants_reasoning: bool = False) -> dict[str, Any]:
+def wrap_schema(
+    schema: str, *, wants_reasoning: bool = False, wants_confidence: bool = False
+) -> dict[str, Any]:
     """Return the JSON Schema `schema` with an object at its root."""
     root = _load_root(schema)
-    if _is_object(root) and not wants_reasoning:
+    if _is_object(root) and not (wants_reasoning or wants_confidence):
         return root
     hoisted = {}
     if "$id" not in root:  # otherwise its references do not depend on where it is
@@ -43,6 +50,8 @@ def wrap_schema(schema: str, *, wants_reasoning: bool = False) -> dict[str, Any]
     properties = {VALUE_KEY: root}
     if wants_reasoning:  # a model writes the properties in this order
         properties = {REASONING_KEY: {"type": "string"}, **properties}
+    if wants_confidence:  # some APIs refuse bounds on a number
+        properties[CONFIDENCE_KEY] = {"type": "integer"}
     return {
         "type": "object",
         "properties": properties,

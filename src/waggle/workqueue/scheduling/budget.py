@@ -79,14 +79,16 @@ def estimate_microusd(unpriced: Sequence[Usage], history: Iterable[Usage]) -> in
     )
 
 
-def describe_unlimited_agents(agents: Iterable[str]) -> str | None:
+def describe_unlimited_agents(
+    agents: Iterable[str], limiting_option: str = "--until"
+) -> str | None:
     """Return a warning that names the `agents` that never report a cost, if there are any."""
     commands = map(command_lines.resolve_agent_spec, agents)
     uncounted = [command for command in commands if not _can_count_cost(command)]
     if not uncounted:
         return None
     names = ", ".join(dict.fromkeys(command.name for command in uncounted))
-    advice = "limit them with --until or with their provider's spending limit"
+    advice = f"limit them with {limiting_option} or with their provider's spending limit"
     if any(command.endpoint for command in uncounted):
         advice = (
             "add `--price INPUT/OUTPUT`, in dollars per million tokens, to an endpoint's own "

@@ -6,6 +6,11 @@ launch           starts a race for `race`, `remark` and `answer`
 broker_launcher  lets sandboxed agents reach waggle
 review           has an agent compare the candidates and grade the leader
 output           the result of a race and its summary
+step_programs    the agents, check and judge of a step that need a race
+table            one run of a table, for `race --rows` and `decide_rows`
+table_command    the options of `race --rows`
+table_output     its summary
+table_sharing    exchanges a table with a remote
 stop             the `stop` command
 message          writes a message or a stop for a task's agents
 transcript       the `transcript` command

@@ -4,14 +4,21 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Annotated
 
 from waggle.agents.races.disk_usage import RaceDiskUsage, list_race_disk_usage, remove_race_files
+from waggle.agents.tables.table_store import delete_table
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_size, sanitize_line
+from waggle.core.log.journal.identity import load_identity
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import operation, opt
+from waggle.interfaces.commands.table_lookup import require_table
 from waggle.isolation.sandbox.services.host import stop_abandoned_services
+from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.workqueue.cleanup import build_queue_check, sweep_caches
 
 DAY_MS = 24 * 60 * 60 * 1000
@@ -47,9 +54,14 @@ class Cleaned(Model, frozen=True, kw_only=True):
     """The bytes in the queue's test logs and caches that can be freed, or were."""
     cached_in_use: int = 0
     """The bytes in those that stay, because a running command may need them."""
+    table: str = ""
+    """The table that was deleted."""
 
 
 def _format_cleaned(result: Cleaned) -> Iterator[str]:
+    if result.table:
+        yield f"deleted {result.table} from this device; output files and shared copies remain"
+        return
     yield from (f"warning: {warning}" for warning in result.warnings)
     if result.given:
         yield f"freed {format_size(result.given)}; candidates, votes and test results were kept"
@@ -75,6 +87,9 @@ def clean(
     older: Annotated[
         int, opt("only what has been inactive for this many days", "DAYS", minimum=0)
     ] = 0,
+    table: Annotated[
+        str | None, opt("delete only this table, with its rows, answers and decisions", "NAME")
+    ] = None,
 ) -> Cleaned:
     """Free the disk space used by finished tasks.
 
@@ -83,6 +98,8 @@ def clean(
     listed: delete its directory yourself once you have what you need. Also stops services that
     earlier runs left running outside the sandbox.
     """
+    if table is not None:
+        return _delete_table(context, table, is_confirmed=yes)
     space = context.space
     warnings = stop_abandoned_services(context.worktrees_dir, context.environ)
     trees = os.path.join(context.worktrees_dir, space.replica[:12])
@@ -111,6 +128,24 @@ def clean(
         cached=cached,
         cached_in_use=in_use,
     )
+
+
+def _delete_table(context: Context, name: str, *, is_confirmed: bool) -> Cleaned:
+    directory = require_table(context, name)
+    question = f"Delete {name}? Running it again then pays for every row."
+    if not (is_confirmed or context.confirm(question)):
+        raise WaggleError(
+            "usage",
+            f"{name} was not deleted, because that cannot be undone and was not confirmed",
+            "That is the user's decision. They can confirm it in a terminal, or with --yes.",
+        )
+    owner = None
+    with suppress(WaggleError):  # a damaged table can be deleted, too
+        owner = load_identity(Repository(directory, None).store_dir)
+    delete_table(directory)
+    if owner:  # the directories of programs can hold their prompts
+        remove_run_dir(os.path.join(context.worktrees_dir, owner.replica[:12]))
+    return Cleaned(races=[], free=0, given=0, table=name)
 
 
 def _build_leftover_model(leftover: RaceDiskUsage) -> RaceLeftovers:

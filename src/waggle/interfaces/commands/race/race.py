@@ -17,7 +17,8 @@ from waggle.agents.races.race import Race
 from waggle.agents.races.race_status import lock_race
 from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.reviews.hidden_tests import load_hidden_tests
-from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.agents.tables.table_result import TableSummary
+from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskRemove
@@ -40,14 +41,17 @@ from waggle.interfaces.commands.race.output import (
     format_race,
 )
 from waggle.interfaces.commands.race.request import (
+    TABLE_FIELDS,
     RaceRequest,
     create_race,
     find_race_to_resume_and_add_agents,
+    list_given_options,
     merge_saved_request,
     require_runnable_agent,
     save_request,
 )
 from waggle.interfaces.commands.race.review import explain_owed_judgment, rank_race, review_race
+from waggle.interfaces.commands.race.table_output import format_table_summary
 from waggle.interfaces.commands.results import choose, last_shown
 from waggle.interfaces.commands.results.question import QuestionShape, ask_questions
 from waggle.interfaces.commands.tasks.output import build_claim_release
@@ -179,8 +183,21 @@ def _has_no_failures(result: RaceResult) -> bool:
     return not winner.checks["failed"] and not result.unfinished
 
 
-def format_race_or_clients(result: RaceResult | ClientList) -> Iterator[str]:
-    """Yield the outcome of a race, or the list of clients."""
+def _get_exit_status(result: RaceResult | ClientList | TableSummary) -> int:
+    if isinstance(result, ClientList):
+        return 0
+    if isinstance(result, RaceResult):
+        return 0 if _has_no_failures(result) and not result.not_landed else EXIT_FAILED
+    if result.stopped or not result.is_complete:
+        return EXIT_FAILED
+    return EXIT_PARTIAL if result.not_shared else 0
+
+
+def format_race_or_clients(result: RaceResult | ClientList | TableSummary) -> Iterator[str]:
+    """Yield the outcome of a race or a table, or the list of clients."""
+    if isinstance(result, TableSummary):
+        yield from format_table_summary(result)
+        return
     if isinstance(result, RaceResult):
         yield from format_race(result)
         return
@@ -197,22 +214,26 @@ def format_race_or_clients(result: RaceResult | ClientList) -> Iterator[str]:
     show=format_race_or_clients,
     progress_style="race",
     writes=True,
-    status=lambda result: (
-        0
-        if isinstance(result, ClientList) or (_has_no_failures(result) and not result.not_landed)
-        else EXIT_FAILED
-    ),
+    status=_get_exit_status,
     race_refusal="an agent in a race cannot start another race",
 )
-def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
+def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | TableSummary:
     """Run several agents on one task and rank their changes.
 
     The agents work in parallel. waggle keeps every candidate, tests it, and shows the best. One
     of the agents, if it is a known client, compares the passing changes and grades the leader. With
     --answer, they answer in text and then vote on the answers.
+
+    With --rows, they answer the prompt for each row of a table until one answer is 2 ahead. The
+    same command resumes, and pays only for new or changed rows. A new --key asks again.
     """
     if request.list_agents:
         return _list_clients()
+    if request.rows is not None:
+        from waggle.interfaces.commands.race.table_command import race_rows  # few races need it
+
+        return race_rows(context, request)
+    _refuse_table_options(request)
     _require_usable_judge(context, request)
     ensure_store(context)
     is_new = not (request.resume or request.task or context.earlier_write_with_same_key)
@@ -247,6 +268,15 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
     if not request.land or has_nothing_to_land:
         return result
     return _land_winner(context, running_race, result, config.options)
+
+
+def _refuse_table_options(request: RaceRequest) -> None:
+    if options := list_given_options(request, TABLE_FIELDS):
+        raise WaggleError(
+            "usage",
+            f"{', '.join(options)} can be used only with --rows; nothing was started",
+            "Add --rows FILE, or omit that.",
+        )
 
 
 def _require_usable_judge(context: Context, request: RaceRequest) -> None:

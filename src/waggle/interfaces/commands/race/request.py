@@ -38,7 +38,8 @@ from waggle.core.state.voters import get_task_rule
 from waggle.core.votes.answer_ranking import format_lead_rule
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.operation import arg, opt
+from waggle.interfaces.commands.operation import arg, load_command, opt
+from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.sandbox_options import (
     AGENT_HELP,
     EnvOpt,
@@ -141,6 +142,48 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     schema: terms.SchemaOpt = None
     explain: terms.ExplainOpt = False
     vote_on: terms.VoteOnOpt = ()
+    rows: Annotated[
+        str | None,
+        opt("ask about each row of this CSV or JSON Lines file; {{COLUMN}} is its cell", "FILE"),
+    ] = None
+    out: Annotated[
+        str | None, opt("with --rows, write them with their answers to .csv or .jsonl", "FILE")
+    ] = None
+    known: Annotated[
+        str | None, opt("with --rows, score and order the agents by these answers", "COLUMN")
+    ] = None
+    limit: Annotated[int | None, opt("with --rows, ask only about the first", "N", minimum=1)] = (
+        None
+    )
+    budget: Annotated[
+        float | None, opt("with --rows, stop when the table has cost this much", "USD", minimum=0)
+    ] = None
+    share: Annotated[
+        str | None, opt("with --rows, exchange the table with this git remote or URL", "REMOTE")
+    ] = None
+
+
+TABLE_FIELDS = ("out", "known", "limit", "budget", "share")
+"""The options that apply only with `--rows`."""
+_QUESTION_FIELDS = ("prompt", "agent", "lead", "attempts", "check", "schema", "explain", "vote_on")
+
+
+def list_given_options(request: RaceRequest, fields: Sequence[str]) -> list[str]:
+    """Return the flags of those `fields` that do not have their default in `request`."""
+    parameters = list_request_parameters(load_command("race"))
+    return [
+        parameter.flags[0]
+        for parameter in parameters
+        if parameter.name in fields
+        and not _is_default(parameter.name, getattr(request, parameter.name))
+    ]
+
+
+def select_program_options(request: RaceRequest) -> RaceRequest:
+    """Return the options of a table's `request` that the race for one row needs."""
+    defaults = RaceRequest()
+    names = (*_QUESTION_FIELDS, "rows", *TABLE_FIELDS)
+    return msgspec.structs.replace(request, **{name: getattr(defaults, name) for name in names})
 
 
 _IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")

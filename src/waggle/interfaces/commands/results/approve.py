@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
@@ -18,18 +18,20 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.log.format.device_labels import label_agent
+from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.votes.verdicts import Verdict
-from waggle.core.winners import leaderboard
+from waggle.core.winners import leaderboard, samples
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.operator_decisions import (
     find_other_landed_candidate,
     sign_rejection,
     sign_ruling,
 )
+from waggle.core.winners.publishing import Claims, publish_answer
 from waggle.core.winners.representatives import find_landed_candidate
 from waggle.interfaces.commands.context import Context, Durable
-from waggle.interfaces.commands.operation import ReasonOpt, arg, operation
+from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
 from waggle.interfaces.commands.queue_state import read_queue_tasks
 from waggle.interfaces.commands.results import last_shown, lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
@@ -178,6 +180,29 @@ def _format_approvals(result: Approvals) -> Iterator[str]:
         yield f"next: `waggle land{onto}` lands {format_count(result.to_land, 'candidate')}"
 
 
+def _publish_own_answer(
+    context: Context, requested: Sequence[tuple[Task, str | None]], text: str
+) -> tuple[Task, str]:
+    """Publish `text` for the one question in `requested`. Raise `usage` or `invalid`."""
+    task, candidate = requested[0]
+    if len(requested) > 1 or candidate or not task.body.wants_answer:
+        raise WaggleError(
+            "usage",
+            "--text needs exactly one task that asks for an answer; nothing was approved",
+            "Name only that task, or omit --text.",
+        )
+    if problem := samples.build_sample(task, text, "").malformed:
+        form = f" It must fit {sanitize_line(task.body.schema, 600)}" if task.body.schema else ""
+        raise WaggleError(
+            "invalid",
+            f"the answer was not approved: {sanitize_line(problem, 300)}",
+            f"Correct it.{form}",
+        )
+    key = context.get_stored_idempotency_key("answer")
+    written = publish_answer(context.space, task, context.agent, text, claims=Claims(), key=key)
+    return task, written.id
+
+
 @operation(
     "approve",
     example='waggle approve 8c1d22aa 3fa2b1c0 --reason "the new expectations are right"',
@@ -193,6 +218,9 @@ def approve(
     ],
     *,
     reason: ReasonOpt = "",
+    text: Annotated[
+        str | None, opt("for one question, publish this answer and approve it", "ANSWER")
+    ] = None,
 ) -> Approvals:
     """Pick a task's winner, or approve a change in review.
 
@@ -209,6 +237,8 @@ def approve(
         )
     key = context.load_operator_key()
     requested = [context.resolve_task_or_candidate(name) for name in result]
+    if text is not None:
+        requested = [_publish_own_answer(context, requested, text)]
     rebuild = partial(rebuild_queue_snapshot, context, tasks=[task.id for task, _ in requested])
     queued = read_queue_tasks(context.space)
     chosen, snapshots = select_candidates_to_approve(context.space, requested, queued, rebuild)

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from waggle.agents.races.running import RunningAgent, format_running_details
+from waggle.agents.tables.table_result import TableSummary
 from waggle.base.utils.debug import is_debug_enabled
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
@@ -103,6 +104,8 @@ from waggle.interfaces.commands.status.overview import (
     count_race_tasks,
     list_unvoted_candidates,
 )
+from waggle.interfaces.commands.table_lookup import use_personal_tables
+from waggle.interfaces.commands.table_status import format_tables, list_table_summaries
 from waggle.interfaces.commands.task_stage import TaskStage
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
@@ -223,6 +226,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     goals: tuple[GoalStatus, ...] = ()
     """The unfinished goals, and those that were met in the last week."""
     routines: tuple[RoutineStatus, ...] = ()
+    tables: tuple[TableSummary, ...] = ()
+    """The tables that were run on this device."""
     stages: dict[str, TaskStage] = msgspec.field(default_factory=dict)
     """The state that every view shows for each open race, and for `race` and `answers`."""
     attention: tuple[AttentionItem, ...] = ()
@@ -269,6 +274,7 @@ def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
     yield from format_routines([routine for routine in result.routines if not routine.problem])
     yield from format_other_targets(result.other_targets)
     yield from _format_latest_answers(result)
+    yield from format_tables(result.tables)
     yield from format_chains(result.chains)
     for line in (
         *_format_pending_work(result),
@@ -319,6 +325,7 @@ def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
 @operation("status", example="waggle status", show=_format_status, reads=True)
 def status(context: Context) -> StatusShape:
     """Show progress and what needs your attention."""
+    use_personal_tables(context)
     sync_shared_files(context)
     space, db = context.space, context.space.refresh_view()
     attention = read_attention(context)
@@ -368,6 +375,7 @@ def status(context: Context) -> StatusShape:
         open_races=_list_races_with_findings(facts),
         answers=list_latest_answers(space, RECENT_CANDIDATES, ROWS_MAX),
         chains=list_chains(space),
+        tables=list_table_summaries(context),
         host_notices=load_host_notices(space.store_dir),
         blocked=facts.block.reason if facts.block else None,
         remote_stalled_ms=find_stall_start_ms(facts.workers),
@@ -493,7 +501,7 @@ def _format_task_counts(result: StatusShape) -> Iterator[str]:
     racing, raced = result.race_counts.get("claimed", 0), result.race_counts.get("done", 0)
     open_count, started, done = tasks.open - racing, tasks.claimed - racing, tasks.done - raced
     started = max(0, started - sum(effect.state != "running" for effect in result.effects))
-    if open_count or done or not (result.race or result.answers):
+    if open_count or done or not (result.race or result.answers or result.tables):
         # A race that has failed releases its task, which the log then counts as ready.
         failed = min(tasks.ready, Counter(result.stages.values())["failed"])
         details = f"{tasks.ready - failed} ready, {started} started"

@@ -18,7 +18,12 @@ from waggle.core.votes.markers import (
 from waggle.isolation.clients.output import answer_text, final_message
 from waggle.isolation.clients.output.answer_text import ParsedAnswer
 from waggle.isolation.clients.output.reply import ReplyMessage
-from waggle.isolation.clients.reply_schemas import REASONING_KEY, VALUE_KEY, is_record
+from waggle.isolation.clients.reply_schemas import (
+    CONFIDENCE_KEY,
+    REASONING_KEY,
+    VALUE_KEY,
+    is_record,
+)
 
 
 class Reply(Struct, frozen=True):
@@ -38,6 +43,7 @@ class _Unwrapped(Struct, frozen=True):
 
     value: str
     reasoning: str
+    confidence: int | None = None
 
 
 def parse_reply(message: ReplyMessage, wrapped: TaskAdd | None = None, question: str = "") -> Reply:
@@ -58,12 +64,12 @@ def parse_stated_answer(text: str, wrapped: TaskAdd | None = None) -> Reply:
     """Do as `parse_reply` for a `text` that its agent has declared to be an answer."""
     answer = answer_text.parse_answer(text)
     if wrapped and (unwrapped := _unwrap_answer(answer, wrapped)):
-        return Reply(unwrapped, answer.confidence)
+        return unwrapped
     return Reply(answer.text, answer.confidence, is_marked=answer.is_marked)
 
 
-def _unwrap_answer(answer: ParsedAnswer, wrapped: TaskAdd) -> str:
-    """Return `answer` with the value in its wrapper as its conclusion, or "" if it has none."""
+def _unwrap_answer(answer: ParsedAnswer, wrapped: TaskAdd) -> Reply | None:
+    """Return `answer` with the value in its wrapper as its conclusion, if it has one."""
     text = answer.text
     part, is_marked = locate_answer(text, is_marked=answer.is_marked)
     span = conclusions.locate_conclusion(text, part, is_marked=is_marked)
@@ -72,11 +78,17 @@ def _unwrap_answer(answer: ParsedAnswer, wrapped: TaskAdd) -> str:
         span = conclusions.locate_only_json(text, part) or span
     parts = _unwrap_json(text[slice(*span)], wrapped)
     if parts is None:
-        return ""
+        return None
     if is_marked and list_stray_answers(text[slice(*part)]):
-        return ""  # it may have been taken back
+        return None  # it may have been taken back
     reasoning = text if has_working or is_marked else parts.reasoning
-    return _add_reasoning(reasoning, parts.value)
+    return Reply(_add_reasoning(reasoning, parts.value), _get_confidence(parts, answer))
+
+
+def _get_confidence(parts: _Unwrapped, answer: ParsedAnswer) -> int | None:
+    if parts.confidence is None:
+        return answer.confidence
+    return parts.confidence
 
 
 def _unwrap_json(text: str, wrapped: TaskAdd | None) -> _Unwrapped | None:
@@ -87,7 +99,11 @@ def _unwrap_json(text: str, wrapped: TaskAdd | None) -> _Unwrapped | None:
     if not (isinstance(reply, dict) and _is_wrapper(reply, wrapped)):
         return None
     value = json_values.format_json(reply[VALUE_KEY])
-    return _Unwrapped(value, str(reply.get(REASONING_KEY) or "").strip())
+    reasoning = str(reply.get(REASONING_KEY) or "").strip()
+    stated = reply.get(CONFIDENCE_KEY)
+    if wrapped.wants_confidence and type(stated) is int and 0 <= stated <= 100:
+        return _Unwrapped(value, reasoning, stated)
+    return _Unwrapped(value, reasoning)
 
 
 def _is_wrapper(reply: dict[str, object], task: TaskAdd) -> bool:
@@ -95,12 +111,15 @@ def _is_wrapper(reply: dict[str, object], task: TaskAdd) -> bool:
     if VALUE_KEY not in reply:
         return False
     schema = task.schema
-    is_requested = task.wants_reasoning or not is_record(schema)
+    is_requested = task.wants_reasoning or task.wants_confidence or not is_record(schema)
     if not is_requested:
         return len(reply) == 1 and not _fits(reply, schema) and _fits(reply[VALUE_KEY], schema)
     if not _fits(reply, schema):
         return True
-    if reply.keys() - {VALUE_KEY, REASONING_KEY}:
+    wrapper_keys = {VALUE_KEY, REASONING_KEY}
+    if task.wants_confidence:
+        wrapper_keys.add(CONFIDENCE_KEY)
+    if reply.keys() - wrapper_keys:
         return False
     # A schema that requires nothing would also accept the wrapper around a wrong value.
     return _fits(reply[VALUE_KEY], schema) or _fits({}, schema)
@@ -128,12 +147,13 @@ def _add_evidence(parts: _Unwrapped, prose: str) -> Reply:
     """Return the value in `parts` as an answer, with the evidence and confidence in `prose`."""
     marked = answer_text.find_marked_answer(prose)  # other words may be about something else
     answer = answer_text.parse_answer(marked)
+    confidence = _get_confidence(parts, answer)
     if parts.reasoning:
-        return Reply(_add_reasoning(parts.reasoning, parts.value), answer.confidence)
+        return Reply(_add_reasoning(parts.reasoning, parts.value), confidence)
     # The value takes the place of the conclusion in the prose.
     _, end = conclusions.locate_conclusion(answer.text, (0, len(answer.text)), is_marked=True)
     evidence = answer.text[end:].removeprefix("\n```")
     text = f"{parts.value}\n\n{evidence.strip()}".rstrip()
     if conclusions.find_conclusion(text, is_marked=True) != parts.value:
         text = parts.value  # a string that opens a code block would take in the evidence
-    return Reply(text, answer.confidence, is_marked=True)
+    return Reply(text, confidence, is_marked=True)

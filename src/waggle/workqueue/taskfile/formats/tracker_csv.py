@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import csv
-import io
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 
 from msgspec import Struct
 
+from waggle.base.utils import csv_records
 from waggle.base.utils.grouping import group_pairs
 from waggle.workqueue.taskfile.formats.model import (
     Format,
@@ -24,12 +23,8 @@ from waggle.workqueue.taskfile.formats.vocabulary import (
     parse_priority,
     parse_status,
 )
-from waggle.workqueue.taskfile.limits import CSV_CELLS_MAX, FILE_BYTES_MAX, TASKS_MAX, check_limit
+from waggle.workqueue.taskfile.limits import CSV_CELLS_MAX, TASKS_MAX, check_limit
 
-HEADER_LINES_MAX = 30
-"""How many lines are searched for the header, which may follow titles and a `sep=` line."""
-_HEADER_CHARS_MAX = 128 * 1024
-_SEPARATORS = ",;\t|"
 _COLUMN_NAMES = {
     "title": "summary title",
     "id": "issuekey workitemkey key id",
@@ -79,19 +74,13 @@ class Header(Struct, frozen=True, kw_only=True):
         return [index for index in range(len(self.names)) if index not in read]
 
 
-def find_header(text: str, separators: str = _SEPARATORS) -> Header | None:
+def find_header(text: str, separators: str = csv_records.SEPARATORS) -> Header | None:
     """Return the first row that has a title column and a status or issue key column."""
-    lines = text[:_HEADER_CHARS_MAX].split("\n")[:HEADER_LINES_MAX]
-    if declared := re.match(r'"?sep=(.)', lines[0], re.IGNORECASE):
-        separators = declared[1].strip('"') or separators
-    for number, line in enumerate(lines, 1):
-        for separator in separators:
-            names = [normalize_word(cell) for cell in next(csv.reader([line], delimiter=separator))]
-            header = Header(line=number, separator=separator, names=names)
-            if header.find_columns("title") and (
-                header.find_columns("status") or "issuekey" in names
-            ):
-                return header
+    for record in csv_records.list_possible_headers(text, separators):
+        names = [normalize_word(cell) for cell in record.cells]
+        header = Header(line=record.last_line, separator=record.separator, names=names)
+        if header.find_columns("title") and (header.find_columns("status") or "issuekey" in names):
+            return header
     return None
 
 
@@ -134,20 +123,11 @@ def read_rows(header: Header, rows: Sequence[tuple[int, list[str]]]) -> ParsedTa
 
 def _iter_rows(text: str, header: Header) -> Iterator[tuple[int, list[str]]]:
     """Yield the rows that are not empty, each with the number of its first line."""
-    csv.field_size_limit(max(csv.field_size_limit(), FILE_BYTES_MAX))
-    lines = islice(io.StringIO(text), header.line, None)
-    reader = csv.reader(lines, delimiter=header.separator, strict=True, skipinitialspace=True)
-    line = header.line + 1
     try:
-        for cells in reader:
-            if any(map(str.strip, cells)):
-                yield line, cells
-            line = header.line + reader.line_num + 1
-    except csv.Error as error:
-        raise build_format_error(
-            f"the row on line {line} has a misplaced or unclosed quote",
-            "Fix that row, or export the file again.",
-        ) from error
+        for record in csv_records.iter_records(text, header.separator, header.line):
+            yield record.line, record.cells
+    except csv_records.CsvQuoteError as error:
+        raise build_format_error(str(error), "Fix that row, or export the file again.") from error
 
 
 def _find_row_problem(
@@ -163,7 +143,7 @@ def _find_row_problem(
 
 def _get_first(row: _Row, field: str) -> str:
     """Return a field's first value, without the quote that keeps it from being a formula."""
-    return re.sub(r"\A'(?=[=+@>-])", "", row[field][0]) if row[field] else ""
+    return csv_records.remove_formula_guard(row[field][0]) if row[field] else ""
 
 
 def _split_values(row: _Row, field: str) -> list[str]:

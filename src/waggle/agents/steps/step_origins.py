@@ -15,10 +15,10 @@ from hashlib import blake2b
 from waggle.agents.command_lines import abbreviate_home, resolve_logged_spec
 from waggle.agents.records.query_costs import SPEC_CHARS_MAX, list_sampled_endpoints
 from waggle.agents.records.runs import list_runs
+from waggle.agents.steps.step_agents import StepAgent, get_agent_name, read_sampler_name
 from waggle.base.errors import InvalidError
 from waggle.base.utils.text import sanitize_line
 from waggle.core.state.task_lists import list_tasks_of_step
-from waggle.interfaces.api.step_agents import StepAgent, get_agent_name, read_sampler_name
 
 SPEC_SHOWN_CHARS_MAX = 200
 
@@ -47,11 +47,11 @@ def has_sample_from(
     if not recorded:  # earlier versions have recorded no options for a reply without a token count
         return bool(present)
     specs = [format_logged_spec(agent) for agent in agents if isinstance(agent, str)]
-    return not set(map(_identify_agent, specs)).isdisjoint(map(_identify_agent, recorded))
+    return not set(map(identify_agent, specs)).isdisjoint(map(identify_agent, recorded))
 
 
 @lru_cache(maxsize=256)
-def _identify_agent(logged_spec: str) -> str:
+def identify_agent(logged_spec: str) -> str:
     """Return what shapes the answers of an agent, unlike its address, price or limits."""
     try:
         command = resolve_logged_spec(logged_spec)

@@ -1,4 +1,4 @@
-"""`Space.decide`: one durable step of a chain, which is sampled until the rule chooses.
+"""One durable step, which is sampled until the rule chooses.
 
 The loop holds no state of its own. It reads the log, does what the rule proposes and records that,
 so the same call continues after a kill or on another device.
@@ -8,80 +8,81 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import logging
-import warnings
+from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager
-from typing import Any
+from contextlib import asynccontextmanager
+from typing import Any, Generic, TypeVar
 
 from waggle.agents.runs.task_text import load_prompt_with_answers
+from waggle.agents.steps import step_agents, step_origins, step_tasks
+from waggle.agents.steps.group_writes import OpenSpace, WriteGroup, join_write_group
+from waggle.agents.steps.step_agents import SampleTurn
+from waggle.agents.steps.step_outages import AgentOutages
+from waggle.agents.steps.step_request import StepRequest
+from waggle.agents.steps.step_samples import SampleRecorder
+from waggle.agents.steps.step_tasks import CALLER, Premise
+from waggle.agents.steps.step_turns import StepTurn
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.polling import iter_poll_intervals
 from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line, shorten_id
 from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.journal import PendingLine
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import claims, prompts
 from waggle.core.state.fences import update_fences
+from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction, RuleProposal
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.checks import CONCLUSION, Check
 from waggle.core.winners import samples
-from waggle.core.winners.answer_states import choose_answer_of_step, record_state_after_evidence
+from waggle.core.winners.answer_states import prepare_choice_of_step, record_state_after_evidence
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.step_result import DecidedStep, OpenQuestionError
 from waggle.core.winners.steps import find_untrusted_decisions
-from waggle.interfaces.api import step_agents, step_origins, step_tasks
-from waggle.interfaces.api.step_agents import SampleTurn
-from waggle.interfaces.api.step_outages import AgentOutages
-from waggle.interfaces.api.step_request import StepRequest, build_step_body
-from waggle.interfaces.api.step_result import DecidedStep, OpenQuestionError
-from waggle.interfaces.api.step_samples import SampleRecorder
-from waggle.interfaces.api.step_tasks import CALLER, Premise
-from waggle.interfaces.api.step_turns import StepTurn
 
 PLACE_LEASE_S = 900
 """How long workers leave a shared question's place to a function that has not returned."""
 CONCLUSIONS_SHOWN_MAX = 5
 DEVICES_SHOWN_MAX = 5
-_LOG = logging.getLogger("waggle")
 
+R = TypeVar("R")
 RunPrograms = Callable[[Task, Sequence[str], int], Awaitable[Sequence[str]]]
 """Lets a race sample some programs within so many attempts, check and judge; returns problems."""
 
 
-class StepDecider:
-    """Takes one step from its first sample to its choice."""
+class StepSampler(ABC, Generic[R]):
+    """Takes the step `body` from its first sample to its choice."""
+
+    _writes: WriteGroup
 
     def __init__(
-        self,
-        request: StepRequest,
-        open_space: Callable[[], AbstractContextManager[LocalSpace]],
-        run_programs: RunPrograms,
+        self, request: StepRequest, body: TaskAdd, open_space: OpenSpace, run_programs: RunPrograms
     ) -> None:
         self._request = request
+        self._body = body
         self._open_space = open_space
         self._run_programs = run_programs
-        self._body = build_step_body(request)
         # Threads start on demand, and each function of a round gets its own.
         self._threads = ThreadPoolExecutor(SAMPLES_MAX)
         self._premises: list[Premise] = []
         self._task_id: str | None = None
         self._has_chosen = False
         self._has_sampled = False
-        self._outages = AgentOutages(request.agents)
+        self._outages = AgentOutages(request.agents, request.warn)
         self._untrusted: dict[str, str] | None = None
         """The digest that each untrusted device has chosen, once this call is about to pay."""
         self._prompt_by_hash: dict[str, str] = {}
         value_type = request.value_type
         self._read_value = value_type.read_json_value if value_type.schema else None
 
-    async def run(self) -> DecidedStep[Any]:
-        """Return the chosen answer. Raise OpenQuestionError, or what a function has raised."""
+    async def run(self) -> R:
+        """Return the step's result. Raise OpenQuestionError, or what a function has raised."""
         request = self._request
         with self._open_space() as space, space.hold_snapshot():
             space.refuse_if_invited("decide questions")
@@ -89,12 +90,27 @@ class StepDecider:
             self._body = step_tasks.identify_step(self._body, request.prompt, self._premises)
             turn = StepTurn(space.store_dir, space.name, self._body.step)
         try:
-            return await self._follow_rule(turn)
+            with join_write_group(self._open_space) as self._writes:
+                return await self._follow_rule(turn)
         finally:
             turn.release()
             self._threads.shutdown(wait=False)
 
-    async def _follow_rule(self, turn: StepTurn) -> DecidedStep[Any]:
+    @abstractmethod
+    def _is_finished(self, decision: AnswerDecision) -> bool:
+        """Return whether the step needs nothing more."""
+
+    @abstractmethod
+    def _build_result(
+        self, space: LocalSpace, reader: AnswerReader, task: Task, decision: AnswerDecision
+    ) -> R:
+        """Return the result of the finished step."""
+
+    @abstractmethod
+    def _select_turns(self, decision: AnswerDecision, count: int) -> list[SampleTurn]:
+        """Return who gives the next `count` samples. Raise an error if nobody can."""
+
+    async def _follow_rule(self, turn: StepTurn) -> R:
         pauses = iter_poll_intervals()
         repeated: tuple[AnswerDecision, Sequence[str]] | None = None
         errors = self._outages.errors
@@ -104,18 +120,19 @@ class StepDecider:
             with self._open_space() as space, space.hold_snapshot():
                 reader = AnswerReader(space)
                 work = None
-                if task := self._find_task(space, reader):
+                task = self._find_task(space, reader)
+                if task:
                     decision = reader.read_decision(task).with_attempts(self._body.attempts)
-                    if decision.chosen:
-                        return self._build_result(space, reader, task, decision, decision.chosen)
+                    if self._is_finished(decision):
+                        self._record_states(space, reader, task)
+                        return self._build_result(space, reader, task, decision)
                     if repeated and repeated[0] == decision:  # what was done has changed nothing
                         raise _build_open_error(space, task, decision, repeated[1])
                     if has_turn:
                         work = self._start_work(space, reader, task, decision)
-                elif has_turn:
-                    self._add_task(space)
-                    continue
-            if work is None:
+            if has_turn and not task:
+                await self._add_task()
+            elif work is None:
                 turn.release()  # another call may have the agents that this one waits for
                 await asyncio.sleep(next(pauses))
             else:
@@ -123,6 +140,20 @@ class StepDecider:
                 repeated = decision, await work
                 if len(errors) > failed_before:  # other agents take the turns of the failed ones
                     repeated = None
+
+    def _record_states(self, space: LocalSpace, reader: AnswerReader, task: Task) -> None:
+        record_state_after_evidence(space, task.id, reader, is_new=self._has_chosen)
+        if self._has_chosen:
+            update_fences(space, [task.id])
+
+    @asynccontextmanager
+    async def _collect_lines(self) -> AsyncIterator[list[PendingLine]]:
+        """Yield a list whose lines are written after the block, even if that raises an error."""
+        lines: list[PendingLine] = []
+        try:
+            yield lines
+        finally:
+            await self._writes.write(lines)
 
     def _find_task(self, space: LocalSpace, reader: AnswerReader) -> Task | None:
         """Return the step's task, if it has one. Raise an error if it cannot be decided now."""
@@ -137,14 +168,20 @@ class StepDecider:
             record_state_after_evidence(space, task.id, reader)
         return task
 
-    def _add_task(self, space: LocalSpace) -> None:
+    async def _add_task(self) -> None:
         if self._task_id is not None:
             raise WaggleError(
                 "failed",
                 f"step {shorten_id(self._task_id)} was dropped, removed or replaced",
                 "Repeat the call to ask it again.",
             )
-        self._task_id = step_tasks.add_task(space, self._body, self._request.prompt)
+        with self._open_space() as space:
+            line = step_tasks.prepare_task(space, self._body, self._request.prompt)
+        [written] = await self._writes.write([line])
+        self._task_id = written.id
+        if not self._body.assignee:
+            with self._open_space() as space:
+                update_fences(space, [written.id])
 
     def _start_work(
         self, space: LocalSpace, reader: AnswerReader, task: Task, decision: AnswerDecision
@@ -154,19 +191,23 @@ class StepDecider:
         if proposal.action is QuestionAction.SAMPLE:
             return self._start_samples(space, reader, task, decision, proposal.count)
         if proposal.action is QuestionAction.CHOOSE:
-            choose_answer_of_step(space, task, proposal, CALLER)
-            self._has_chosen = True
-            return _report_no_problem()
+            return self._write_choice(prepare_choice_of_step(space, task, proposal, CALLER))
         if proposal.action is QuestionAction.CHECK and callable(self._request.check):
             return self._call_check(self._request.check, self._read_values(space, proposal))
-        has_programs = any(map(step_agents.is_program, self._request.agents))
-        can_judge = self._request.has_judge or has_programs
         if proposal.action is QuestionAction.CHECK or (
-            proposal.action is QuestionAction.ASK_JUDGE and can_judge
+            proposal.action is QuestionAction.ASK_JUDGE and self._has_judges()
         ):
             return self._run_programs(task, (), self._body.attempts)
         outages = [error.message for error in self._outages.errors.values()]
         raise _build_open_error(space, task, decision, [proposal.reason, *outages])
+
+    def _has_judges(self) -> bool:
+        return self._request.has_judge or any(map(step_agents.is_program, self._request.agents))
+
+    async def _write_choice(self, lines: Sequence[PendingLine]) -> Sequence[str]:
+        await self._writes.write(lines)
+        self._has_chosen = True
+        return ()
 
     # --- samples ---------------------------------------------------------------------------------
 
@@ -185,17 +226,13 @@ class StepDecider:
         if self._untrusted is None:
             self._untrusted = find_untrusted_decisions(space.read_snapshot(), task.body.step)
             if self._untrusted:
-                # The logger is silent unless the program configures it.
-                warnings.warn(_describe_untrusted(self._untrusted), stacklevel=1)
+                self._request.warn(_describe_untrusted(self._untrusted))
         text_hash = reader.read_text_version(task).hash_with_note()
         if text_hash not in self._prompt_by_hash:
             _refuse_untrusted_text(space, task)
             given = step_tasks.list_given_answers(space, reader, self._premises)
             self._prompt_by_hash[text_hash] = load_prompt_with_answers(space, task, given=given)
-        open_turns = step_agents.iter_open_turns(self._request.agents, decision.tally.authors)
-        ready = self._outages.select_agents()
-        turns = itertools.islice((turn for turn in open_turns if turn.agent in ready), count)
-        return self._take_samples(task, text_hash, list(turns))
+        return self._take_samples(task, text_hash, self._select_turns(decision, count))
 
     async def _take_samples(
         self, task: Task, text_hash: str, turns: list[SampleTurn]
@@ -249,22 +286,24 @@ class StepDecider:
         prompt = self._prompt_by_hash[text_hash]
         reply = await step_agents.call_for_reply(turn, prompt, self._threads)
         by = Agent(name=turn.author)
-        with self._open_space() as space:
-            recorder = SampleRecorder(space, task, text_hash, self._read_value, by)
-            recorder.record_reply(reply, is_endpoint=False)
+        async with self._collect_lines() as lines:
+            with self._open_space() as space:
+                recorder = SampleRecorder(space, task, text_hash, self._read_value, by, lines)
+                recorder.record_reply(reply, is_endpoint=False)
         self._has_sampled = True
 
     async def _sample_endpoint(self, task: Task, text_hash: str, turn: SampleTurn) -> None:
         # httpx is slow to load, and functions do not need it.
         from waggle.agents.runs.endpoint_calls import call_endpoint
-        from waggle.interfaces.api.step_models import ModelTurn
+        from waggle.agents.steps.step_models import ModelTurn
 
         model = ModelTurn(turn, task)
         with self._open_space() as space:
             call = model.build_call(space, self._prompt_by_hash[text_hash], self._request)
         reply = await call_endpoint(call)
-        with self._open_space() as space:
-            error = model.record_reply(space, reply, text_hash, self._read_value)
+        async with self._collect_lines() as lines:
+            with self._open_space() as space:
+                error = model.record_reply(space, reply, text_hash, self._read_value, lines)
         if error:
             self._outages.errors[str(turn.agent)] = error
         else:
@@ -306,28 +345,36 @@ class StepDecider:
                 space.append(Draft(body=body), CALLER)
         return ()
 
+
+class StepDecider(StepSampler[DecidedStep[Any]]):
+    """One call of `decide`, whose agents take turns."""
+
+    def _is_finished(self, decision: AnswerDecision) -> bool:
+        return decision.chosen is not None
+
+    def _select_turns(self, decision: AnswerDecision, count: int) -> list[SampleTurn]:
+        open_turns = step_agents.iter_open_turns(self._request.agents, decision.tally.authors)
+        ready = self._outages.select_agents()
+        return list(itertools.islice((turn for turn in open_turns if turn.agent in ready), count))
+
     def _warn_about_other_agents(self, space: LocalSpace, decision: AnswerDecision) -> None:
         agents = self._request.agents
         if self._has_sampled or not agents:
             return
         authors = decision.tally.authors
         if not step_origins.has_sample_from(space.view.db, self._body.step, authors, agents):
-            warnings.warn(step_origins.describe_other_agents(agents), stacklevel=1)
+            self._request.warn(step_origins.describe_other_agents(agents))
 
     def _build_result(
-        self,
-        space: LocalSpace,
-        reader: AnswerReader,
-        task: Task,
-        decision: AnswerDecision,
-        chosen: BallotCandidate,
+        self, space: LocalSpace, reader: AnswerReader, task: Task, decision: AnswerDecision
     ) -> DecidedStep[Any]:
+        chosen = decision.chosen
+        assert chosen  # noqa: S101 - the step is finished
         conflict = decision.conflict
         if self._untrusted and not conflict and set(self._untrusted.values()) != {chosen.result}:
             conflict = f"conflicting choices: {_describe_untrusted(self._untrusted)}"
         if conflict:
-            _LOG.warning("step %s: %s", shorten_id(task.id), conflict)
-        record_state_after_evidence(space, task.id, reader, is_new=self._has_chosen)
+            self._request.log_warning(f"step {shorten_id(task.id)}: {conflict}")
         reader.read_digest(task)  # stores it, so that the next step need not read this one
         self._warn_about_other_agents(space, decision)
         text = read_answer_text(space, chosen)
@@ -359,10 +406,6 @@ def _describe_untrusted(devices: Collection[str]) -> str:
         "this step is asked again, although a device that is not trusted here has decided it. If "
         f"that device is yours, `waggle members trust {names} --reason mine` uses its answers"
     )
-
-
-async def _report_no_problem() -> Sequence[str]:
-    return ()
 
 
 def _read_conclusion(space: LocalSpace, answer: BallotCandidate) -> str:

@@ -1,4 +1,4 @@
-"""Record what a function or an endpoint has replied to a step."""
+"""The entries for what a function or an endpoint has replied to a step."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.journal import PendingLine
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import Candidate
@@ -17,13 +18,15 @@ from waggle.isolation.clients.output.reply import ReplyMessage, clean_reply
 
 
 class SampleRecorder(Struct, frozen=True):
-    """Appends one sample of `task`, whose text had the hash `text_hash`."""
+    """Adds one sample of `task`, whose text had the hash `text_hash`, to `lines`."""
 
     space: LocalSpace
     task: Task
     text_hash: str
     read_value: samples.ReadValue | None
     by: Agent
+    lines: list[PendingLine]
+    """The caller must write them even after an error, because the reply is paid for."""
     tokens: int | None = None
 
     def record_reply(self, text: str, *, is_endpoint: bool) -> None:
@@ -38,7 +41,7 @@ class SampleRecorder(Struct, frozen=True):
             self.record_failure(said, "it asked a question, and gave no line with ANSWER:")
             return
         if not is_endpoint and _concludes_equally(said, reply):
-            reply = Reply(said)  # a caller gets back what its function has returned
+            reply = Reply(said, reply.confidence)  # a caller gets back what it has returned
         self._record_answer(reply)
 
     def record_failure(self, text: str, reason: str) -> None:
@@ -56,14 +59,17 @@ class SampleRecorder(Struct, frozen=True):
         self._append(body, reply.text)
 
     def _build_sample(self, reply: Reply, read_value: samples.ReadValue | None) -> Candidate:
-        return samples.build_sample(
+        body = samples.build_sample(
             self.task, reply.text, self.text_hash, is_marked=reply.is_marked, read_value=read_value
         )
+        if self.task.body.wants_confidence:
+            return replace(body, confidence=reply.confidence)
+        return body
 
     def _append(self, body: Candidate, text: str) -> None:
         require_answer_size(body.size, self.space.config.content_bytes_max)
         body = replace(body, raced=True, blind=True, tokens=self.tokens)
-        samples.append_sample(self.space, body, text, self.by)
+        self.lines.append(self.space.prepare(samples.build_sample_draft(body, text), self.by))
 
 
 def _concludes_equally(text: str, reply: Reply) -> bool:

@@ -12,15 +12,15 @@ from waggle.agents.runs.task_text import GivenAnswer
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.journal import PendingLine
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import prompts, steps
-from waggle.core.state.fences import update_fences
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.candidates import get_task_id
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text, read_bare_answer
-from waggle.interfaces.api.step_result import DecidedStep
+from waggle.core.winners.step_result import DecidedStep
 
 CALLER = Agent(name="space.decide")
 """It is also the assignee of its questions, so that no worker pays for samples unasked."""
@@ -113,10 +113,6 @@ def _can_continue(decision: AnswerDecision) -> bool:
     return decision.has_premises and not decision.lacks_prompt
 
 
-def add_task(space: LocalSpace, body: TaskAdd, prompt: str) -> str:
-    """Add the task `body` for a step, and return its id."""
-    draft = Draft(body=body, content=prompts.build_prompt_attachment(prompt))
-    written = space.append(draft, CALLER)
-    if not body.assignee:
-        update_fences(space, [written.id])
-    return written.id
+def prepare_task(space: LocalSpace, body: TaskAdd, prompt: str) -> PendingLine:
+    """Return the line that adds the task `body` for a step."""
+    return space.prepare(Draft(body=body, content=prompts.build_prompt_attachment(prompt)), CALLER)

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import logging
 import os
-import warnings
 
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.records.query_costs import SAMPLE_QUERY, AskEnd
@@ -12,19 +10,19 @@ from waggle.agents.runs.endpoint_calls import EndpointCall, find_pause
 from waggle.agents.runs.instructions import build_endpoint_prompt, get_reply_schema
 from waggle.agents.runs.task_text import list_answer_files
 from waggle.agents.runs.time_limits import choose_request_timeout_s
+from waggle.agents.steps.step_agents import SampleTurn
+from waggle.agents.steps.step_origins import format_logged_spec
+from waggle.agents.steps.step_request import StepRequest
+from waggle.agents.steps.step_samples import SampleRecorder
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.journal import PendingLine
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.winners import samples
-from waggle.interfaces.api.step_agents import SampleTurn
-from waggle.interfaces.api.step_origins import format_logged_spec
-from waggle.interfaces.api.step_request import StepRequest
-from waggle.interfaces.api.step_samples import SampleRecorder
 from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
 from waggle.isolation.clients.endpoints.requests import list_warnings
 
-_LOG = logging.getLogger("waggle")
 _CODES_BY_FAILURE = {"no_model": "not_found", "too_long": "limit", "failed": "invalid"}
 """Any other failure lies with the server or the environment."""
 
@@ -56,7 +54,7 @@ class ModelTurn:
     def build_call(self, space: LocalSpace, prompt: str, request: StepRequest) -> EndpointCall:
         assert self._command.endpoint  # noqa: S101 - programs run in a race
         for warning in list_warnings(self._command.endpoint, os.environ):
-            warnings.warn(warning, stacklevel=1)
+            request.warn(warning)
         return EndpointCall(
             endpoint=self._command.endpoint,
             prompt=build_endpoint_prompt(self._task, prompt),
@@ -66,7 +64,7 @@ class ModelTurn:
             attachments=list_answer_files(space, self._task),
             schema=get_reply_schema(self._task),
             number=self._turn.number,
-            on_warning=lambda message: _LOG.warning("%s: %s", self._command.name, message),
+            on_warning=lambda message: request.log_warning(f"{self._command.name}: {message}"),
         )
 
     def record_reply(
@@ -75,17 +73,18 @@ class ModelTurn:
         reply: EndpointReply,
         text_hash: str,
         read_value: samples.ReadValue | None,
+        lines: list[PendingLine],
     ) -> WaggleError | None:
-        """Record `reply` and its cost. Return the error if it is no sample, not even a bad one."""
+        """Add `reply` and its cost to `lines`. Return the error if it is not even a bad sample."""
         by = self._identify_author(reply)
         failure = reply.failure
         if failure and not failure.is_bad_sample:
             if reply.tokens or reply.cost_microusd:
-                self._record_cost(space, reply, by)
+                lines.append(self._prepare_cost(space, reply, by))
             return build_agent_error(self._spec, failure)
-        recorder = SampleRecorder(space, self._task, text_hash, read_value, by, reply.tokens)
+        recorder = SampleRecorder(space, self._task, text_hash, read_value, by, lines, reply.tokens)
         try:
-            self._record_cost(space, reply, by)
+            lines.append(self._prepare_cost(space, reply, by))
         finally:
             if failure:
                 recorder.record_failure(reply.text, failure.text)
@@ -93,7 +92,7 @@ class ModelTurn:
                 recorder.record_reply(reply.text, is_endpoint=True)
         return None
 
-    def _record_cost(self, space: LocalSpace, reply: EndpointReply, by: Agent) -> None:
+    def _prepare_cost(self, space: LocalSpace, reply: EndpointReply, by: Agent) -> PendingLine:
         body = AskEnd(
             command=format_logged_spec(self._spec),
             name=SAMPLE_QUERY,
@@ -101,7 +100,7 @@ class ModelTurn:
             tokens=reply.tokens,
             cost_microusd=reply.cost_microusd,
         )
-        space.append(Draft(body=body), by)
+        return space.prepare(Draft(body=body), by)
 
     def _identify_author(self, reply: EndpointReply) -> Agent:
         model = reply.model or self._command.model

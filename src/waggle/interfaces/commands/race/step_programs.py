@@ -2,26 +2,55 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future
+from contextlib import closing
+
+from msgspec.structs import replace
 
 from waggle.agents.command_lines import abbreviate_home
 from waggle.agents.races import run_planning
 from waggle.agents.races.preflight import ProgramSearch, check_agent_programs
 from waggle.agents.races.race_status import select_runs
+from waggle.agents.steps.step_tasks import CALLER
 from waggle.base.errors import WaggleError
 from waggle.core.state.tasks import Task
-from waggle.interfaces.api.step_tasks import CALLER
+from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.race.output import RaceResult
+from waggle.interfaces.commands.race.request import RaceRequest
 
 
-def list_problems(result: RaceResult) -> list[str]:
+async def race_step(
+    create_context: Callable[[], Context],
+    options: RaceRequest,
+    task: Task,
+    programs: Sequence[str],
+    attempts: int,
+) -> list[str]:
+    """Let a race with `options` sample `programs`, check and judge. Return its problems."""
+
+    def run_race(stopped: Future[None]) -> RaceResult:
+        with closing(create_context()) as context:
+            context.agent = CALLER
+            bind_stop_future(context, stopped)
+            if programs:
+                _plan_runs(context, task, programs)
+            request = replace(options, resume=True, task=task.id, attempts=attempts)
+            result: RaceResult = context.execute(load_command("race"), request)
+            return result
+
+    return _list_problems(await CancellableThread().run_job(run_race))
+
+
+def _list_problems(result: RaceResult) -> list[str]:
     """Return what has kept the race that ended with `result` from a sample or a decision."""
     silent = [run for run in result.runs if run.status != "done" and run.note]
     return result.unfinished or [f"{run.agent}: {run.note}" for run in silent[-1:]]
 
 
-def plan_runs(context: Context, task: Task, programs: Sequence[str]) -> None:
+def _plan_runs(context: Context, task: Task, programs: Sequence[str]) -> None:
     """Plan one sample of each of `programs`. A run that a race has left counts as one."""
     space, repository = context.space, context.repository
     base = task.body.base or "HEAD"

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-import warnings
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from waggle.agents.command_lines import is_endpoint
+from waggle.agents.steps.step_agents import StepAgent
 from waggle.base.errors import WaggleError
-from waggle.interfaces.api.step_agents import StepAgent
-from waggle.interfaces.api.step_result import OpenQuestionError
+from waggle.core.winners.step_result import OpenQuestionError
 
 
 class AgentOutages:
     """Remembers which of `agents` have failed in one call."""
 
-    def __init__(self, agents: Sequence[StepAgent]) -> None:
+    def __init__(self, agents: Sequence[StepAgent], warn: Callable[[str], object]) -> None:
         self._agents = agents
+        self._warn = warn
         self.errors: dict[str, WaggleError] = {}
         """Why each of the programs and endpoints that have failed gave no sample."""
 
@@ -25,14 +25,14 @@ class AgentOutages:
         remaining = [agent for agent in self._agents if agent not in failed]
         if not remaining:
             raise self._combine_errors()
-        paused = _find_pauses(remaining)
+        paused = find_pauses(remaining)
         ready = [agent for agent in remaining if agent not in list(paused)]
         if not ready:  # they may have recovered, and nobody else can answer
             ready = remaining
             paused = {}
         for error in (*self.errors.values(), *paused.values()):
-            # Fewer agents now check each other. The logger would be silent by default.
-            warnings.warn(f"{error.message}. The other agents take its turns", stacklevel=1)
+            # Fewer agents now check each other.
+            self._warn(f"{error.message}. The other agents take its turns")
         return ready
 
     def _combine_errors(self) -> WaggleError:
@@ -44,12 +44,12 @@ class AgentOutages:
         return WaggleError(first.code, message, first.next_step)
 
 
-def _find_pauses(agents: Sequence[StepAgent]) -> dict[str, WaggleError]:
+def find_pauses(agents: Sequence[StepAgent]) -> dict[str, WaggleError]:
     """Return those endpoints among `agents` that have lately failed in other calls."""
     specs = [agent for agent in agents if isinstance(agent, str) and is_endpoint(agent)]
     if not specs:
         return {}
-    from waggle.interfaces.api import step_models  # httpx is slow to load
+    from waggle.agents.steps import step_models  # httpx is slow to load
 
     paused = {}
     for spec in specs:

@@ -6,47 +6,21 @@ import asyncio
 import contextvars
 import inspect
 import itertools
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from os import PathLike
-from typing import Any, TypeAlias, TypedDict
+from typing import Any, TypeAlias
 
 from msgspec import Struct
 
 from waggle.agents.call_function import encode_answer
 from waggle.agents.command_lines import is_endpoint, resolve_agent_spec
 from waggle.base.utils.ids import get_writer_name
-from waggle.interfaces.api.function_agents import AgentLike, build_agent_commands
 
 StepAgent: TypeAlias = str | Callable[..., Any]
 """A value of `--agent`, or a function that takes the prompt and optionally `sample`."""
 _NUMBER_SEPARATOR = "#"
 _NAME_CHARS_MAX = 48
-
-
-class ProgramOptions(TypedDict, total=False):
-    """The options of `waggle race` that apply to the programs, check and judge of a step."""
-
-    timeout: float
-    silence_timeout: float
-    jobs: int
-    writable: str | PathLike[str] | Sequence[str | PathLike[str]]
-    readable: str | PathLike[str] | Sequence[str | PathLike[str]]
-    env: str | Sequence[str]
-    port: int | Sequence[int]
-    network: str | Sequence[str]
-    sandbox: str
-    no_box: bool
-
-
-def collect_race_options(options: Mapping[str, Any], judge: AgentLike | None) -> dict[str, Any]:
-    """Return the options for a step's race. A misspelled one is refused even if none runs."""
-    if unknown := options.keys() - ProgramOptions.__optional_keys__:
-        raise TypeError(f"decide does not accept {', '.join(sorted(unknown))}")
-    if judge is None:
-        return dict(options)
-    return {**options, "judge": build_agent_commands(judge)[0]}
 
 
 class SampleTurn(Struct, frozen=True):
@@ -55,11 +29,14 @@ class SampleTurn(Struct, frozen=True):
     agent: StepAgent
     number: int
     takes_number: bool = False
+    name: str = ""
+    """Sets the agent apart from others that `get_agent_name` calls the same."""
 
     @property
     def author(self) -> str:
         """The name under which a sample from this process is recorded."""
-        return f"{get_agent_name(self.agent)}{_NUMBER_SEPARATOR}{self.number}"
+        name = self.name or get_agent_name(self.agent)
+        return f"{name}{_NUMBER_SEPARATOR}{self.number}"
 
 
 def get_agent_name(agent: StepAgent) -> str:
@@ -75,6 +52,11 @@ def get_agent_name(agent: StepAgent) -> str:
 def read_sampler_name(writer: str) -> str:
     """Return the agent's name in a `SampleTurn.author`, or "" for any other `writer`."""
     return get_writer_name(writer).rpartition(_NUMBER_SEPARATOR)[0]
+
+
+def remove_sample_number(name: str) -> str:
+    """Return the agent's name in `name`, which may be a `SampleTurn.author`."""
+    return name.rpartition(_NUMBER_SEPARATOR)[0] or name
 
 
 def is_program(agent: StepAgent) -> bool:
@@ -96,7 +78,7 @@ def iter_open_turns(agents: Sequence[StepAgent], authors: Collection[str]) -> It
     """
     numbers = [read_sample_number(author) for author in authors]
     by_programs = numbers.count(None)
-    takes_number = [_takes_sample_number(agent) for agent in agents]
+    takes_number = [takes_sample_number(agent) for agent in agents]
     for number in itertools.count():
         place = number % len(agents)
         agent = agents[place]
@@ -127,7 +109,7 @@ async def call_in_background(
     return await result if inspect.isawaitable(result) else result
 
 
-def _takes_sample_number(agent: StepAgent) -> bool:
+def takes_sample_number(agent: StepAgent) -> bool:
     """Return whether `agent` is a function with a parameter named `sample`."""
     if isinstance(agent, str):
         return False

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+import warnings
 from collections.abc import Callable, Iterable, Sequence
 from types import UnionType
 from typing import Any
@@ -10,6 +12,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.command_lines import resolve_agent_spec
+from waggle.agents.steps.step_agents import StepAgent
+from waggle.agents.steps.step_tasks import CALLER
+from waggle.agents.steps.value_types import ValueType
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.core.state import prompts
@@ -17,13 +22,18 @@ from waggle.core.state.edit_rules import require_task_text
 from waggle.core.state.question_terms import apply_terms
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.votes.json_values import encode_json
-from waggle.interfaces.api.step_agents import StepAgent
-from waggle.interfaces.api.step_result import DecidedStep
-from waggle.interfaces.api.step_tasks import CALLER
-from waggle.interfaces.api.value_types import ValueType
+from waggle.core.winners.step_result import DecidedStep
 
 DEFAULT_LEAD = 2
 TITLE_CHARS_MAX = 200
+
+
+def _warn_caller(message: str) -> None:
+    warnings.warn(message, stacklevel=1)
+
+
+def _log_warning(message: str) -> None:
+    logging.getLogger("waggle").warning("%s", message)
 
 
 class StepRequest(Struct, frozen=True, kw_only=True):
@@ -34,17 +44,22 @@ class StepRequest(Struct, frozen=True, kw_only=True):
     key: str
     lead: int | None
     attempts: int | None
-    after: Sequence[DecidedStep[Any] | str]
+    after: Sequence[DecidedStep[Any] | str] = ()
     value_type: ValueType
     check: str | Callable[[Any], object] | None
     has_judge: bool
-    shared: bool
+    shared: bool = False
     title: str = ""
     explain: bool = False
     vote_on: Sequence[str] = ()
     quote_after: bool = True
     timeout_s: float | None = None
     silence_s: float | None = None
+    wants_confidence: bool = False
+    warn: Callable[[str], object] = _warn_caller
+    """Receives what the user must know. The logger is silent unless the program configures it."""
+    log_warning: Callable[[str], object] = _log_warning
+    """Receives passing trouble, such as a request that is repeated."""
 
 
 def list_values(argument: object) -> list[Any]:
@@ -69,15 +84,14 @@ def build_step_body(request: StepRequest) -> TaskAdd:
     for name, number in (("lead", request.lead), ("attempts", request.attempts)):
         if number is not None and number < 1:
             raise WaggleError("usage", f"{name} must be at least 1", f"Omit {name}, or raise it.")
-    title = request.title.strip() or request.prompt.strip()
     body = TaskAdd(
-        title=title.splitlines()[0].strip()[:TITLE_CHARS_MAX],
-        prompt=prompts.truncate_for_entry(request.prompt),
+        title="",
         wants_answer=True,
         assignee="" if request.shared else CALLER.name,
         has_check_function=callable(request.check),
         step_key=request.key,
         withholds_answers=bool(request.after) and not request.quote_after,
+        wants_confidence=request.wants_confidence,
     )
     body = apply_terms(
         body,
@@ -90,7 +104,16 @@ def build_step_body(request: StepRequest) -> TaskAdd:
     )
     if request.attempts is None:  # every agent can get a turn
         body = replace(body, attempts=min(max(body.attempts, len(request.agents)), SAMPLES_MAX))
-    return replace(body, step_key=_extend_key(body))
+    body = replace(body, step_key=_extend_key(body))
+    return set_step_text(body, request.prompt, request.title)
+
+
+def set_step_text(body: TaskAdd, prompt: str, title: str) -> TaskAdd:
+    """Return `body` with `prompt`, and with `title` or else the first line of `prompt`."""
+    first_line = (title.strip() or prompt.strip()).splitlines()[0]
+    return replace(
+        body, title=first_line.strip()[:TITLE_CHARS_MAX], prompt=prompts.truncate_for_entry(prompt)
+    )
 
 
 def _require_supported_types(request: StepRequest) -> None:

@@ -1,0 +1,14 @@
+"""One durable step, which is sampled until the rule chooses: `decide`, and each row of a table.
+
+decide        takes a step from its first sample to its choice
+step_request  checks its arguments, and builds its task
+step_tasks    finds or adds the task of a step
+step_turns    lets one of several identical calls pay for a step
+step_agents   whose turn it is, and how a function is called
+step_outages  the agents that a step passes over
+step_models   the samples that a step takes from an endpoint
+step_samples  the entries for the replies of functions and endpoints
+step_origins  whether recorded samples came from the agents that are given now
+group_writes  lets concurrent steps share one durable transaction
+value_types   the type of a step's value
+"""

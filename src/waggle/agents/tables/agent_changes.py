@@ -1,0 +1,54 @@
+"""Whether the recorded samples of a table came from the agents that a run gives now. Pure.
+
+Agents are no part of a row's identity, so that other models can continue a table. But a user who
+has changed a model or a system message usually expects other answers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from waggle.agents.records.query_costs import AgentUsage
+from waggle.agents.steps.step_origins import identify_agent
+from waggle.agents.tables.listing import TableListing
+from waggle.agents.tables.panel import find_agent_name
+from waggle.agents.tables.row_records import RowRecord
+from waggle.agents.tables.table_report import read_usage_name
+from waggle.base.utils.text import format_truncated_list
+
+NAMES_SHOWN_MAX = 5
+
+
+def describe_changed_agents(
+    listing: TableListing,
+    earlier: TableListing | None,
+    records: Collection[RowRecord],
+    usages: Sequence[AgentUsage],
+) -> str:
+    """Say how the agents of `listing` differ from the recorded ones, if they do."""
+    agents = listing.agents
+    authors = {author for record in records for author in record.authors}
+    recorded = {find_agent_name(author, agents) for author in authors}
+    if not recorded:
+        return ""
+    altered = set()
+    for usage in usages:
+        name = read_usage_name(usage)
+        if name in recorded and name in agents and identify_agent(usage.command) != agents[name]:
+            altered.add(name)
+    added = agents.keys() - earlier.agents.keys() - recorded if earlier else set()
+    changes = [
+        f"{description}: {format_truncated_list(sorted(names), NAMES_SHOWN_MAX)}"
+        for description, names in (
+            ("no longer given", recorded - agents.keys()),
+            ("with another model or other options", altered),
+            ("new", added),
+        )
+        if names
+    ]
+    if not changes:
+        return ""
+    return (
+        f"the agents have changed since rows were answered ({'; '.join(changes)}). The recorded "
+        "samples still count, also in the scores. To ask about every row again, give a new --key"
+    )

@@ -1,0 +1,189 @@
+"""What the log says about each row of a table."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents.records.query_costs import sum_usage_by_agent
+from waggle.agents.steps.step_tasks import find_task_to_continue
+from waggle.base.errors import NotFoundError
+from waggle.base.utils.clock import SAMPLES_MAX
+from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.ids import get_writer_name
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor, read_mentions_since
+from waggle.core.state.tasks import Task, list_tasks_by_id
+from waggle.core.votes import answer_schemas, candidates, conclusions, json_values
+from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.answer_rule import QuestionAction
+from waggle.core.votes.answer_tally import Conclusion
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.samples import extract_conclusion
+
+NEVER = SAMPLES_MAX + 1
+"""The `attempts_needed` of a row that only a judge or a person can decide."""
+_CACHE_FILE = "rows.json"
+_RULES_VERSION = 1
+
+
+class RecordedAnswer(Struct, frozen=True, array_like=True, gc=False):
+    """The samples of a row that agree."""
+
+    candidate: str
+    value: str
+    """As JSON."""
+    authors: tuple[str, ...]
+    """The agents' names in the log. A person's answer has none."""
+    confidences: tuple[int, ...]
+    is_viable: bool
+    """Whether it has neither failed the check nor been voted out."""
+
+
+class RowRecord(Struct, frozen=True, array_like=True, gc=False):
+    """The decision on one row, as far as a report needs it."""
+
+    task: str
+    authors: tuple[str, ...]
+    """The agents that have used an attempt, even for an answer that cannot count."""
+    answers: tuple[RecordedAnswer, ...]
+    chosen: str
+    """The candidate of one of `answers`, or ""."""
+    is_approved: bool
+    attempts_needed: int
+    """The least limit on its samples with which the rule goes on by itself."""
+    problem: str
+    """Why most of the samples that cannot count are malformed."""
+    cost_microusd: int
+
+
+def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRecord | None:
+    """Return the record of `step`, or None if it has no task. Raise `not_found` for a lost text."""
+    task = find_task_to_continue(space, reader, step)
+    if task is None:
+        return None
+    decision = reader.read_decision(task)
+    typed = {answer.author for answer in decision.answers if not answer.raced}
+    problems = Counter(decision.malformed.values()).most_common(1)
+    usages = sum_usage_by_agent(space.view.db, task.id)
+    return RowRecord(
+        task=task.id,
+        authors=tuple(sorted(map(get_writer_name, decision.tally.authors - typed))),
+        answers=tuple(
+            _read_answer(space, task, decision, item) for item in decision.tally.conclusions
+        ),
+        chosen=decision.chosen.id if decision.chosen else "",
+        is_approved=bool(decision.approved_ms),
+        attempts_needed=_count_attempts_needed(decision),
+        problem=problems[0][0] if problems else "",
+        cost_microusd=sum(usage.cost_microusd or 0 for usage in usages),
+    )
+
+
+def _count_attempts_needed(decision: AnswerDecision) -> int:
+    if decision.has_choice:
+        return NEVER
+    proposal = decision.with_attempts(SAMPLES_MAX).propose()
+    if proposal.action is QuestionAction.SAMPLE:
+        return len(decision.tally.authors) + proposal.count
+    if proposal.action in {QuestionAction.CHOOSE, QuestionAction.CHECK}:
+        return 0
+    return NEVER
+
+
+def _read_answer(
+    space: LocalSpace, task: Task, decision: AnswerDecision, conclusion: Conclusion
+) -> RecordedAnswer:
+    chosen_id = decision.chosen.id if decision.chosen else None
+    shown = next((item for item in conclusion.answers if item.id == chosen_id), conclusion.first)
+    samples = [answer for answer in conclusion.answers if answer.raced]
+    return RecordedAnswer(
+        candidate=shown.id,
+        value=json_values.format_json(_read_value(space, task, shown)),
+        authors=tuple(get_writer_name(sample.author) for sample in samples),
+        confidences=tuple(item.confidence for item in samples if item.confidence is not None),
+        is_viable=conclusion.has_passed is not False and not conclusion.is_voted_out,
+    )
+
+
+def _read_value(space: LocalSpace, task: Task, answer: BallotCandidate) -> object:
+    text = extract_conclusion(answer, read_answer_text(space, answer))
+    if not task.body.schema:
+        return conclusions.remove_decoration(text)
+    try:
+        return answer_schemas.read_recorded_value(text, task.body.schema)
+    except ValueError:  # a caller's type has accepted it, and can be more lenient than its schema
+        return conclusions.list_readings(text)[0]
+
+
+class _SavedRecords(Struct, frozen=True):
+    premises: str
+    cursor: MentionCursor
+    records: dict[str, RowRecord]
+
+
+class RowRecords:
+    """The results of `read_row_record` for `steps`. It reads only those that entries have named."""
+
+    def __init__(self, store_dir: str, steps: Iterable[str]) -> None:
+        self._path = os.path.join(store_dir, _CACHE_FILE)
+        self._steps = set(steps) - {""}
+        saved = read_cache_file(self._path, _SavedRecords) or _SavedRecords("", (0, 0), {})
+        self._premises = saved.premises
+        self._cursor = saved.cursor
+        self.by_step = {step: item for step, item in saved.records.items() if step in self._steps}
+        self._unread = self._steps - self.by_step.keys()
+        self._is_saved = True
+        self.added_cost_microusd = 0
+        """By how much the cost of all records has grown. The caller may reset it."""
+
+    def refresh(self, space: LocalSpace) -> None:
+        """Bring `by_step` up to date with the log."""
+        with space.hold_snapshot():
+            view = space.read_snapshot()
+            premises = f"{view.trust_digest} {_RULES_VERSION}"
+            cursor = get_mention_cursor(view.db)
+            outdated = self._steps
+            if premises == self._premises:
+                outdated = self._unread | self._find_named_steps(space)
+            self._unread = set()
+            for step in outdated:
+                self._read_again(space, step)
+        if (premises, cursor) != (self._premises, self._cursor):
+            self._is_saved = False
+        self._premises = premises
+        self._cursor = cursor
+
+    def _find_named_steps(self, space: LocalSpace) -> set[str]:
+        db = space.view.db
+        named = read_mentions_since(db, self._cursor)
+        if named is None:
+            return self._steps
+        tasks: Sequence[Task] = list_tasks_by_id(db, named | candidates.list_tasks_of(db, named))
+        return self._steps.intersection(task.body.step for task in tasks)
+
+    def _read_again(self, space: LocalSpace, step: str) -> None:
+        before = self.by_step.pop(step, None)
+        try:
+            # A reader remembers each decision, which would add up over a large table.
+            record = read_row_record(space, AnswerReader(space), step)
+        except NotFoundError:  # no entry says when the file of a long answer arrives
+            self._unread.add(step)
+            return
+        if record is None:
+            return
+        self.by_step[step] = record
+        self.added_cost_microusd += record.cost_microusd - (before.cost_microusd if before else 0)
+        self._is_saved = self._is_saved and record == before
+
+    def save(self) -> None:
+        """Store the records for the next reader, unless they are stored already."""
+        if not self._is_saved:
+            saved = _SavedRecords(self._premises, self._cursor, self.by_step)
+            write_cache_file(self._path, msgspec.json.encode(saved))
+            self._is_saved = True

@@ -1,0 +1,119 @@
+"""What `race --rows` and `decide_rows` return."""
+
+from __future__ import annotations
+
+from typing import Any, Literal, TypeAlias
+
+from waggle.base.utils.model import Model
+
+RowStatus: TypeAlias = Literal["decided", "approved", "known", "open", "failed", "pending"]
+
+
+class RowAnswer(Model, frozen=True, kw_only=True, gc=False):
+    """One of the different answers to a row."""
+
+    value: Any
+    """A JSON value. It is untrusted."""
+    candidate: str
+    agents: tuple[str, ...]
+    """Who has given it, once for each sample. It is empty if a person has typed it."""
+    confidence: int | None
+    """The mean of what those agents have stated, in percent, or None if none has."""
+
+
+class DecidedRow(Model, frozen=True, kw_only=True, gc=False):
+    """The state of one row."""
+
+    number: int
+    """Its position among the rows, from 1."""
+    status: RowStatus
+    value: Any = None
+    """The chosen or known answer, or the leader of an open row. It is untrusted."""
+    votes: int = 0
+    """How many samples agree with `value`."""
+    samples: int = 0
+    answers: tuple[RowAnswer, ...] = ()
+    """The answers that can be chosen. The chosen or leading one is first."""
+    task: str = ""
+    """The row's question, which commands such as `choose` and `approve` take."""
+    problem: str = ""
+    """Why it has failed, or why it has no `value` of the requested type."""
+
+
+class AgentScore(Model, frozen=True, kw_only=True):
+    """How one agent has done on a table."""
+
+    name: str
+    is_asked: bool
+    """False if the known rows show that it is clearly worse than the best agent."""
+    right: int
+    """On how many of the scored rows its first sample was right."""
+    unanswered: int
+    """On how many of those it gave no sample, which counts as wrong."""
+    compared: int
+    """How many decided or approved rows it has a sample for."""
+    agreed: int
+    """On how many of those it gave the chosen answer. This is not its accuracy."""
+    tokens: int | None
+    cost_microusd: int | None
+    """In millionths of a dollar, or None if it reports no price."""
+
+
+class AccuracyEstimate(Model, frozen=True, kw_only=True):
+    """The vote, replayed on the known rows. It holds for the others only if those are typical."""
+
+    right: int
+    decided: int
+    """How many of the scored rows the vote would have decided."""
+    low: float
+    """The lower end of the 95 % interval of `right / decided`."""
+    high: float
+
+
+class RowProblem(Model, frozen=True, kw_only=True):
+    """A reason for which rows have failed."""
+
+    problem: str
+    rows: int
+    first: int
+    """The number of the first such row."""
+
+
+class TableSummary(Model, frozen=True, kw_only=True):
+    """The state of a table, as of the rows of its last run."""
+
+    name: str
+    """Identifies the table, and is the name of its space."""
+    question: str
+    source: str
+    """The file that the rows came from."""
+    counts: dict[str, int]
+    """The number of rows with each status."""
+    scored: int
+    """The number of different known rows on which the agents were scored."""
+    agents: tuple[AgentScore, ...]
+    """In the order in which they are asked. Those that are left out come last."""
+    estimate: AccuracyEstimate | None
+    has_other_evidence: bool
+    """Whether a check or a judge also decides rows, which `estimate` does not reflect."""
+    problems: tuple[RowProblem, ...]
+    """The commonest reasons for failed rows."""
+    tokens: int | None
+    cost_microusd: int | None
+    """What all runs of the table have cost, without the agents that report no price."""
+    is_complete: bool
+    """Whether each row within the limit is decided, approved or known."""
+    stopped: str = ""
+    """Why the run did not ask about all rows, with the next step."""
+    out: str = ""
+    """The file that the run has written."""
+    shared_with: str = ""
+    """The remote that has received the table in this run."""
+    not_shared: str = ""
+    """Why that remote has not received the results, with the next step."""
+
+
+class DecidedTable(TableSummary, frozen=True, kw_only=True):
+    """A table with its rows, in the order of the input."""
+
+    rows: tuple[DecidedRow, ...]

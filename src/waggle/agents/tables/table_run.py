@@ -1,0 +1,328 @@
+"""Asks about the rows of a table: first the known ones, and then the others, within a budget."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.records.query_costs import AgentUsage, sum_usage_by_agent
+from waggle.agents.steps.decide import RunPrograms
+from waggle.agents.steps.group_writes import OpenSpace
+from waggle.agents.steps.step_agents import is_program
+from waggle.agents.tables.agent_changes import describe_changed_agents
+from waggle.agents.tables.listing import ListedRow, TableListing, load_listing, save_listing
+from waggle.agents.tables.panel import count_attempts
+from waggle.agents.tables.row_records import RowRecords
+from waggle.agents.tables.row_sampler import NoAgentLeftError, RowRound, RowSampler
+from waggle.agents.tables.table_plan import TablePlan
+from waggle.agents.tables.table_report import TableStanding
+from waggle.agents.tables.table_result import DecidedTable
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_dollars, sanitize_line
+from waggle.core.events import RowProgress
+from waggle.core.winners.step_result import OpenQuestionError
+
+DEFAULT_JOBS = 64
+DEFAULT_PROGRAM_JOBS = 8
+PROGRESS_INTERVAL_S = 1
+OUTAGE_ROWS_MAX = 32
+"""A run stops once its agents have been unavailable for this many rows in succession."""
+PROBLEM_CHARS_MAX = 400
+_ROW_ERROR_CODES = frozenset({"held", "invalid", "limit", "failed"})
+"""The errors that a row's own content can cause. Any other would also hit the next row."""
+_QUARANTINED = "the row or a reply to it seems to contain a secret, which was not recorded"
+
+
+class TableHooks(Struct, frozen=True, kw_only=True):
+    """What the interface provides to a run."""
+
+    open_space: OpenSpace
+    run_programs: RunPrograms
+    warn: Callable[[str], object]
+    on_progress: Callable[[RowProgress], object]
+
+
+class TableRun:
+    """One run of `plan`."""
+
+    def __init__(self, plan: TablePlan, hooks: TableHooks) -> None:
+        self._plan = plan
+        self._hooks = hooks
+        self._listing = plan.listing
+        with hooks.open_space() as space:
+            self._store_dir = space.store_dir
+            self._now_ms = space.runtime.now_ms
+            self._records = RowRecords(space.store_dir, (row.step for row in plan.listing.rows))
+            self._records.refresh(space)
+            self._usages = sum_usage_by_agent(space.view.db)
+        self._records.added_cost_microusd = 0
+        self._earlier = load_listing(self._store_dir)
+        has_programs = any(map(is_program, plan.agents.values()))
+        self._jobs = plan.request.jobs or (DEFAULT_PROGRAM_JOBS if has_programs else DEFAULT_JOBS)
+        self._problems: dict[str, str] = {}
+        """Why each step could not be asked as far as the rule wanted."""
+        self._warned: set[str] = set()
+        self._stopped = ""
+        self._error: WaggleError | None = None
+        self._outage_rows = 0
+        self._running = 0
+        self._row_cost_microusd: int | None = None
+        """The highest cost of a row in this run, once one has been answered."""
+        self._row_has_ended = asyncio.Condition()
+        self._progress = _ProgressCounter(self._now_ms())
+
+    async def ask_rows(self) -> None:
+        """Ask about the rows that need it. Raise an error that is not specific to a row."""
+        save_listing(self._store_dir, self._listing)
+        records = self._records.by_step.values()
+        if changes := describe_changed_agents(self._listing, self._earlier, records, self._usages):
+            self._hooks.warn(changes)
+        ticker = asyncio.create_task(self._report_regularly())
+        try:
+            await self._ask_round(is_scoring=True)
+            await self._ask_round(is_scoring=False)
+        finally:
+            ticker.cancel()
+            await asyncio.wait({ticker})
+        if error := self._error or (None if ticker.cancelled() else ticker.exception()):
+            raise error
+
+    def build_report(self) -> DecidedTable:
+        """Return the table as it is now, also after an error or a cancellation."""
+        standing = self._read_standing()
+        if self._problems:
+            save_listing(self._store_dir, self._add_problems())
+        self._records.save()
+        with self._hooks.open_space() as space:
+            usages: Sequence[AgentUsage] = sum_usage_by_agent(space.view.db)
+        return replace(standing.build_report(usages), stopped=self._stopped)
+
+    def _add_problems(self) -> TableListing:
+        rows = list(self._listing.rows)
+        for index, row in enumerate(rows):
+            if row.step in self._problems:
+                rows[index] = replace(row, problem=self._problems[row.step])
+        return replace(self._listing, rows=rows)
+
+    def _read_standing(self) -> TableStanding:
+        self._refresh_records()
+        return TableStanding(self._add_problems(), self._records.by_step)
+
+    def _refresh_records(self) -> None:
+        with self._hooks.open_space() as space:
+            self._records.refresh(space)
+
+    def _warn_once(self, message: str, subject: str = "") -> None:
+        if (subject or message) not in self._warned:
+            self._warned.add(subject or message)
+            self._hooks.warn(message)
+
+    # --- which rows ------------------------------------------------------------------------------
+
+    def _needs_work(self, standing: TableStanding, row: ListedRow) -> bool:
+        if not row.step:
+            return False
+        record = self._records.by_step.get(row.step)
+        if row.known is None:
+            status = standing.get_status(row)
+            return status == "pending" or (status == "open" and self._plan.request.step.has_judge)
+        if record is None or standing.list_silent_agents(row):
+            return True
+        return 0 < record.attempts_needed <= self._count_scoring_attempts()
+
+    def _count_scoring_attempts(self) -> int:
+        listing = self._listing
+        count = len(listing.agents)
+        return count_attempts(listing.attempts, listing.lead, count, count)
+
+    def _select_rows(self, standing: TableStanding, *, is_scoring: bool) -> list[int]:
+        """Return the indexes of the rows of a round, and count what is left of the whole run."""
+        rows = self._listing.rows[: self._listing.limit]
+        waiting = [index for index, row in enumerate(rows) if self._needs_work(standing, row)]
+        if not is_scoring:
+            waiting = [index for index in waiting if rows[index].known is None]
+        idle = set(range(len(rows))).difference(waiting)
+        open_rows = sum(standing.get_status(rows[index]) == "open" for index in idle)
+        waiting = [index for index in waiting if (rows[index].known is not None) == is_scoring]
+        steps = Counter(rows[index].step for index in waiting)
+        self._progress.start_round(len(rows), len(idle), open_rows, steps)
+        distinct = {rows[index].step: index for index in waiting}
+        # Rows that fail each time must not end every run before it has reached the others.
+        failed = {row.step for row in self._earlier.rows if row.problem} if self._earlier else ()
+        return sorted(distinct.values(), key=lambda index: rows[index].step in failed)
+
+    async def _ask_round(self, *, is_scoring: bool) -> None:
+        if self._stopped:
+            return
+        standing = self._read_standing()
+        indexes = self._select_rows(standing, is_scoring=is_scoring)
+        row_round = RowRound(
+            plan=self._plan,
+            order=list(self._listing.agents) if is_scoring else standing.order,
+            attempts=self._count_scoring_attempts() if is_scoring else standing.attempts,
+            is_scoring=is_scoring,
+            open_space=self._hooks.open_space,
+            run_programs=self._hooks.run_programs,
+            slots=asyncio.Semaphore(self._jobs),
+            warn=self._warn_once,
+        )
+        samples_at_once = len(row_round.order) if is_scoring else self._listing.lead
+        waiting = iter(indexes)
+        async with asyncio.TaskGroup() as group:
+            for _ in range(min(len(indexes), max(1, self._jobs // samples_at_once))):
+                group.create_task(self._ask_in_turn(row_round, waiting))
+
+    async def _ask_in_turn(self, row_round: RowRound, waiting: Iterator[int]) -> None:
+        for index in waiting:
+            async with self._row_has_ended:
+                await self._row_has_ended.wait_for(self._has_room)
+            self._stop_at_budget()
+            if self._stopped:
+                return
+            self._running += 1
+            try:
+                await self._ask_row(row_round, index)
+            except WaggleError as error:  # the rows in progress are paid for, so they may finish
+                self._error = self._error or error
+                self._stopped = error.message
+            finally:
+                self._running -= 1
+            async with self._row_has_ended:
+                self._row_has_ended.notify_all()
+
+    # --- one row ---------------------------------------------------------------------------------
+
+    async def _ask_row(self, row_round: RowRound, index: int) -> None:
+        step = self._listing.rows[index].step
+        sampler = RowSampler(row_round, self._plan.build_prompt(self._plan.table.rows[index]))
+        is_open = False
+        outage = ""
+        try:
+            await sampler.run()
+        except OpenQuestionError as error:
+            is_open = bool(error.tally)
+            self._note_stalled_row(step, row_round, error)
+        except NoAgentLeftError:
+            outage = _describe_outage(sampler.agent_errors)
+        except WaggleError as error:
+            if error.code not in _ROW_ERROR_CODES:
+                raise
+            self._note_problem(step, _QUARANTINED if error.code == "held" else error.message)
+        except Exception as error:  # noqa: BLE001 - the caller's function may raise anything
+            outage = f"a function raised {type(error).__name__}: {error}"
+            self._note_problem(step, outage)
+        for name, failure in sampler.agent_errors.items():
+            self._warn_once(f"{failure.message}. {failure.next_step}", name)
+            self._note_problem(step, failure.message)
+        if len(sampler.agent_errors) == len(row_round.order):
+            outage = _describe_outage(sampler.agent_errors)
+        self._count_outage(outage)
+        self._progress.end_row(step, is_open=is_open)
+        self._measure_row_cost(step)
+
+    def _note_stalled_row(self, step: str, row_round: RowRound, error: OpenQuestionError) -> None:
+        """Keep the reason if the rule could go on, which means that a program gave no result."""
+        self._refresh_records()
+        record = self._records.by_step.get(step)
+        if record and record.attempts_needed <= row_round.attempts:
+            self._note_problem(step, error.message)
+            self._warn_once(error.message, "stalled")
+
+    def _note_problem(self, step: str, problem: str) -> None:
+        self._problems.setdefault(step, sanitize_line(problem, PROBLEM_CHARS_MAX))
+
+    def _count_outage(self, outage: str) -> None:
+        self._outage_rows = self._outage_rows + 1 if outage else 0
+        if self._outage_rows >= OUTAGE_ROWS_MAX and not self._stopped:
+            self._stopped = (
+                f"{OUTAGE_ROWS_MAX} rows in succession have failed, the last because "
+                f"{sanitize_line(outage, PROBLEM_CHARS_MAX)}. Fix that, and run the table again"
+            )
+
+    # --- the budget and the progress -------------------------------------------------------------
+
+    @property
+    def _spent_microusd(self) -> int:
+        earlier = sum(usage.cost_microusd or 0 for usage in self._usages)
+        return earlier + self._records.added_cost_microusd
+
+    def _measure_row_cost(self, step: str) -> None:
+        if self._plan.request.budget_microusd is None:
+            return
+        self._refresh_records()
+        record = self._records.by_step.get(step)
+        if record and record.authors:
+            self._row_cost_microusd = max(self._row_cost_microusd or 0, record.cost_microusd)
+
+    def _has_room(self) -> bool:
+        """Return whether the budget covers one more row beside those in progress, if any."""
+        budget = self._plan.request.budget_microusd
+        if budget is None or self._stopped or not self._running:
+            return True
+        if self._row_cost_microusd is None:
+            return False
+        return self._spent_microusd + (self._running + 1) * self._row_cost_microusd <= budget
+
+    def _stop_at_budget(self) -> None:
+        budget = self._plan.request.budget_microusd
+        if budget is not None and self._spent_microusd >= budget and not self._stopped:
+            self._stopped = (
+                f"the table has cost {format_dollars(self._spent_microusd)} in all of its runs, "
+                f"and its budget is {format_dollars(budget)}. Raise the budget to go on"
+            )
+
+    async def _report_regularly(self) -> None:
+        while True:
+            await asyncio.sleep(PROGRESS_INTERVAL_S)
+            self._refresh_records()  # the view remembers only so many changes
+            self._hooks.on_progress(self._progress.build(self._now_ms(), self._spent_microusd))
+
+
+def _describe_outage(errors: Mapping[str, WaggleError]) -> str:
+    """Return why agents were unavailable, or "" if they have only refused this row."""
+    outages = [
+        error.message
+        for error in errors.values()
+        if isinstance(error, OpenQuestionError) or error.code not in _ROW_ERROR_CODES
+    ]
+    return "; ".join(outages)
+
+
+class _ProgressCounter:
+    """Counts the rows of a run. Equal rows are asked once, and counted each."""
+
+    def __init__(self, started_ms: int) -> None:
+        self._started_ms = started_ms
+        self._asked = 0
+        self.start_round(0, 0, 0, {})
+
+    def start_round(self, total: int, done: int, open_rows: int, steps: Mapping[str, int]) -> None:
+        self._total = total
+        self._done = done
+        self._open = open_rows
+        self._rows_by_step = steps
+
+    def end_row(self, step: str, *, is_open: bool) -> None:
+        rows = self._rows_by_step[step]
+        self._asked += rows
+        self._done += rows
+        if is_open:
+            self._open += rows
+
+    def build(self, now_ms: int, cost_microusd: int) -> RowProgress:
+        elapsed_ms = now_ms - self._started_ms
+        left_ms = None
+        if self._asked:
+            left_ms = elapsed_ms * (self._total - self._done) // self._asked
+        return RowProgress(
+            done=self._done,
+            total=self._total,
+            open=self._open,
+            cost_microusd=cost_microusd,
+            elapsed_ms=elapsed_ms,
+            left_ms=left_ms,
+        )

@@ -1,0 +1,50 @@
+"""The question of a table, in which `{{column}}` stands for a row's cell. Pure."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Mapping
+
+from waggle.base.errors import WaggleError
+
+_PLACEHOLDER = re.compile(r"\{\{([^{}]+)\}\}")
+
+
+def normalize_column(name: str) -> str:
+    """Return the form in which two spellings of a column's name are identical."""
+    return " ".join(unicodedata.normalize("NFKC", name).split()).casefold()
+
+
+class RowTemplate:
+    """A question with placeholders."""
+
+    def __init__(self, question: str) -> None:
+        """Parse `question`. Raise `usage` if it has no placeholder."""
+        parts = _PLACEHOLDER.split(question.strip())
+        self._texts = parts[::2]
+        self._slots = [normalize_column(name) for name in parts[1::2]]
+        self.columns = list(dict.fromkeys(self._slots))
+        """The normalized names of the columns that it uses."""
+        if not self.columns:
+            raise WaggleError(
+                "usage",
+                "the question names no column, so it is the same for every row; nothing was asked",
+                "Write {{COLUMN}} where a row's cell belongs, as in 'Is this spam? {{text}}'.",
+            )
+
+    @property
+    def normal_form(self) -> str:
+        """The question with the normalized name in each placeholder."""
+        return self.fill({name: f"{{{{{name}}}}}" for name in self.columns})
+
+    def fill(self, cells: Mapping[str, str]) -> str:
+        """Return the prompt for a row. A placeholder within one of its `cells` stays text."""
+        prompt = self._texts[0]
+        for name, text in zip(self._slots, self._texts[1:], strict=True):
+            prompt += cells[name] + text
+        return prompt
+
+    def extract_row_text(self, prompt: str) -> str:
+        """Return `prompt` without the start and the end that all rows share."""
+        return prompt.removeprefix(self._texts[0]).removesuffix(self._texts[-1]).strip()

@@ -1,0 +1,136 @@
+"""Orders a table's agents by their answers to the known rows, and estimates the accuracy. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import islice
+
+from msgspec import Struct
+
+from waggle.agents.tables.panel import count_attempts, iter_turns
+from waggle.agents.tables.table_result import AccuracyEstimate
+from waggle.core.votes.answer_rule import QuestionAction, Terms, propose_next_step
+from waggle.core.votes.answer_tally import Conclusion, Tally
+
+SIGN_TEST_DEVIATIONS = 2
+"""By how many standard deviations an agent must lose to the best one to be left out."""
+_Z_95 = 1.96
+
+
+class KnownOutcome(Struct, frozen=True):
+    """What the agents have answered to one known row."""
+
+    samples: Mapping[str, Sequence[str]]
+    """The digests of each agent's samples in their order, with "" for one that cannot count."""
+    right: frozenset[str]
+    """The digests that equal the known answer."""
+
+    def list_right_agents(self) -> frozenset[str]:
+        """Return the agents whose first sample is right."""
+        return frozenset(name for name, given in self.samples.items() if given[0] in self.right)
+
+
+class ReplayedVote(Struct, frozen=True):
+    """How the vote on a row goes with recorded samples."""
+
+    backers: Mapping[str, Sequence[str]]
+    """For each digest, the agents that have given it."""
+    samples: int
+    is_decided: bool
+
+
+def select_agents(
+    names: Sequence[str], patterns: Mapping[frozenset[str], int], lead: int
+) -> list[str]:
+    """Return those of `names` to ask, best first.
+
+    `patterns` counts the known rows by the set of agents that were right on them.
+    """
+
+    def count_right(name: str, but_not: str = "") -> int:
+        sets = patterns.items()
+        return sum(count for right, count in sets if name in right and but_not not in right)
+
+    def is_clearly_worse(name: str) -> bool:
+        # Rows on which both are right, or both wrong, say nothing about their difference.
+        losses = count_right(order[0], but_not=name)
+        wins = count_right(name, but_not=order[0])
+        return losses - wins > SIGN_TEST_DEVIATIONS * math.sqrt(losses + wins)
+
+    order = sorted(names, key=lambda name: -count_right(name))
+    return order[:lead] + [name for name in order[lead:] if not is_clearly_worse(name)]
+
+
+def count_patterns(outcomes: Iterable[KnownOutcome]) -> Counter[frozenset[str]]:
+    """Return the `patterns` of `select_agents`."""
+    return Counter(outcome.list_right_agents() for outcome in outcomes)
+
+
+def find_leader(backers: Mapping[str, Sequence[str]], order: Sequence[str]) -> str | None:
+    """Return the answer with the most `backers`. A tie goes to the earlier agent in `order`."""
+    ranks = {name: rank for rank, name in enumerate(order)}
+
+    def rank_answer(answer: str) -> tuple[int, int]:
+        agent_ranks = [ranks.get(name, len(ranks)) for name in backers[answer]]
+        return -len(agent_ranks), min(agent_ranks, default=len(ranks))
+
+    return min(backers, key=rank_answer, default=None)
+
+
+def replay_vote(
+    samples: Mapping[str, Sequence[str]], order: Sequence[str], terms: Terms
+) -> ReplayedVote:
+    """Return what the rule does if the agents in `order` give their recorded `samples` again."""
+    backers: dict[str, list[str]] = {}
+    used: Counter[str] = Counter()
+    turns = iter_turns(order, {}, terms.attempts)
+    while True:
+        counts = sorted(map(len, backers.values()), reverse=True)
+        tally = Tally(
+            conclusions=tuple(Conclusion(answers=(), samples=count) for count in counts),
+            authors=frozenset(map(str, range(used.total()))),
+        )
+        proposal = propose_next_step(terms, tally)
+        taken_before = used.total()
+        recorded = (name for name in turns if used[name] < len(samples.get(name, ())))
+        for name in islice(recorded, proposal.count):
+            if digest := samples[name][used[name]]:
+                backers.setdefault(digest, []).append(name)
+            used[name] += 1
+        if used.total() == taken_before:
+            return ReplayedVote(backers, used.total(), proposal.action is QuestionAction.CHOOSE)
+
+
+def estimate_accuracy(
+    outcomes: Sequence[KnownOutcome], names: Sequence[str], lead: int, attempts: int | None
+) -> AccuracyEstimate | None:
+    """Return how often a decided row is right, or None if no known row would have been decided."""
+    patterns = count_patterns(outcomes)
+    # A row that has helped to order the agents would flatter them.
+    orders = {
+        pattern: select_agents(names, patterns - Counter([pattern]), lead) for pattern in patterns
+    }
+    decided = 0
+    right = 0
+    for outcome in outcomes:
+        order = orders[outcome.list_right_agents()]
+        terms = Terms(lead=lead, attempts=count_attempts(attempts, lead, len(names), len(order)))
+        vote = replay_vote(outcome.samples, order, terms)
+        if vote.is_decided:
+            decided += 1
+            right += find_leader(vote.backers, order) in outcome.right
+    if not decided:
+        return None
+    low, high = compute_wilson_interval(right, decided)
+    return AccuracyEstimate(right=right, decided=decided, low=low, high=high)
+
+
+def compute_wilson_interval(successes: int, trials: int) -> tuple[float, float]:
+    """Return the 95 % interval of a share (Wilson, 1927), which also holds near 0 and 1."""
+    share = successes / trials
+    weight = _Z_95**2 / trials
+    center = share + weight / 2
+    spread = _Z_95 * math.sqrt(share * (1 - share) / trials + weight / (4 * trials))
+    return max(0.0, (center - spread) / (1 + weight)), min(1.0, (center + spread) / (1 + weight))

@@ -1,0 +1,191 @@
+"""One run of a table, from its input to its output. `race --rows` and `decide_rows` share it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Sequence
+from concurrent.futures import Future
+from contextlib import closing
+from functools import partial
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.races.preflight import list_endpoint_warnings
+from waggle.agents.steps.group_writes import OpenSpace
+from waggle.agents.steps.step_agents import is_program
+from waggle.agents.steps.step_request import StepRequest
+from waggle.agents.tables import input_rows, output_rows, table_store
+from waggle.agents.tables.input_rows import InputTable
+from waggle.agents.tables.table_plan import TablePlan, TableRequest
+from waggle.agents.tables.table_result import DecidedTable
+from waggle.agents.tables.table_run import TableHooks, TableRun
+from waggle.base.errors import WaggleError
+from waggle.base.git.locate import Repository
+from waggle.core.events import Event, RowProgress
+from waggle.core.state.tasks import Task
+from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.store_setup import ensure_store
+from waggle.interfaces.commands.race import table_sharing
+from waggle.interfaces.commands.race.request import (
+    RaceRequest,
+    anchor_agent_specs,
+    require_runnable_agent,
+    select_program_options,
+)
+from waggle.interfaces.commands.repositories import find_table_home
+from waggle.workqueue.scheduling.budget import describe_unlimited_agents
+
+
+class TableFiles(Struct, frozen=True, kw_only=True):
+    """Where the rows of a run come from, and where they go."""
+
+    rows: str | Iterable[object]
+    """The path of a file, or mappings."""
+    out: str | None
+    share: str | None
+    """The remote with which the table is exchanged."""
+
+
+class TableJob:
+    """A run that has passed every check which costs nothing."""
+
+    repository: Repository
+    """The table's own."""
+
+    def __init__(
+        self, context: Context, step: StepRequest, files: TableFiles, options: RaceRequest
+    ) -> None:
+        """Read the rows, and create the table if it is new.
+
+        `step` has the question, and `options` the rest of what `race --rows` takes.
+        """
+        request = _build_table_request(step, options)
+        self._context = context
+        self._files = files
+        self._options = select_program_options(options)
+        self._warned: set[str] = set()
+        self.plan = TablePlan(request, _load_rows(context, files, request.list_needed_columns()))
+        self.name = self.plan.listing.name
+        if files.out is not None:
+            source = os.path.join(context.cwd, files.rows) if isinstance(files.rows, str) else None
+            output_rows.require_writable_output(os.path.join(context.cwd, files.out), source)
+        context.may_use_personal_store = True
+        self._home = find_table_home(context.cwd, context.environ)
+        table_store.ensure_private_repository(self._home.git_dir)  # the user's own may be new
+        ensure_store(context)
+        self._check_agents()
+        self._remotes = []
+        if files.share is not None:
+            self._remotes = table_sharing.resolve_share_remotes(context, files.share)
+        self.repository = table_store.ensure_table_store(self._home, self.name, context.runtime)
+
+    def _check_agents(self) -> None:
+        context = self._context
+        specs = [agent for agent in self.plan.agents.values() if isinstance(agent, str)]
+        if any(map(is_program, specs)):
+            anchored = anchor_agent_specs(context, "HEAD", RaceRequest(agent=tuple(specs)))
+            require_runnable_agent(context, anchored, "HEAD")
+        for warning in list_endpoint_warnings(specs, context.environ):
+            self._warn(warning)
+        if self.plan.request.budget_microusd is None:
+            return
+        if unlimited := describe_unlimited_agents(specs, limiting_option="--limit"):
+            self._warn(unlimited)
+        if len(specs) < len(self.plan.agents):
+            self._warn("the budget cannot count what functions spend; limit them with --limit")
+
+    def _warn(self, message: str) -> None:
+        if message not in self._warned:  # each row's race would repeat it
+            self._warned.add(message)
+            self._context.emit("warning", message)
+
+    def _report_progress(self, progress: RowProgress) -> None:
+        self._context.on_event(Event(event="doing", task="", rows=progress))
+
+    async def run(self, open_space: OpenSpace) -> DecidedTable:
+        """Ask about the rows, with the table's space from `open_space`, and write the output."""
+        with table_store.keep_table(self.repository.git_dir):
+            if self._remotes:
+                await self._run_in_thread(self._receive_rows)
+            hooks = TableHooks(
+                open_space=open_space,
+                run_programs=self._race_row,
+                warn=self._warn,
+                on_progress=self._report_progress,
+            )
+            run = TableRun(self.plan, hooks)
+            try:
+                await run.ask_rows()
+            finally:
+                table = self._write_output(run.build_report())
+            if self._remotes:
+                return await self._send_rows(table)
+            return table
+
+    def _write_output(self, table: DecidedTable) -> DecidedTable:
+        out = self._files.out
+        if out is None:
+            return table
+        path = os.path.join(self._context.cwd, out)
+        try:
+            output_rows.write_rows(path, self.plan.table, table.rows, self.plan.body.schema)
+        except WaggleError as error:
+            next_step = f"{error.next_step} The answers are kept, and are not paid for again."
+            raise WaggleError(error.code, error.message, next_step) from error
+        return replace(table, out=out)
+
+    def _create_context(self) -> Context:
+        context = self._context.create_child(self.name)
+        context.key = None  # it names the table, and is no key for the writes to it
+        context.on_event = self._forward_warning
+        return context
+
+    def _forward_warning(self, event: Event) -> None:
+        if event.event == "warning" and event.message:
+            self._warn(event.message)
+
+    async def _race_row(self, task: Task, programs: Sequence[str], attempts: int) -> Sequence[str]:
+        from waggle.interfaces.commands.race.step_programs import race_step
+
+        table_store.share_project_objects(self.repository, self._home)
+        return await race_step(self._create_context, self._options, task, programs, attempts)
+
+    # --- sharing ---------------------------------------------------------------------------------
+
+    async def _run_in_thread(self, work: Callable[[Context], None]) -> None:
+        def run_work(stopped: Future[None]) -> None:
+            with closing(self._create_context()) as context:
+                bind_stop_future(context, stopped)
+                work(context)
+
+        await CancellableThread().run_job(run_work)
+
+    def _receive_rows(self, context: Context) -> None:
+        steps = {row.step for row in self.plan.listing.rows}
+        for remote in self._remotes:
+            table_sharing.refuse_earlier_rows(context.space, steps, remote)
+        table_sharing.exchange_table(context, self._remotes)
+        table_sharing.refuse_unknown_devices(context.space)
+
+    async def _send_rows(self, table: DecidedTable) -> DecidedTable:
+        try:
+            await self._run_in_thread(partial(table_sharing.exchange_table, remotes=self._remotes))
+        except WaggleError as error:  # the answers are there, so the caller must get them
+            return replace(table, not_shared=f"{error.message}. {error.next_step}")
+        return replace(table, shared_with=self._remotes[0].name)
+
+
+def _build_table_request(step: StepRequest, options: RaceRequest) -> TableRequest:
+    request = TableRequest(step=step, known=options.known, limit=options.limit, jobs=options.jobs)
+    if options.budget is None:
+        return request
+    return replace(request, budget_microusd=round(options.budget * 1_000_000))
+
+
+def _load_rows(context: Context, files: TableFiles, needed: Sequence[str]) -> InputTable:
+    if not isinstance(files.rows, str):
+        return input_rows.convert_mappings(files.rows)
+    data = context.read_file(files.rows, input_rows.TABLE_BYTES_MAX)
+    return input_rows.parse_table(os.path.basename(files.rows), data, needed)

@@ -1,0 +1,75 @@
+"""Exchanges a table's log with a remote, which happens only in a run that asks for it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.git.remote import Remote, get_remote_url
+from waggle.base.git.transport import Transport
+from waggle.base.utils.text import format_count
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view import trust
+from waggle.core.state.task_lists import list_steps_added_since
+from waggle.core.sync.git_sync import GitSync
+from waggle.core.sync.send_check import get_hidden_replicas
+from waggle.interfaces.commands.context import Context
+
+TIMEOUT_S = 120
+_SHARED_AT = "table shared at"
+
+
+def resolve_share_remotes(context: Context, name: str) -> list[Remote]:
+    """Return the project's remote or the URL `name`, as a table's own repository can reach it."""
+    git = context.space.objects.git
+    remotes = context.space.resolve_remotes([name], context.cwd)
+    return [replace(remote, location=get_remote_url(git, remote)) for remote in remotes]
+
+
+def refuse_earlier_rows(space: LocalSpace, steps: Collection[str], remote: Remote) -> None:
+    """Raise `not_allowed` if sharing would publish rows other than `steps`, which were private."""
+    shared_at = int(space.journal.get_meta(f"{_SHARED_AT} {remote.location}") or 0)
+    others = set(list_steps_added_since(space.refresh_view(), shared_at)).difference(steps)
+    if others:
+        raise WaggleError(
+            "not_allowed",
+            f"the table still has {format_count(len(others), 'row')} of earlier runs that the "
+            "input no longer has, and a log is shared whole; nothing was asked or shared",
+            "Give a new --key, which starts a table with only the present rows and asks about them "
+            "again. Or run this command once on an input that has those rows too.",
+        )
+
+
+def exchange_table(context: Context, remotes: Collection[Remote]) -> None:
+    """Send and receive the log of the table in `context`. Raise `unreachable` if that fails."""
+    space = context.space
+    transport = Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
+    context.register_stop(transport.cancel)
+    exchange = GitSync(space, transport, hidden=get_hidden_replicas(space, send_only=False))
+    report = exchange.sync(list(remotes), lambda _exchanged: None)
+    for exchanged in report.remotes:
+        if trouble := exchanged.trouble:
+            message = f"the table was not exchanged with {exchanged.remote}: {trouble.text}"
+            raise WaggleError("unreachable", message, trouble.next_step)
+    space.refresh_view()
+    for remote in remotes:
+        shared_at = str(space.view.get_latest_timestamp())
+        space.journal.set_meta(f"{_SHARED_AT} {remote.location}", shared_at)
+
+
+def refuse_unknown_devices(space: LocalSpace) -> None:
+    """Raise `not_allowed` if a device has worked on the table, and nobody has said whose it is."""
+    view = space.read_snapshot()
+    decided = trust.load_device_decisions(view.db).effective
+    unknown = " ".join(replica for replica in view.list_untrusted() if replica not in decided)
+    if unknown:
+        options = f"{unknown} --space {space.name} --reason TEXT"
+        raise WaggleError(
+            "not_allowed",
+            "a device that is not trusted here has worked on this table, and its rows would be "
+            "paid for again; nothing was asked",
+            f"If it is yours, run `waggle members trust --operator {options}`, and otherwise "
+            f"`waggle members distrust {options}`. Then repeat this command.",
+        )

@@ -1,0 +1,96 @@
+"""Finds the tables of a project or a user, and the table that a row's id belongs to."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from typing import TYPE_CHECKING
+
+from waggle.base.errors import WaggleError
+from waggle.base.git import table_dirs
+from waggle.base.git.locate import Repository
+from waggle.base.utils.ids import normalize_id_prefix
+from waggle.core.log.journal.journal import JOURNAL_FILE
+from waggle.interfaces.commands.repositories import find_table_home
+
+if TYPE_CHECKING:
+    from waggle.interfaces.commands.context import Context
+
+ROW_COMMANDS = frozenset(
+    {"approve", "choose", "publish", "race", "reject", "show", "task remove", "task show",
+     "transcript", "vote"}
+)  # fmt: skip
+"""The commands that also take the id of a table's row, or of an answer to one."""
+ID_CHARS_MIN = 8
+"""A shorter prefix that was mistyped would often match one of a large table's ids."""
+_LOOKUP_ERROR_CODES = frozenset({"invalid", "no_repository", "not_found", "not_initialised"})
+_ID_FIELDS = ("task", "result", "results", "candidate", "candidates", "name", "subject")
+
+
+def list_tables(context: Context) -> list[str]:
+    """Return the tables of the project, or outside a repository those of the user."""
+    if context.in_race or context.is_authenticated:  # rows are not for the agents of other tasks
+        return []
+    store_dir = find_table_home(context.cwd, context.environ).store_dir
+    names = []
+    for name in table_dirs.list_table_names(store_dir):
+        table = Repository(table_dirs.get_table_dir(store_dir, name), None)
+        if os.path.exists(os.path.join(table.store_dir, JOURNAL_FILE)):
+            names.append(name)
+    return names
+
+
+def require_table(context: Context, name: str) -> str:
+    """Return the git directory of the table `name`, or raise `not_found`."""
+    directory = table_dirs.find_table_dir(
+        find_table_home(context.cwd, context.environ).store_dir, name
+    )
+    if directory is None:
+        raise WaggleError(
+            "not_found", f"there is no table {name!r} here", "`waggle status` lists the tables."
+        )
+    return directory
+
+
+def use_personal_tables(context: Context) -> None:
+    """Let a command that shows tables work outside a repository, if the user has any there."""
+    if list_tables(context):
+        context.may_use_personal_store = True
+
+
+def find_table_of_request(
+    context: Context, command: str, request: object, error: WaggleError
+) -> str | None:
+    """Return the one table that has what `request` names, if `command` has not found that here."""
+    if command not in ROW_COMMANDS or error.code not in _LOOKUP_ERROR_CODES:
+        return None
+    prefixes = list(_iter_id_prefixes(request))
+    if not prefixes or table_dirs.is_table_name(context.space_name):
+        return None
+    found = [name for name in list_tables(context) if _has_id(context, name, prefixes[0])]
+    return found[0] if len(found) == 1 else None
+
+
+def _iter_id_prefixes(request: object) -> Iterator[str]:
+    for field in _ID_FIELDS:
+        value = getattr(request, field, None)
+        for text in value if isinstance(value, tuple) else [value]:
+            if isinstance(text, str) and len(text) >= ID_CHARS_MIN:
+                with suppress(WaggleError):  # it may be the name of an agent
+                    yield normalize_id_prefix(text)
+
+
+def _has_id(context: Context, table: str, prefix: str) -> bool:
+    from waggle.core.state.tasks import find_task
+    from waggle.core.votes.candidates import resolve_id
+
+    with closing(context.create_child(table)) as child:
+        for find in (find_task, resolve_id):
+            try:
+                find(child.space.refresh_view(), prefix)
+            except WaggleError as error:
+                if error.code != "ambiguous":
+                    continue
+            return True
+    return False
