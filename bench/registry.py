@@ -10,6 +10,7 @@ BENCHMARKS = {
     "models": ("models", "what votes, a check and a larger model do for a real model's chains"),
     "schemas": ("schemas", "schemas from Pydantic and Zod, against the verdicts of both"),
     "endpoints": ("endpoints", "what https and a rate limit cost a batch of steps"),
+    "table-cost": ("table_cost", "a row of a table, beside a hand-written loop and the SDK"),
     "fleet": ("fleet", "many short-lived workers on one git remote"),
     "steering": ("steering", "the delay until a running agent has a message"),
     "sandbox": ("sandbox", "the cost of each sandbox backend, also with a large node_modules"),

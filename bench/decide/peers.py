@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 from bench.decide import workload
@@ -22,22 +23,22 @@ REQUIREMENTS = (
 SYSTEMS = ("waggle", "DBOS", "LangGraph")
 
 
-def install_peers(directory: Path) -> str:
+def install_peers(directory: Path, requirements: Sequence[str]) -> str:
     """Install the pinned peers in an environment in `directory`, once, and return its Python."""
     python = str(directory / "bin" / "python")
     marker = directory / "installed"
-    pins = "\n".join([sys.version, *REQUIREMENTS])
+    pins = "\n".join([sys.version, *requirements])
     if not marker.exists() or marker.read_text(encoding="utf-8") != pins:
-        report_progress(f"Installing DBOS and LangGraph in {directory}...")
+        report_progress(f"Installing the peers in {directory}...")
         subprocess.run([sys.executable, "-m", "venv", str(directory)], check=True)
-        subprocess.run([python, "-m", "pip", "install", "--quiet", *REQUIREMENTS], check=True)
+        subprocess.run([python, "-m", "pip", "install", "--quiet", *requirements], check=True)
         marker.write_text(pins, encoding="utf-8")
     return python
 
 
 def measure_peers(work_dir: Path, install_dir: Path, steps: int, repeats: int) -> str:
     """Compare chains of `steps` steps in `repeats` rounds, and return the tables."""
-    pythons = dict.fromkeys(SYSTEMS, install_peers(install_dir))
+    pythons = dict.fromkeys(SYSTEMS, install_peers(install_dir, REQUIREMENTS))
     pythons["waggle"] = sys.executable
 
     def measure_chain(system: str, length: int) -> float:

@@ -80,7 +80,10 @@ class _Handler(BaseHTTPRequestHandler):
 def _build_completion(request: dict[str, Any]) -> dict[str, object]:
     row = int(re.findall(r"row #(\d+)", request["messages"][-1]["content"])[0])
     is_wrong = request["model"] == MODELS[1] and row % _DISPUTED_EVERY == 0
-    content = json.dumps({"label": ("even", "odd")[(row + is_wrong) % 2]})
+    reply: dict[str, object] = {"label": ("even", "odd")[(row + is_wrong) % 2]}
+    if "confidence" in request["response_format"]["json_schema"]["schema"]["properties"]:
+        reply = {"value": reply, "confidence": 90}
+    content = json.dumps(reply)
     return {
         "model": request["model"],
         "choices": [{"message": {"content": content}, "finish_reason": "stop"}],

@@ -168,6 +168,7 @@ def _refuse_user_client(spec: str) -> None:
         )
 
 
+@functools.lru_cache  # each sample asks about its agent several times
 def _build_endpoint_command(name: str, argv: tuple[str, ...]) -> AgentCommand:
     """Return the command for `argv`, which is `PROVIDER:MODEL` and its options."""
     provider, _, model = argv[0].partition(":")
@@ -245,6 +246,7 @@ def is_client(spec: str) -> bool:
     return resolve_logged_spec(spec).output_format is not None
 
 
+@functools.lru_cache
 def is_endpoint(spec: str) -> bool:
     """Return whether `spec` is a model that waggle calls directly, which has no files or tools."""
     return resolve_logged_spec(spec).endpoint is not None

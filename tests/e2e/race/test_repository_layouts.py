@@ -202,3 +202,12 @@ def test_outside_a_repository(workspace: Workspace) -> None:
     nowhere.mkdir()
     status, error = workspace.expect_error("race", "go", "--agent", "true", cwd=nowhere)
     assert (status, error["code"]) == (7, "no_repository")
+
+
+def test_clone_that_borrows_its_objects(workspace: Workspace) -> None:
+    borrower = workspace.repo_root.with_name("borrower")
+    workspace.git("clone", "-q", "--shared", str(workspace.repo_root), str(borrower))
+    script = "import os\nos.system('git cat-file -e HEAD:calc.py && echo ANSWER: found')"
+    reader = workspace.write_agent("reader", script)
+    outcome = workspace.waggle("race", "--answer", "Is it there?", "--agent", reader, cwd=borrower)
+    assert (outcome.status, "| found" in outcome.out) == (0, True), outcome

@@ -6,13 +6,14 @@ import os
 import shlex
 import shutil
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from difflib import get_close_matches
 
 from msgspec import Struct
 
 from waggle.agents import command_lines
 from waggle.agents.runs import client_sandbox
-from waggle.base.errors import WaggleError
+from waggle.base.errors import NoRepositoryError, WaggleError
 from waggle.base.git.locate import Repository, find_repository
 from waggle.core.state.tasks import Task
 from waggle.isolation.clients import CLIENTS
@@ -40,7 +41,9 @@ class ProgramSearch(Struct, frozen=True, kw_only=True):
 
     def find_file(self, program: str) -> str | None:
         """Return the file at `program`, relative to `cwd` or the root of its working tree."""
-        root = find_repository(self.cwd, self.environ).work_tree or self.cwd
+        root = self.cwd
+        with suppress(NoRepositoryError):  # a table needs none
+            root = find_repository(self.cwd, self.environ).work_tree or self.cwd
         paths = (os.path.join(parent, program) for parent in (self.cwd, root))
         return next(filter(os.path.isfile, paths), None)
 

@@ -6,6 +6,7 @@ import asyncio
 import ssl
 from collections import deque
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any
 
 import httpx
@@ -102,7 +103,9 @@ class ServerConnections:
         method = "GET" if body is None else "POST"
         extensions = {"trace": trace.note_event}
         try:
-            async with client.stream(method, url, content=body, extensions=extensions) as response:
+            async with client.stream(
+                method, _parse_url(url), content=body, extensions=extensions
+            ) as response:
                 trace.has_response = True
                 content = await _read_body(response, bytes_max)
         except BaseException:
@@ -132,6 +135,11 @@ class ServerConnections:
                 await client.aclose()
 
 
+@lru_cache(maxsize=64)
+def _parse_url(url: str) -> httpx.URL:
+    return httpx.URL(url)
+
+
 async def _read_body(response: httpx.Response, bytes_max: int) -> bytes:
     content = bytearray()
     async for chunk in response.aiter_bytes():
@@ -146,7 +154,7 @@ def find_connections(
 ) -> ServerConnections:
     """Return the connections to `server`. Raise `environment` if a setting is unusable."""
     try:
-        url = httpx.URL(server.base_url)
+        url = _parse_url(server.base_url)
     except httpx.InvalidURL:
         message = "the server's address is not a valid URL, so nothing was sent"
         raise WaggleError("environment", message, "Correct it.") from None

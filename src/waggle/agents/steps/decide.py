@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.agents.steps import step_agents, step_origins, step_tasks
@@ -51,15 +51,16 @@ PLACE_LEASE_S = 900
 CONCLUSIONS_SHOWN_MAX = 5
 DEVICES_SHOWN_MAX = 5
 
-R = TypeVar("R")
 RunPrograms = Callable[[Task, Sequence[str], int], Awaitable[Sequence[str]]]
 """Lets a race sample some programs within so many attempts, check and judge; returns problems."""
 
 
-class StepSampler(ABC, Generic[R]):
+class StepSampler(ABC):
     """Takes the step `body` from its first sample to its choice."""
 
     _writes: WriteGroup
+    _reads_own_choice = True
+    """Whether `_finish` follows this call's own choice too, which another may have overtaken."""
 
     def __init__(
         self, request: StepRequest, body: TaskAdd, open_space: OpenSpace, run_programs: RunPrograms
@@ -81,8 +82,8 @@ class StepSampler(ABC, Generic[R]):
         value_type = request.value_type
         self._read_value = value_type.read_json_value if value_type.schema else None
 
-    async def run(self) -> R:
-        """Return the step's result. Raise OpenQuestionError, or what a function has raised."""
+    async def run(self) -> None:
+        """Finish the step. Raise OpenQuestionError, or what a function has raised."""
         request = self._request
         with self._open_space() as space, space.hold_snapshot():
             space.refuse_if_invited("decide questions")
@@ -91,7 +92,7 @@ class StepSampler(ABC, Generic[R]):
             turn = StepTurn(space.store_dir, space.name, self._body.step)
         try:
             with join_write_group(self._open_space) as self._writes:
-                return await self._follow_rule(turn)
+                await self._follow_rule(turn)
         finally:
             turn.release()
             self._threads.shutdown(wait=False)
@@ -101,20 +102,20 @@ class StepSampler(ABC, Generic[R]):
         """Return whether the step needs nothing more."""
 
     @abstractmethod
-    def _build_result(
+    def _finish(
         self, space: LocalSpace, reader: AnswerReader, task: Task, decision: AnswerDecision
-    ) -> R:
-        """Return the result of the finished step."""
+    ) -> None:
+        """Receive the `decision` for which `_is_finished` holds."""
 
     @abstractmethod
     def _select_turns(self, decision: AnswerDecision, count: int) -> list[SampleTurn]:
         """Return who gives the next `count` samples. Raise an error if nobody can."""
 
-    async def _follow_rule(self, turn: StepTurn) -> R:
+    async def _follow_rule(self, turn: StepTurn) -> None:
         pauses = iter_poll_intervals()
         repeated: tuple[AnswerDecision, Sequence[str]] | None = None
         errors = self._outages.errors
-        while True:
+        while self._reads_own_choice or not self._has_chosen:
             # The turn comes before the read, so that it has the samples of whoever had it last.
             has_turn = turn.try_to_take()
             with self._open_space() as space, space.hold_snapshot():
@@ -125,7 +126,8 @@ class StepSampler(ABC, Generic[R]):
                     decision = reader.read_decision(task).with_attempts(self._body.attempts)
                     if self._is_finished(decision):
                         self._record_states(space, reader, task)
-                        return self._build_result(space, reader, task, decision)
+                        self._finish(space, reader, task, decision)
+                        return
                     if repeated and repeated[0] == decision:  # what was done has changed nothing
                         raise _build_open_error(space, task, decision, repeated[1])
                     if has_turn:
@@ -346,8 +348,11 @@ class StepSampler(ABC, Generic[R]):
         return ()
 
 
-class StepDecider(StepSampler[DecidedStep[Any]]):
+class StepDecider(StepSampler):
     """One call of `decide`, whose agents take turns."""
+
+    result: DecidedStep[Any]
+    """The chosen answer, once `run` has returned."""
 
     def _is_finished(self, decision: AnswerDecision) -> bool:
         return decision.chosen is not None
@@ -365,9 +370,9 @@ class StepDecider(StepSampler[DecidedStep[Any]]):
         if not step_origins.has_sample_from(space.view.db, self._body.step, authors, agents):
             self._request.warn(step_origins.describe_other_agents(agents))
 
-    def _build_result(
+    def _finish(
         self, space: LocalSpace, reader: AnswerReader, task: Task, decision: AnswerDecision
-    ) -> DecidedStep[Any]:
+    ) -> None:
         chosen = decision.chosen
         assert chosen  # noqa: S101 - the step is finished
         conflict = decision.conflict
@@ -387,7 +392,7 @@ class StepDecider(StepSampler[DecidedStep[Any]]):
                 f"the chosen answer {name} does not have the requested type: {error}",
                 f"Run `waggle reject {name} --reason TEXT`, and repeat the call.",
             ) from error
-        return DecidedStep(
+        self.result = DecidedStep(
             value=value,
             text=text,
             task=task.id,

@@ -52,7 +52,7 @@ def find_pauses(agents: Sequence[StepAgent]) -> dict[str, WaggleError]:
     from waggle.agents.steps import step_models  # httpx is slow to load
 
     paused = {}
-    for spec in specs:
+    for spec in dict.fromkeys(specs):
         if failure := step_models.find_agent_pause(spec):
             paused[spec] = step_models.build_agent_error(spec, failure)
     return paused

@@ -14,6 +14,7 @@ from waggle.core.votes.conclusions import find_conclusion
 from waggle.core.winners import samples
 from waggle.core.winners.publishing import require_answer_size
 from waggle.isolation.clients.output.answer_reader import Reply, parse_reply
+from waggle.isolation.clients.output.answer_text import isolate_confidence
 from waggle.isolation.clients.output.reply import ReplyMessage, clean_reply
 
 
@@ -36,6 +37,8 @@ class SampleRecorder(Struct, frozen=True):
             self.record_failure(text, "it ended inside its reasoning")
             return
         body = self.task.body
+        if body.wants_confidence:
+            said = isolate_confidence(said)
         reply = parse_reply(ReplyMessage(whole=said), body if is_endpoint and body.schema else None)
         if reply.question:
             self.record_failure(said, "it asked a question, and gave no line with ANSWER:")

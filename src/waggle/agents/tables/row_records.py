@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from collections.abc import Set as AbstractSet
 
 import msgspec
 from msgspec import Struct
@@ -30,6 +31,8 @@ NEVER = SAMPLES_MAX + 1
 """The `attempts_needed` of a row that only a judge or a person can decide."""
 _CACHE_FILE = "rows.json"
 _RULES_VERSION = 1
+_STEPS_PER_READER = 256
+"""A reader remembers each decision, which would add up over a large table."""
 
 
 class RecordedAnswer(Struct, frozen=True, array_like=True, gc=False):
@@ -142,8 +145,8 @@ class RowRecords:
         self.added_cost_microusd = 0
         """By how much the cost of all records has grown. The caller may reset it."""
 
-    def refresh(self, space: LocalSpace) -> None:
-        """Bring `by_step` up to date with the log."""
+    def refresh(self, space: LocalSpace, deferred: AbstractSet[str] = frozenset()) -> None:
+        """Bring `by_step` up to date with the log, but leave the `deferred` steps for later."""
         with space.hold_snapshot():
             view = space.read_snapshot()
             premises = f"{view.trust_digest} {_RULES_VERSION}"
@@ -151,9 +154,11 @@ class RowRecords:
             outdated = self._steps
             if premises == self._premises:
                 outdated = self._unread | self._find_named_steps(space)
-            self._unread = set()
-            for step in outdated:
-                self._read_again(space, step)
+            self._unread = outdated & deferred
+            for index, step in enumerate(outdated - deferred):
+                if index % _STEPS_PER_READER == 0:
+                    reader = AnswerReader(space)
+                self._read_again(space, reader, step)
         if (premises, cursor) != (self._premises, self._cursor):
             self._is_saved = False
         self._premises = premises
@@ -167,11 +172,10 @@ class RowRecords:
         tasks: Sequence[Task] = list_tasks_by_id(db, named | candidates.list_tasks_of(db, named))
         return self._steps.intersection(task.body.step for task in tasks)
 
-    def _read_again(self, space: LocalSpace, step: str) -> None:
+    def _read_again(self, space: LocalSpace, reader: AnswerReader, step: str) -> None:
         before = self.by_step.pop(step, None)
         try:
-            # A reader remembers each decision, which would add up over a large table.
-            record = read_row_record(space, AnswerReader(space), step)
+            record = read_row_record(space, reader, step)
         except NotFoundError:  # no entry says when the file of a long answer arrives
             self._unread.add(step)
             return
@@ -184,6 +188,7 @@ class RowRecords:
     def save(self) -> None:
         """Store the records for the next reader, unless they are stored already."""
         if not self._is_saved:
-            saved = _SavedRecords(self._premises, self._cursor, self.by_step)
+            current = {key: item for key, item in self.by_step.items() if key not in self._unread}
+            saved = _SavedRecords(self._premises, self._cursor, current)
             write_cache_file(self._path, msgspec.json.encode(saved))
             self._is_saved = True

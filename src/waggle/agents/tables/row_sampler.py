@@ -47,8 +47,10 @@ class RowRound(Struct, frozen=True, kw_only=True):
     warn: Callable[[str], object]
 
 
-class RowSampler(StepSampler[None]):
+class RowSampler(StepSampler):
     """Takes the row with `prompt` as far as the rule can. `run` raises what keeps it from that."""
+
+    _reads_own_choice = False
 
     def __init__(self, row_round: RowRound, prompt: str) -> None:
         plan = row_round.plan
@@ -105,10 +107,10 @@ class RowSampler(StepSampler[None]):
         needs_samples = decision.propose().action is QuestionAction.SAMPLE
         return not (needs_samples and self._list_next_agents(decision))
 
-    def _build_result(
+    def _finish(
         self, space: LocalSpace, reader: AnswerReader, task: Task, decision: AnswerDecision
     ) -> None:
-        """Return nothing, since every reader of a table gets its rows from row_records.py."""
+        """Do nothing, since every reader of a table gets its rows from row_records.py."""
 
     def _start_work(
         self, space: LocalSpace, reader: AnswerReader, task: Task, decision: AnswerDecision

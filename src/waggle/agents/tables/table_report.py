@@ -117,7 +117,7 @@ class TableStanding:
             problems=_list_commonest_problems(rows),
             tokens=_sum_reported(usage.tokens for usage in usages),
             cost_microusd=_sum_reported(usage.cost_microusd for usage in usages),
-            is_complete=all(row.status in SETTLED_STATUSES for row in rows[: listing.limit]),
+            is_complete=all(map(_is_settled, rows[: listing.limit])),
             rows=rows,
         )
 
@@ -142,7 +142,7 @@ class TableStanding:
             samples=len(record.authors) if record else 0,
             answers=answers,
             task=record.task if record else "",
-            problem=_explain_failure(row, record) if status == "failed" else "",
+            problem=_explain_problem(status, row, record),
         )
 
     def _list_answers(self, record: RowRecord) -> tuple[RowAnswer, ...]:
@@ -203,7 +203,15 @@ def _sum_reported(values: Iterable[int | None]) -> int | None:
     return sum(reported) if reported else None
 
 
-def _explain_failure(row: ListedRow, record: RowRecord | None) -> str:
+def _is_settled(row: DecidedRow) -> bool:
+    return row.status in SETTLED_STATUSES and not row.problem
+
+
+def _explain_problem(status: RowStatus, row: ListedRow, record: RowRecord | None) -> str:
+    if status == "known" and row.step and row.problem:
+        return f"not every agent could be scored on it: {row.problem}"
+    if status != "failed":
+        return ""
     if row.problem:
         return row.problem
     if record and record.problem and not record.answers:

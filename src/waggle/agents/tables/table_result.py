@@ -37,7 +37,7 @@ class DecidedRow(Model, frozen=True, kw_only=True, gc=False):
     task: str = ""
     """The row's question, which commands such as `choose` and `approve` take."""
     problem: str = ""
-    """Why it has failed, or why it has no `value` of the requested type."""
+    """Why it has failed, has not scored every agent, or has no `value` of the requested type."""
 
 
 class AgentScore(Model, frozen=True, kw_only=True):
@@ -71,7 +71,7 @@ class AccuracyEstimate(Model, frozen=True, kw_only=True):
 
 
 class RowProblem(Model, frozen=True, kw_only=True):
-    """A reason for which rows have failed."""
+    """A problem that rows have."""
 
     problem: str
     rows: int
@@ -97,12 +97,12 @@ class TableSummary(Model, frozen=True, kw_only=True):
     has_other_evidence: bool
     """Whether a check or a judge also decides rows, which `estimate` does not reflect."""
     problems: tuple[RowProblem, ...]
-    """The commonest reasons for failed rows."""
+    """The commonest problems of its rows."""
     tokens: int | None
     cost_microusd: int | None
     """What all runs of the table have cost, without the agents that report no price."""
     is_complete: bool
-    """Whether each row within the limit is decided, approved or known."""
+    """Whether each row within the limit is decided, approved or known, without a problem."""
     stopped: str = ""
     """Why the run did not ask about all rows, with the next step."""
     out: str = ""

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import nullcontext
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.records.query_costs import AgentUsage, sum_usage_by_agent
+from waggle.agents.records.query_costs import sum_usage_by_agent
 from waggle.agents.steps.decide import RunPrograms
-from waggle.agents.steps.group_writes import OpenSpace
 from waggle.agents.steps.step_agents import is_program
 from waggle.agents.tables.agent_changes import describe_changed_agents
 from waggle.agents.tables.listing import ListedRow, TableListing, load_listing, save_listing
@@ -24,13 +24,14 @@ from waggle.agents.tables.table_result import DecidedTable
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_dollars, sanitize_line
 from waggle.core.events import RowProgress
+from waggle.core.log.space import LocalSpace
 from waggle.core.winners.step_result import OpenQuestionError
 
 DEFAULT_JOBS = 64
 DEFAULT_PROGRAM_JOBS = 8
 PROGRESS_INTERVAL_S = 1
 OUTAGE_ROWS_MAX = 32
-"""A run stops once its agents have been unavailable for this many rows in succession."""
+"""A run stops once its agents have given no usable answer to this many rows in succession."""
 PROBLEM_CHARS_MAX = 400
 _ROW_ERROR_CODES = frozenset({"held", "invalid", "limit", "failed"})
 """The errors that a row's own content can cause. Any other would also hit the next row."""
@@ -40,7 +41,7 @@ _QUARANTINED = "the row or a reply to it seems to contain a secret, which was no
 class TableHooks(Struct, frozen=True, kw_only=True):
     """What the interface provides to a run."""
 
-    open_space: OpenSpace
+    space: LocalSpace
     run_programs: RunPrograms
     warn: Callable[[str], object]
     on_progress: Callable[[RowProgress], object]
@@ -53,12 +54,12 @@ class TableRun:
         self._plan = plan
         self._hooks = hooks
         self._listing = plan.listing
-        with hooks.open_space() as space:
-            self._store_dir = space.store_dir
-            self._now_ms = space.runtime.now_ms
-            self._records = RowRecords(space.store_dir, (row.step for row in plan.listing.rows))
-            self._records.refresh(space)
-            self._usages = sum_usage_by_agent(space.view.db)
+        space = hooks.space
+        self._store_dir = space.store_dir
+        self._now_ms = space.runtime.now_ms
+        self._records = RowRecords(space.store_dir, (row.step for row in plan.listing.rows))
+        self._records.refresh(space)
+        self._usages = sum_usage_by_agent(space.view.db)
         self._records.added_cost_microusd = 0
         self._earlier = load_listing(self._store_dir)
         has_programs = any(map(is_program, plan.agents.values()))
@@ -69,7 +70,8 @@ class TableRun:
         self._stopped = ""
         self._error: WaggleError | None = None
         self._outage_rows = 0
-        self._running = 0
+        self._running: set[str] = set()
+        """The steps that are being asked."""
         self._row_cost_microusd: int | None = None
         """The highest cost of a row in this run, once one has been answered."""
         self._row_has_ended = asyncio.Condition()
@@ -97,8 +99,7 @@ class TableRun:
         if self._problems:
             save_listing(self._store_dir, self._add_problems())
         self._records.save()
-        with self._hooks.open_space() as space:
-            usages: Sequence[AgentUsage] = sum_usage_by_agent(space.view.db)
+        usages = sum_usage_by_agent(self._hooks.space.view.db)
         return replace(standing.build_report(usages), stopped=self._stopped)
 
     def _add_problems(self) -> TableListing:
@@ -113,8 +114,7 @@ class TableRun:
         return TableStanding(self._add_problems(), self._records.by_step)
 
     def _refresh_records(self) -> None:
-        with self._hooks.open_space() as space:
-            self._records.refresh(space)
+        self._records.refresh(self._hooks.space, deferred=self._running)
 
     def _warn_once(self, message: str, subject: str = "") -> None:
         if (subject or message) not in self._warned:
@@ -165,7 +165,7 @@ class TableRun:
             order=list(self._listing.agents) if is_scoring else standing.order,
             attempts=self._count_scoring_attempts() if is_scoring else standing.attempts,
             is_scoring=is_scoring,
-            open_space=self._hooks.open_space,
+            open_space=lambda: nullcontext(self._hooks.space),
             run_programs=self._hooks.run_programs,
             slots=asyncio.Semaphore(self._jobs),
             warn=self._warn_once,
@@ -183,14 +183,11 @@ class TableRun:
             self._stop_at_budget()
             if self._stopped:
                 return
-            self._running += 1
             try:
                 await self._ask_row(row_round, index)
             except WaggleError as error:  # the rows in progress are paid for, so they may finish
                 self._error = self._error or error
                 self._stopped = error.message
-            finally:
-                self._running -= 1
             async with self._row_has_ended:
                 self._row_has_ended.notify_all()
 
@@ -202,9 +199,11 @@ class TableRun:
         is_open = False
         outage = ""
         try:
-            await sampler.run()
+            await self._run_sampler(sampler, step)
         except OpenQuestionError as error:
             is_open = bool(error.tally)
+            if not is_open:  # such as a program that crashes, or a schema that nothing fits
+                outage = error.message
             self._note_stalled_row(step, row_round, error)
         except NoAgentLeftError:
             outage = _describe_outage(sampler.agent_errors)
@@ -224,6 +223,13 @@ class TableRun:
         self._progress.end_row(step, is_open=is_open)
         self._measure_row_cost(step)
 
+    async def _run_sampler(self, sampler: RowSampler, step: str) -> None:
+        self._running.add(step)
+        try:
+            await sampler.run()
+        finally:
+            self._running.remove(step)
+
     def _note_stalled_row(self, step: str, row_round: RowRound, error: OpenQuestionError) -> None:
         """Keep the reason if the rule could go on, which means that a program gave no result."""
         self._refresh_records()
@@ -239,7 +245,7 @@ class TableRun:
         self._outage_rows = self._outage_rows + 1 if outage else 0
         if self._outage_rows >= OUTAGE_ROWS_MAX and not self._stopped:
             self._stopped = (
-                f"{OUTAGE_ROWS_MAX} rows in succession have failed, the last because "
+                f"{OUTAGE_ROWS_MAX} rows in succession have failed, the last with: "
                 f"{sanitize_line(outage, PROBLEM_CHARS_MAX)}. Fix that, and run the table again"
             )
 
@@ -265,7 +271,7 @@ class TableRun:
             return True
         if self._row_cost_microusd is None:
             return False
-        return self._spent_microusd + (self._running + 1) * self._row_cost_microusd <= budget
+        return self._spent_microusd + (len(self._running) + 1) * self._row_cost_microusd <= budget
 
     def _stop_at_budget(self) -> None:
         budget = self._plan.request.budget_microusd

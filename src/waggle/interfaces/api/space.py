@@ -292,11 +292,11 @@ class Space(Entries, MethodGroup):
             run_programs = partial(self._race_step, race_options)
             body = step_request.build_step_body(request)
             runner = decide.StepDecider(request, body, self.stored, run_programs)
-        decided = await runner.run()
+        await runner.run()
         if any(map(step_agents.is_program, request.agents)):  # the choice followed their race
             with self._open_context() as context:
                 keep_edits_if_shared(context, context.runtime.now_ms())
-        return decided
+        return runner.result
 
     async def decide_rows(  # noqa: PLR0913 - the arguments are independent
         self,
@@ -346,8 +346,7 @@ class Space(Entries, MethodGroup):
             race_options |= {"known": known, "limit": limit, "budget": budget}
             files = table_calls.convert_paths(rows, out, share)
             job = table_calls.prepare_job(path, step, files, race_options, listen)
-            with Space(job.repository, job.name, self._runtime) as table_space:
-                table = await job.run(table_space.stored)
+            table = await job.run()
         return table_calls.convert_rows(table, step.value_type)
 
     def _build_step_request(

@@ -73,6 +73,8 @@ def describe_scores(table: TableSummary) -> str:
 
 def describe_accuracy(table: TableSummary) -> str:
     """Return what is known about the accuracy of the decided rows, or how to find it out."""
+    if table.counts["known"] and not table.scored:
+        return "The agents have not answered the known rows yet, so their accuracy is unknown."
     if not table.scored:
         return (
             "To learn which agents to ask and how accurate the decided rows are, fill in the "

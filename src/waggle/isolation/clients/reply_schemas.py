@@ -61,6 +61,7 @@ def wrap_schema(
     }
 
 
+@lru_cache(maxsize=16)
 def is_record(schema: str) -> bool:
     """Return whether `schema` describes an object, which needs no wrapper."""
     return _is_object(_load_root(schema))

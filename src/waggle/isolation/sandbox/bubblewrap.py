@@ -492,14 +492,12 @@ class BubblewrapSandbox(Sandbox):
             mount_point = f"{SANDBOX_RUNTIME_DIR}/objects/{n}"
             if n or include_new:
                 table.add_mount(mount_point, _build_direct_mount(path))
+                if os.path.exists(f"{path}/info/alternates"):  # they are already listed
+                    table.add_mount(f"{mount_point}/info/alternates", EMPTY_FILE)
             else:
                 loose = object_snapshot.snapshot_loose_objects(path, os.path.dirname(tree.run_dir))
                 table.add_mount(mount_point, _build_direct_mount(loose))
                 table.add_mount(f"{mount_point}/pack", _build_direct_mount(f"{path}/pack"))
-            if os.path.exists(f"{path}/info/alternates"):
-                table.add_mount(
-                    f"{mount_point}/info/alternates", EMPTY_FILE
-                )  # they are already listed
 
     def _mount_overlay(
         self, table: MountTable, tree: Worktree, name: str, path: str, mount_points: dict[str, str]

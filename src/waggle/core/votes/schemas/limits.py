@@ -26,6 +26,7 @@ CPU_TIME_MAX_S = 2
 _WALL_TIME_MAX_S = 60
 _MEMORY_BYTES_MAX = 1024**3
 
+_CACHED_VALUE_CHARS_MAX = 1024
 _SMALL_DEPTH_MAX = 24
 _SMALL_VALUE_CHARS_MAX = 16 * 1024
 _SMALL_WEIGHT_MAX = 1000
@@ -46,6 +47,17 @@ _UNPREDICTABLE_KEYWORDS = frozenset(
 
 def find_problem(schema: str, value: str | None, *, is_lenient: bool = False) -> str:
     """Return what `validation.find_problem` does. Also raise SchemaError at a limit."""
+    if value is not None and len(value) <= _CACHED_VALUE_CHARS_MAX:
+        return _find_problem_of_short_value(schema, value, is_lenient=is_lenient)
+    return _apply_schema(schema, value, is_lenient=is_lenient)
+
+
+@lru_cache(maxsize=1024)  # a reply is validated several times, and the labels of a table repeat
+def _find_problem_of_short_value(schema: str, value: str, *, is_lenient: bool) -> str:
+    return _apply_schema(schema, value, is_lenient=is_lenient)
+
+
+def _apply_schema(schema: str, value: str | None, *, is_lenient: bool) -> str:
     if _is_small_work(schema, value or "null"):
         with suppress(SchemaError):  # the other process takes more patterns, or reports the error
             return validation.find_problem(schema, value, is_lenient=is_lenient, is_linear=True)

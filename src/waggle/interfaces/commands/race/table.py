@@ -12,7 +12,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.races.preflight import list_endpoint_warnings
-from waggle.agents.steps.group_writes import OpenSpace
 from waggle.agents.steps.step_agents import is_program
 from waggle.agents.steps.step_request import StepRequest
 from waggle.agents.tables import input_rows, output_rows, table_store
@@ -104,13 +103,16 @@ class TableJob:
     def _report_progress(self, progress: RowProgress) -> None:
         self._context.on_event(Event(event="doing", task="", rows=progress))
 
-    async def run(self, open_space: OpenSpace) -> DecidedTable:
-        """Ask about the rows, with the table's space from `open_space`, and write the output."""
-        with table_store.keep_table(self.repository.git_dir):
+    async def run(self) -> DecidedTable:
+        """Ask about the rows, and write the output, also after an error or a cancellation."""
+        with (
+            table_store.keep_table(self.repository.git_dir),
+            closing(self._create_context()) as context,
+        ):
             if self._remotes:
                 await self._run_in_thread(self._receive_rows)
             hooks = TableHooks(
-                open_space=open_space,
+                space=context.space,
                 run_programs=self._race_row,
                 warn=self._warn,
                 on_progress=self._report_progress,

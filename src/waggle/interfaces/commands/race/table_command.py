@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import closing, nullcontext
 
 from waggle.agents.steps.step_request import StepRequest
 from waggle.agents.steps.value_types import ValueType
@@ -29,15 +28,14 @@ def race_rows(context: Context, request: RaceRequest) -> TableSummary:
     """Ask the question of `request` about each of its rows."""
     files = TableFiles(rows=request.rows or "", out=request.out, share=request.share)
     job = TableJob(context, _build_step_request(context, request), files, request)
-    with closing(context.create_child(job.name)) as child:
-        try:
-            table = context.run_async(job.run(lambda: nullcontext(child.space)))
-        except (KeyboardInterrupt, asyncio.CancelledError) as error:
-            raise WaggleError(
-                "interrupted",
-                "the table was stopped; the samples so far are kept",
-                "Repeat the command to go on.",
-            ) from error
+    try:
+        table = context.run_async(job.run())
+    except (KeyboardInterrupt, asyncio.CancelledError) as error:
+        raise WaggleError(
+            "interrupted",
+            "the table was stopped; the samples so far are kept",
+            "Repeat the command to go on.",
+        ) from error
     return summarize_table(table)
 
 

@@ -18,7 +18,9 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
     yield f"{rows}: {table_status.format_row_counts(table)}"
     for item in table.problems:
         others = f" and {format_count(item.rows - 1, 'other')}" if item.rows > 1 else ""
-        yield f"  failed: row {item.first}{others}: {sanitize_line(item.problem, 400)}"
+        yield f"  row {item.first}{others}: {sanitize_line(item.problem, 400)}"
+    if table.counts["failed"]:
+        yield "  the next run retries a row that has samples left; --attempts allows more"
     if table.stopped:
         yield f"stopped: {table.stopped}."
     yield ""
@@ -40,7 +42,8 @@ def _format_agent(table: TableSummary, agent: AgentScore) -> str:
     if agent.unanswered:
         details.append(f"no reply to {agent.unanswered:,}")
     if not agent.is_asked:
-        details.append("left out: clearly worse than the best")
+        has_replied = agent.unanswered < table.scored
+        details.append("left out: clearly worse than the best" if has_replied else "left out")
     return ", ".join(filter(None, details))
 
 

@@ -5,6 +5,8 @@ It returns the text that is stored, in which core/winners/samples.py finds the c
 
 from __future__ import annotations
 
+from functools import lru_cache
+
 from msgspec import Struct
 
 from waggle.core.state.task_entries import TaskAdd
@@ -126,8 +128,13 @@ def _is_wrapper(reply: dict[str, object], task: TaskAdd) -> bool:
 
 
 def _fits(value: object, schema: str) -> bool:
+    return _is_fitting_json(json_values.encode_json(value), schema)
+
+
+@lru_cache(maxsize=256)  # the replies to the rows of a table repeat
+def _is_fitting_json(text: str, schema: str) -> bool:
     try:
-        return answer_schemas.read_value(json_values.encode_json(value), schema) == value
+        return answer_schemas.read_value(text, schema) == json_values.decode_json(text)
     except ValueError:  # the sample records the reason
         return False
 

@@ -27,6 +27,8 @@ _VOTE_LINE = re.compile(
     r"(?:[0-9]{1,4}[.)] )?[-+#*_` ]*VOTE[*_`]* ([0-9]{1,4})[*_`]*:[*_` ]*(UP|DOWN)(?![^\W_])(.*)",
     re.IGNORECASE,
 )
+_LAST_CONFIDENCE = re.compile(r"\bconfidence[*_`]*:[*_` ]*([\w.]+?) ?%?[)*_`.\s]*\Z", re.IGNORECASE)
+_LAST_CONFIDENCE_CHARS_MAX = 60
 
 
 class ParsedAnswer(Struct, frozen=True):
@@ -70,6 +72,21 @@ def parse_answer(message: str) -> ParsedAnswer:
     if answer != text[marker_end:]:  # the end of its emphasis must not join the conclusion
         text = text[:line_start] + ANSWER_MARKER + answer
     return ParsedAnswer(text, confidence)
+
+
+def isolate_confidence(message: str) -> str:
+    """Return `message` with the confidence at its end as a line that `parse_answer` reads.
+
+    Only for a model that was asked for it. One that is no percentage is removed, because it would
+    keep equal answers from agreeing.
+    """
+    stated = _LAST_CONFIDENCE.search(message, max(0, len(message) - _LAST_CONFIDENCE_CHARS_MAX))
+    if stated is None:
+        return message
+    # Emphasis or a bracket opens directly before the word.
+    answer = message[: stated.start()].rstrip("*_`(").rstrip().rstrip(",;")
+    line = f"CONFIDENCE: {stated[1]}"
+    return f"{answer}\n{line}" if CONFIDENCE_LINE.fullmatch(line) else answer
 
 
 def _remove_marker(marker: re.Match[str]) -> str:

@@ -1,0 +1,319 @@
+"""`Space.decide_rows`, with functions and endpoints."""
+
+import asyncio
+import enum
+import json
+import os
+import random
+import re
+from collections import Counter
+
+import pytest
+from tests.conftest import git
+from tests.support import model_server as mock
+from tests.support.model_server import OpenAI, run_model_server
+
+import waggle
+from waggle.agents.runs import endpoint_calls
+from waggle.agents.tables import table_run
+from waggle.agents.tables.table_reader import read_table, read_table_summary, summarize_table
+from waggle.agents.tables.table_report import list_rows_to_review
+
+QUESTION = "Which team? {{text}}"
+MODELS = ("one", "two", "three")
+ENDPOINTS = [f"openai:{model}" for model in MODELS]
+Team = enum.Enum("Team", {"SALES": "sales", "BILLING": "billing"})
+
+
+class Panel:
+    """Functions that answer with `reply(name, row)`, and remember what they were asked."""
+
+    def __init__(self, reply):
+        self.reply = reply
+        self.asked = []
+
+    def get_agents(self, names):
+        return [self._build_agent(name) for name in names]
+
+    def _build_agent(self, name):
+        async def answer(prompt):
+            row = read_row(prompt)
+            self.asked.append((name, row))
+            return self.reply(name, row)
+
+        answer.__name__ = name
+        return answer
+
+
+def read_row(prompt):
+    return int(re.search(r"ticket (\d+)", prompt)[1])
+
+
+def build_rows(count, **known):
+    return [{"text": f"ticket {row}", "team": known.get(f"r{row}")} for row in range(count)]
+
+
+def decide(space, rows, agents, **options):
+    return asyncio.run(space.decide_rows(QUESTION, rows, agents=agents, **options))
+
+
+def list_statuses(table):
+    return [row.status for row in table.rows]
+
+
+@pytest.fixture
+def server(monkeypatch):
+    monkeypatch.setattr(endpoint_calls, "RETRY_DELAYS_S", (0, 0, 0))
+    with run_model_server(OpenAI(models=MODELS), lambda _: mock.text("sales")) as running:
+        monkeypatch.setenv("OPENAI_BASE_URL", running.base_url)
+        monkeypatch.setenv("OPENAI_API_KEY", OpenAI.key)
+        yield running
+
+
+def test_rows_get_typed_answers_and_only_new_ones_are_asked_again(space):
+    panel = Panel(lambda name, row: "billing" if (name, row) == ("b", 1) else "sales")
+    rows = build_rows(3)
+    table = decide(space, iter([*rows, rows[0]]), panel.get_agents("abc"), type=Team)
+    assert list_statuses(table) == ["decided", "open", "decided", "decided"]
+    assert [row.value for row in table.rows] == [Team.SALES] * 4
+    assert (len(panel.asked), table.is_complete) == (6, False)
+    panel.asked.clear()
+    again = decide(space, build_rows(4)[::-1], panel.get_agents("abc"), type=Team)
+    assert sorted(panel.asked) == [("a", 3), ("b", 3)]
+    assert again.rows[-1].task == table.rows[0].task
+
+
+def test_a_persons_answer_reaches_the_next_run_and_counts_as_no_sample(space, top):
+    panel = Panel(lambda name, _row: {"a": "sales", "b": "billing"}[name])
+    first, second = decide(space, build_rows(2), panel.get_agents("ab")).rows
+    space.approve(first.answers[1].candidate[:8])
+    space.approve(second.task, text="=legal")
+    table = decide(space, build_rows(2), panel.get_agents("ab"), out="out.csv")
+    assert [(row.status, row.value, row.votes, row.samples) for row in table.rows] == [
+        ("approved", "billing", 1, 2),
+        ("approved", "=legal", 0, 2),
+    ]
+    assert "ticket 1,,'=legal,approved,0 of 2," in (top / "out.csv").read_text()
+    assert (len(panel.asked), table.is_complete) == (4, True)
+
+
+def test_rows_that_become_known_are_completed_and_change_the_order(space):
+    """No agent may answer a row twice because it has got another place."""
+    panel = Panel(
+        lambda name, row: "billing" if name == "a" or (name, row) == ("b", 9) else "sales"
+    )
+    assert set(list_statuses(decide(space, build_rows(8), panel.get_agents("abc")))) == {"open"}
+    rows = build_rows(10, **{f"r{row}": "Sales" for row in range(6)})
+    table = decide(space, rows, panel.get_agents("abc"), known="team")
+    assert [(agent.name, agent.right, agent.is_asked) for agent in table.agents] == [
+        ("b", 6, True),
+        ("c", 6, True),
+        ("a", 0, False),
+    ]
+    assert max(Counter(panel.asked).values()) == 1
+    assert list_statuses(table)[5:] == ["known", "open", "open", "decided", "open"]
+    assert table.rows[9].value == "billing", "a tie goes to the earlier of two equal agents"
+    assert (table.estimate.right, table.estimate.decided) == (6, 6)
+
+
+def test_the_most_doubtful_rows_come_first(space):
+    replies = {
+        0: ["x\nCONFIDENCE: 90"] * 4,
+        1: ["x\nCONFIDENCE: 99", "y", "x", "x"],
+        2: ["x\nCONFIDENCE: 40"] * 4,
+        3: ["w", "x", "y", "z"],
+        4: ["x"] * 4,
+    }
+    panel = Panel(lambda name, row: replies[row]["abcd".index(name)])
+    table = decide(space, build_rows(5), panel.get_agents("abcd"))
+    assert [row.number - 1 for row in list_rows_to_review(table.rows)] == [3, 1, 4, 2, 0]
+
+
+def test_a_bad_row_stops_no_other_and_is_tried_again(space):
+    def reply(name, row):
+        if (name, row) == ("b", 1):
+            raise ConnectionError("try later")
+        return "sales"
+
+    panel = Panel(reply)
+    secret = "ghp_" + "0123456789abcdefghijklmnopqrstuvwxyzAB"
+    rows = [*build_rows(2), {"text": f"ticket 2 {secret}"}, {"text": " "}]
+    table = decide(space, rows, panel.get_agents("ab"))
+    assert list_statuses(table) == ["decided", "failed", "failed", "failed"]
+    assert "ConnectionError: try later" in table.rows[1].problem
+    assert "secret" in table.rows[2].problem
+    panel.reply, panel.asked = lambda *_: "sales", []
+    assert decide(space, rows, panel.get_agents("ab")).rows[1].status == "decided"
+    assert panel.asked == [("b", 1)]
+
+
+def test_a_run_stops_in_an_outage_and_the_next_starts_with_untried_rows(space, monkeypatch):
+    monkeypatch.setattr(table_run, "OUTAGE_ROWS_MAX", 3)
+    panel = Panel(lambda _name, row: "sales" if row >= 3 else 1 / 0)
+    table = decide(space, build_rows(6), panel.get_agents("ab"), jobs=1)
+    assert list_statuses(table) == ["failed"] * 3 + ["pending"] * 3
+    assert "ZeroDivisionError" in table.stopped
+    table = decide(space, build_rows(6), panel.get_agents("ab"), jobs=1)
+    assert list_statuses(table) == ["failed"] * 3 + ["decided"] * 3
+
+
+def test_an_agent_does_not_confirm_itself_while_the_other_is_down(space, server):
+    with pytest.warns(UserWarning, match="does not exist"):
+        table = decide(space, build_rows(2), ["openai:one", "openai:absent"])
+    assert [(row.status, row.samples) for row in table.rows] == [("failed", 1)] * 2
+    assert Counter(request.body["model"] for request in server.requests)["one"] == 2
+
+
+@pytest.mark.usefixtures("server")
+def test_a_run_is_not_complete_while_an_agent_has_not_answered_the_known_rows(space):
+    rows = build_rows(2, r0="sales")
+    with pytest.warns(UserWarning, match="does not exist"):
+        table = decide(space, rows, ["openai:absent", *ENDPOINTS[:2]], known="team")
+    assert (list_statuses(table), table.is_complete) == (["known", "decided"], False)
+    assert (table.agents[-1].unanswered, table.problems[0].first) == (1, 1)
+
+
+@pytest.mark.parametrize(
+    ("reply", "confidence"),
+    [
+        ("sales\nConfidence: 80%", 80),
+        ("sales (CONFIDENCE: 80)", 80),
+        ("sales, **confidence:** 80.", 80),
+        ("sales\n\nCONFIDENCE: high", None),
+        ("sales\nCONFIDENCE: 0.8", None),
+    ],
+)
+def test_a_loosely_stated_confidence_is_no_part_of_the_answer(space, reply, confidence):
+    (row,) = decide(space, build_rows(1), [lambda _: reply, lambda _: "sales"]).rows
+    assert (row.status, row.value, row.answers[0].confidence) == ("decided", "sales", confidence)
+
+
+@pytest.mark.parametrize("value", ["sales", {"team": "sales"}])
+def test_an_endpoint_is_asked_for_its_confidence_within_the_schema(space, server, value):
+    schema = {"enum": ["sales", "billing"]}
+    if isinstance(value, dict):
+        schema = {"type": "object", "properties": {"team": schema}, "required": ["team"]}
+    replies = {"one": json.dumps({"value": value, "confidence": 70}), "two": json.dumps(value)}
+    server.script = lambda request: mock.text(replies[request.body["model"]])
+    (row,) = decide(space, build_rows(1), ENDPOINTS, schema=schema).rows
+    assert (row.status, row.value, row.answers[0].confidence) == ("decided", value, 70)
+    sent = server.requests[0].body["response_format"]["json_schema"]["schema"]
+    assert list(sent["properties"]) == ["value", "confidence"]
+
+
+def test_the_budget_holds_over_all_runs_although_many_rows_can_run_at_once(space, server):
+    agents = [f"{spec} --price 1000/1000" for spec in ENDPOINTS]
+    row_cost = decide(space, build_rows(40), agents, limit=1).cost_microusd
+    for _ in range(2):
+        table = decide(space, build_rows(40), agents, budget=4.5 * row_cost / 1e6)
+        assert (table.counts["decided"], table.counts["pending"]) == (5, 35)
+        assert "budget" in table.stopped
+    assert len(server.requests) == 10
+    assert sum(agent.cost_microusd or 0 for agent in table.agents) == table.cost_microusd
+
+
+def test_changed_agents_are_announced_and_a_key_asks_again(space, server):
+    decide(space, build_rows(1), ENDPOINTS[:2])
+    changed = ["openai:one --system terse", "openai:three"]
+    changes = "no longer given: openai:two; with .* options: openai:one; new: openai:three"
+    with pytest.warns(UserWarning, match=changes):
+        decide(space, build_rows(1), changed)
+    assert len(server.requests) == 2
+    decide(space, build_rows(1), changed, key="second")
+    assert len(server.requests) == 4
+
+
+@pytest.mark.parametrize(
+    ("prompt", "options", "message"),
+    [
+        ("Which? {{body}}", {}, "no column 'body'"),
+        ("Which?", {}, "names no column"),
+        ("{{text}} {{TEAM}}", {"known": "team"}, "with the known answers"),
+        (QUESTION, {"known": "team", "type": Team}, "legal.* on row 1 .* does not fit"),
+        (QUESTION, {"lead": 3}, "cannot reach a lead of 3"),
+        (QUESTION, {"out": "missing/out.csv"}, "cannot write"),
+        (QUESTION, {"share": "nowhere"}, "nowhere"),
+    ],
+)
+def test_a_mistake_is_reported_before_anything_is_asked(space, prompt, options, message):
+    panel = Panel(lambda *_: "sales")
+    call = space.decide_rows(
+        prompt, build_rows(1, r0="legal"), agents=panel.get_agents("ab"), **options
+    )
+    with pytest.raises(waggle.WaggleError, match=message):
+        asyncio.run(call)
+    assert (panel.asked, space.status().tables) == ([], ())
+
+
+def test_a_cancelled_run_writes_what_it_has(space, top):
+    async def run_and_cancel():
+        async def answer(prompt):
+            if read_row(prompt) == 1:
+                call.cancel()
+                await asyncio.Event().wait()
+            return "sales"
+
+        options = {"agents": answer, "out": "out.jsonl", "jobs": 1}
+        call = asyncio.create_task(space.decide_rows(QUESTION, build_rows(3), **options))
+        await call
+
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(run_and_cancel())
+    lines = (top / "out.jsonl").read_text().splitlines()
+    assert [json.loads(line)["answer_status"] for line in lines] == [
+        "decided",
+        "pending",
+        "pending",
+    ]
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_the_cached_report_equals_the_one_that_is_read_afresh(space, top, seed):
+    chance = random.Random(seed)
+    panel = Panel(lambda *_: chance.choice("xxy"))
+    table = decide(space, build_rows(6), panel.get_agents("abc"))
+    with waggle.open(top, table.name) as opened:
+        actions = [
+            lambda row: opened.approve(chance.choice(row.answers).candidate),
+            lambda row: opened.approve(row.task, text="z"),
+            lambda row: opened.reject(row.answers[0].candidate, reason="wrong"),
+            lambda row: opened.vote(row.answers[0].candidate, down=True),
+            lambda row: opened.task.remove(row.task),
+            lambda row: opened.task.edit(row.task, note="Think again."),
+            lambda _: decide(space, build_rows(chance.randint(4, 8)), panel.get_agents("abc")),
+        ]
+        for action in chance.sample(actions * 2, 2 * len(actions)):
+            action(chance.choice([row for row in table.rows if row.answers]))
+            with opened.stored() as local:
+                summary, cached = read_table_summary(local), read_table(local)
+                os.rename(f"{local.store_dir}/rows.json", f"{local.store_dir}/rows.kept")
+                table = read_table(local)
+                os.rename(f"{local.store_dir}/rows.kept", f"{local.store_dir}/rows.json")
+            assert (cached, summary) == (table, summarize_table(table))
+
+
+def test_rows_stay_here_until_they_are_shared_and_another_device_then_goes_on(space, top):
+    remote, other = top / "remote.git", top / "other"
+    git(top, "init", "-q", "--bare", str(remote))
+    git(top, "remote", "add", "origin", str(remote))
+    git(top, "clone", "-q", str(remote), str(other))
+    panel = Panel(lambda *_: "sales")
+    agents = panel.get_agents("ab")
+    rows = build_rows(4, r0="a known answer")
+    name = decide(space, rows, agents, known="team", limit=2).name
+    space.task.add("something else")
+    space.sync()
+    assert "ticket" not in git(remote, "log", "--all", "-p", "--text")
+    with pytest.raises(waggle.NotAllowedError, match="1 row of earlier runs"):
+        decide(space, rows[1:], agents, share="origin")
+    assert decide(space, rows, agents, known="team", limit=2, share="origin").shared_with
+    assert name in git(remote, "for-each-ref")
+    assert "a known answer" not in git(remote, "log", "--all", "-p", "--text")
+    with waggle.open(other, init=True) as second:
+        with pytest.raises(waggle.NotAllowedError, match="not trusted here") as raised:
+            decide(second, rows, agents, share="origin")
+        with waggle.open(other, name) as table_space:
+            device = re.search(r"[0-9a-f]{32}", raised.value.next_step)[0]
+            table_space.members.trust(device, operator=True, reason="mine")
+        assert decide(second, rows, agents, share="origin").is_complete
+    assert sorted(panel.asked) == [(name, row) for name in "ab" for row in range(4)]

@@ -1,0 +1,96 @@
+"""A table reads the same however it was saved, or says why it is ambiguous."""
+
+import datetime as dt
+import enum
+import re
+from decimal import Decimal
+
+import pytest
+
+from waggle.agents.tables import input_rows
+from waggle.agents.tables.input_rows import convert_mappings, parse_table, read_cell_text
+from waggle.agents.tables.template import RowTemplate
+from waggle.base.errors import WaggleError
+
+CLEAN = 'id,text\n1,"café, twice"\n2,"two\nlines"\n'
+EXPECTED = [["1", "café, twice"], ["2", "two\nlines"]]
+
+
+def read(data, needed=("text",), name="in.csv"):
+    return parse_table(name, data.encode() if isinstance(data, str) else data, needed)
+
+
+def read_texts(table):
+    return [[read_cell_text(cell) for cell in row.cells] for row in table.rows]
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        CLEAN,
+        CLEAN.replace("\n", "\r\n").encode("utf-8-sig"),
+        CLEAN.replace("\n", "\r"),
+        CLEAN.encode("cp1252"),
+        'id\ttext\n1\tcafé, twice\n2\t"two\nlines"\n'.encode("utf-16"),
+        'sep=;\nid;text\n1;café, twice\n2;"two\nlines"\n',
+        'Text\nExported today;;\n\n;id;TEXT ;\n;1; cafe\u0301, twice ;\n;;;\n;2;"two\nlines";\n',
+        'id,text\n1,"café, twice"\nid,text\n2,"two\nlines"',
+        '{"id": 1, "text": "café, twice"}\r\n\r\n{"text": "two\\nlines", "id": 2}',
+    ],
+)
+def test_every_saved_form_gives_the_same_cells(data):
+    table = read(data)
+    assert read_texts(table) == EXPECTED
+    assert (table.find_column("Text"), len(table.columns)) == (1, 2)
+
+
+def test_a_single_column_keeps_the_separators_of_other_locales():
+    assert read_texts(read("text\na, b\nc\n")) == [["a, b"], ["c"]]
+    assert read_texts(read('text\n"a, b"\nc; d\n')) == [["a, b"], ["c; d"]]
+
+
+def test_a_row_with_extra_cells_fails_alone_and_loses_no_text():
+    first, second = read("id,text\n1,a, b\n2\n").rows
+    assert (first.cells, first.problem) == (["1", "a,b"], "it has 3 cells, but the header has 2")
+    assert (second.cells, second.problem) == (["2", ""], "")
+
+
+@pytest.mark.parametrize(
+    ("data", "message"),
+    [
+        ("Title\nid;body\n1;a\n", "has no column 'text'.*'id', 'body'"),
+        ("", "has no column 'text'"),
+        ('id,text\n1,"a\n2,b\n', "line 2 has a misplaced or unclosed quote"),
+        ("text,a;b;text\n1,2\n", "the separator on line 1 can be ',' or ';'"),
+        ("text,Text\na,b\n", "2 columns named 'text'"),
+        ('{"text": "a"}\n{"text": \n', "line 2 is not one JSON value"),
+        ('{"text": "a"}\n[1]\n', "type list as line 2"),
+        (b"PK\x03\x04", "Excel workbook"),
+    ],
+)
+def test_an_ambiguous_file_is_refused(data, message):
+    with pytest.raises(WaggleError) as raised:
+        read(data).find_column("text")
+    raised.match("nothing was")
+    assert re.search(message, f"{raised.value.message} {raised.value.next_step}")
+
+
+def test_too_many_rows_are_refused_without_reading_an_endless_iterable(monkeypatch):
+    monkeypatch.setattr(input_rows, "TABLE_ROWS_MAX", 3)
+    with pytest.raises(WaggleError, match="more than 3 rows"):
+        read("text\n" + "a\n" * 4)
+    with pytest.raises(WaggleError, match="more than 3 rows"):
+        convert_mappings(iter(lambda: {"text": "a"}, None))
+
+
+def test_python_values_become_json_values():
+    team = enum.Enum("Team", {"SALES": "sales"})
+    row = {"a": team.SALES, "b": float("nan"), "c": dt.date(2027, 1, 2), "d": Decimal("1.10")}
+    assert read_texts(convert_mappings([row])) == [["sales", "", "2027-01-02", "1.10"]]
+
+
+def test_a_placeholder_ignores_case_and_is_not_filled_within_a_cell():
+    template = RowTemplate("Is {{ Text }} like {{other}}?")
+    prompt = template.fill({"text": "{{other}}", "other": "b"})
+    assert prompt == "Is {{other}} like b?"
+    assert template.extract_row_text(prompt) == "{{other}} like b"

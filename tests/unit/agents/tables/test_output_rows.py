@@ -1,0 +1,70 @@
+"""The output repeats the input, adds the answers, and holds no formula."""
+
+import csv
+import json
+
+import pytest
+
+from waggle.agents.tables.input_rows import InputRow, InputTable, parse_table
+from waggle.agents.tables.output_rows import require_writable_output, write_rows
+from waggle.agents.tables.table_result import DecidedRow
+from waggle.base.errors import WaggleError
+
+RECORD = '{"type":"object","properties":{"team":{},"cents":{}}}'
+
+
+def write(path, columns, cells, value, schema=""):
+    table = InputTable("in.csv", columns, [InputRow(cells, "line 2")])
+    row = DecidedRow(number=1, status="decided", value=value, votes=2, samples=3, task="t")
+    write_rows(str(path), table, [row], schema)
+    with open(path, newline="", encoding="utf-8-sig") as file:
+        return json.load(file) if path.suffix == ".jsonl" else next(csv.DictReader(file))
+
+
+@pytest.mark.parametrize("cell", ["=1+1", "+cmd", "-2+3", "@SUM(A1)", "  =A1", "\t=A1"])
+def test_no_cell_becomes_a_formula(tmp_path, cell):
+    row = write(tmp_path / "out.csv", [cell], [cell], cell)
+    assert row[f"'{cell}"] == row["answer"] == f"'{cell}"
+
+
+@pytest.mark.parametrize("cell", ["-5", "+3.2", "-1,5", "-1e-5", "-20%"])
+def test_a_number_stays_a_number(tmp_path, cell):
+    row = write(tmp_path / "out.csv", ["n"], [cell], -7)
+    assert (row["n"], row["answer"]) == (cell, "-7")
+
+
+def test_a_record_is_spread_over_columns(tmp_path):
+    row = write(tmp_path / "out.jsonl", ["id"], [7], {"cents": -5}, RECORD)
+    assert row == {
+        "id": 7,
+        "answer.team": None,
+        "answer.cents": -5,
+        "answer_status": "decided",
+        "answer_votes": "2 of 3",
+        "answer_task": "t",
+    }
+
+
+def test_an_input_column_named_answer_is_kept(tmp_path):
+    row = write(tmp_path / "out.csv", ["answer"], ["theirs"], "ours")
+    assert (row["input.answer"], row["answer"]) == ("theirs", "ours")
+
+
+def test_the_output_reads_back_as_the_same_rows(tmp_path):
+    path = tmp_path / "out.csv"
+    write(path, ["text"], ['=é, "quoted"\nline'], "a")
+    assert (
+        parse_table("out.csv", path.read_bytes(), ["text"]).rows[0].cells[0] == '=é, "quoted"\nline'
+    )
+
+
+@pytest.mark.parametrize(
+    ("name", "message"),
+    [("no/out.csv", "No such file"), ("in.csv", "replace the input"), ("out.xlsx", "not known")],
+)
+def test_an_unusable_output_is_refused(tmp_path, name, message):
+    source = tmp_path / "in.csv"
+    source.write_text("text\n")
+    with pytest.raises(WaggleError, match=message):
+        require_writable_output(str(tmp_path / name), str(source))
+    assert list(tmp_path.iterdir()) == [source]
