@@ -8,6 +8,8 @@ BENCHMARKS = {
     "attention": ("attention", "what the list of items costs `status` and an idle worker"),
     "decide": ("decide", "the cost and the accuracy of steps that are decided by counting"),
     "models": ("models", "what votes, a check and a larger model do for a real model's chains"),
+    "table-accuracy": ("table_accuracy", "the accuracy of a table, on recorded answers"),
+    "table-models": ("table_accuracy.models", "a table that two real small models label"),
     "schemas": ("schemas", "schemas from Pydantic and Zod, against the verdicts of both"),
     "endpoints": ("endpoints", "what https and a rate limit cost a batch of steps"),
     "table-cost": ("table_cost", "a row of a table, beside a hand-written loop and the SDK"),
