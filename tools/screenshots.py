@@ -2,7 +2,8 @@
 
     python -m tools.screenshots [DIRECTORY]
 
-The summary shows the queue tutorial, and the candidates are those of sample_race.py.
+The summary shows the queue tutorial, and the candidates are those of sample_race.py. The table
+is that of sample_table.py.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from pathlib import Path
 
 from playwright.sync_api import FloatRect, Page, ViewportSize, sync_playwright
 from tests.support.docs.console_examples import ShellSession, run_until_command
-from tools import sample_race
+from tools import sample_race, sample_table
 
 VIEWPORT: ViewportSize = {"width": 1100, "height": 740}
 MARGIN_PX = 12
@@ -76,8 +77,26 @@ def capture_candidates(page: Page, path: Path) -> None:
             page.screenshot(path=path, clip=area)
 
 
+def capture_table(page: Page, path: Path) -> None:
+    """Save the sample table, with its first doubtful row settled, to `path`."""
+    with tempfile.TemporaryDirectory() as directory:
+        project = Path(directory, "helpdesk")
+        project.mkdir()
+        ShellSession(project).run("git init --quiet && waggle init")
+        # In a process of its own, because Playwright's event loop is running in this one.
+        argv = [sys.executable, "-m", sample_table.__name__, str(project)]
+        subprocess.run(argv, check=True, stdout=subprocess.DEVNULL)
+        with serve_web_ui(project) as link:
+            page.goto(link)
+            page.get_by_role("link", name="Review rows").click()
+            page.locator("#live.on").wait_for()
+            page.locator("#rows > li").first.locator(".choice").nth(1).click()
+            page.get_by_text("1 approved").wait_for()
+            page.screenshot(path=path)
+
+
 def main() -> None:
-    """Start a browser and take both screenshots."""
+    """Start a browser and take all screenshots."""
     directory = Path(sys.argv[1] if len(sys.argv) > 1 else "docs/images")
     browser_path = next(filter(None, map(shutil.which, BROWSERS)), None)
     if browser_path is None:
@@ -89,6 +108,7 @@ def main() -> None:
         page.set_default_timeout(PAGE_TIMEOUT_MS)
         capture_summary(page, directory / "web-summary.png")
         capture_candidates(page, directory / "web-candidates.png")
+        capture_table(page, directory / "web-table.png")
         browser.close()
 
 

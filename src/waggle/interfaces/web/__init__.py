@@ -16,6 +16,8 @@
   compare_page    compares a task's candidates
   race_headline   who won a race, or why nobody has
   chain_page      the margin of each step of a chain
+  table_page      a table's scores and its rows, a page at a time
+  table_rows      the answers that a row offers, and why it is doubtful
   log_page        the log, a page at a time
   answer_count    the count of a question's answers
   briefing_cards  the review, the report and the follow-ups of each candidate
@@ -29,6 +31,7 @@
   timeline_chart  the SVG timeline of a race
   forms           runs forms as commands
   form_body       reads a submitted form
+  form_reply      answers a form that a script has submitted
   shown           binds a form to what its page showed
   live_updates    updates pages while they are open
 

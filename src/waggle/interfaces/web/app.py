@@ -22,12 +22,14 @@ from waggle.interfaces.web import (
     chain_page,
     compare_page,
     form_body,
+    form_reply,
     item_page,
     live_updates,
     log_page,
     pages,
     race_page,
     running_page,
+    table_page,
 )
 from waggle.interfaces.web.auth import AuthMiddleware
 from waggle.interfaces.web.public_auth import PublicAuthMiddleware
@@ -49,6 +51,7 @@ PAGES: dict[str, Page] = {
     "/task/{task}": partial(running_page.add_running_agents, compare_page.build_task_page),
     "/race/{task}": partial(running_page.add_running_agents, race_page.build_race_page),
     "/chain/{task}": chain_page.build_chain_page,
+    "/table/{name}": table_page.build_table_page,
     "/follow/{task}/{slot}": running_page.build_news_page,
     "/transcript/{task}/{slot}": race_page.build_transcript_page,
     "/changes/{task}/{slot}": race_page.build_checkpoint_diff_page,
@@ -133,11 +136,17 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
     return handle_request
 
 
-def _build_error_view(error: Exception) -> PageView:
-    if not isinstance(error, WaggleError):
-        traceback.print_exception(error)
-        hint = "Please report this bug and include the output of `waggle web`."
-        error = wrap_unexpected_error(error, hint)
+def _report_error(error: Exception) -> WaggleError:
+    """Return `error` as the user sees it, and print the traceback of a bug."""
+    if isinstance(error, WaggleError):
+        return error
+    traceback.print_exception(error)
+    hint = "Please report this bug and include the output of `waggle web`."
+    return wrap_unexpected_error(error, hint)
+
+
+def _build_error_view(cause: Exception) -> PageView:
+    error = _report_error(cause)
     return PageView(
         template="error.html",
         title="Something went wrong",
@@ -147,7 +156,7 @@ def _build_error_view(error: Exception) -> PageView:
 
 
 async def _submit_form_and_redirect(request: Request) -> Response:
-    """Run a form's command, then redirect to the page that submitted it."""
+    """Run a form's command, then redirect to the page that submitted it, or tell its script."""
     site: Site = request.app.state.site
     public_origin: str | None = request.scope.get("public_origin")
     body = await form_body.read_body(request)
@@ -160,9 +169,13 @@ async def _submit_form_and_redirect(request: Request) -> Response:
         )
     except Exception as error:  # noqa: BLE001 - as above
         status = 400 if isinstance(error, WaggleError) else 500
+        if form_reply.is_from_script(request):
+            return form_reply.build_refusal(_report_error(error), status)
         is_public = public_origin is not None
         html = await run_in_threadpool(_render_error_page, site, error, is_public=is_public)
         return HTMLResponse(html, status)
+    if form_reply.is_from_script(request):
+        return form_reply.build_action_reply(action)
     path = form_body.get_back_path(fields)
     separator = "&" if "?" in path else "?"
     root = public_origin or site.root

@@ -10,7 +10,7 @@ import re
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, closing
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 import msgspec
@@ -27,7 +27,8 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.named_output import format_result
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
-from waggle.interfaces.web.shown import bind_to_shown
+from waggle.interfaces.commands.table_lookup import require_table
+from waggle.interfaces.web.shown import bind_to_shown, digest_row, require_shown_row
 
 if TYPE_CHECKING:
     from waggle.core.events import Event
@@ -68,6 +69,10 @@ class FormAction(Struct, kw_only=True):
     """The command's output, as the CLI prints it."""
     next_step: str = ""
     """The hint to show if it failed."""
+    error_code: str = ""
+    """The code of the error with which it failed."""
+    shown: str = ""
+    """For a table's row: the `shown` field with which its page can correct this decision."""
     status: str = "running"
     """One of `running`, `done` and `failed`."""
     ended: threading.Event = msgspec.field(default_factory=threading.Event)
@@ -131,6 +136,16 @@ class ActionRunner:
             raise WaggleError("usage", "the form has no key", "Reload the page; nothing was done.")
         passphrase = (fields.get("passphrase") or [""])[0]
         request = parse_form(operation, fields)
+        table = (fields.get("table") or [""])[0]
+
+        def run_row_command(context: Context) -> Sequence[str]:
+            require_table(context, table)
+            task = (fields.get("result") or [""])[0]
+            with closing(context.create_child(table)) as child:
+                require_shown_row(child.space, task, fields)
+                lines = run_command(child)
+                self._actions[key].shown = digest_row(child.space, task)
+            return lines
 
         def run_command(context: Context) -> Sequence[str]:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)
@@ -141,7 +156,8 @@ class ActionRunner:
                 self._failed_attempts = 0
             return rows
 
-        action = self.start_action(key, name, run_command, writes=operation.writes)
+        work = run_row_command if table and name == "approve" else run_command
+        action = self.start_action(key, name, work, writes=operation.writes)
         if name == "task add":
             action.typed = {field: fields.get(field, [""])[0] for field in TASK_FORM_FIELDS}
         action.ended.wait(RESPONSE_WAIT_S)
@@ -186,6 +202,7 @@ class ActionRunner:
                 )
                 action.output = (f"{reported.message}.{reported.doubt}", *notices)
                 action.next_step = explain_options(reported.next_step, name)
+                action.error_code = reported.code
                 action.status = "failed"
             finally:
                 action.ended.set()
@@ -224,7 +241,7 @@ class ActionRunner:
         return supply_passphrase
 
 
-_RESERVED_FIELDS = frozenset({"key", "passphrase", "back", "shown"})
+_RESERVED_FIELDS = frozenset({"key", "passphrase", "back", "shown", "table"})
 """Form fields that are not command arguments."""
 _LIST_FIELDS = frozenset({"vote_on"})
 """Form fields that have one value of a repeatable option on each line."""

@@ -16,7 +16,7 @@ from starlette.concurrency import run_in_threadpool
 from starlette.responses import StreamingResponse
 
 from waggle.interfaces import system
-from waggle.interfaces.web import race_page, running_page
+from waggle.interfaces.web import race_page, running_page, table_page
 from waggle.interfaces.web.site import Site, count_accepted_entries, describe_outdated_data
 
 if TYPE_CHECKING:
@@ -25,12 +25,13 @@ if TYPE_CHECKING:
 POLL_INTERVAL_S = 1.0
 
 
-def _collect_live_values(site: Site, race_task: str) -> dict[str, object]:
+def _collect_live_values(site: Site, race_task: str, table: str) -> dict[str, object]:
     with site.open_context() as context:
         attention = site.get_attention(context)
         running = site.actions.running
         return {
             **(race_page.collect_live_values(context, race_task) if race_task else {}),
+            **(table_page.collect_live_values(context, table) if table else {}),
             **running_page.collect_live_values(context),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "needed": len(attention.items),
@@ -46,6 +47,7 @@ async def stream_events(request: Request) -> StreamingResponse:
     """Send a page its live values whenever they change."""
     site: Site = request.app.state.site
     race_task = request.query_params.get("race", "")
+    table = request.query_params.get("table", "")
     # A sign-in can expire or be revoked while its stream is open.
     is_still_admitted = request.scope.get("is_still_admitted", lambda: True)
 
@@ -53,7 +55,7 @@ async def stream_events(request: Request) -> StreamingResponse:
         last = b""
         yield b"retry: 1000\n\n"
         while not site.is_stopping() and not await request.is_disconnected():
-            values = await run_in_threadpool(_collect_live_values, site, race_task)
+            values = await run_in_threadpool(_collect_live_values, site, race_task, table)
             if not await run_in_threadpool(is_still_admitted):
                 return
             current = site.hide_secret(msgspec.json.encode(values).decode()).encode()

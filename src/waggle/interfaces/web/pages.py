@@ -32,6 +32,7 @@ from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfi
 from waggle.interfaces.commands.members.trust import describe_name, members
 from waggle.interfaces.commands.queue_state import read_queue_tasks
 from waggle.interfaces.commands.queue_summary import DAY_MS, QueueSummary
+from waggle.interfaces.commands.table_status import format_row_counts, list_table_summaries
 from waggle.interfaces.commands.task_stage import FINISHED_STAGES, IN_PROGRESS_STAGES, STAGES
 from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
 from waggle.interfaces.web.activity_chart import summarize_activity
@@ -42,6 +43,7 @@ from waggle.interfaces.web.standing_cards import (
     list_goal_cards,
     list_routine_cards,
 )
+from waggle.interfaces.web.table_page import describe_open_rows
 from waggle.workqueue.integration.work_settings import load_settings
 
 CARDS_MAX = 100
@@ -77,12 +79,16 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
         for task in list_active_linked_tasks(context.space)
         if task.pull_request and task.pull_request.state == "open"
     ]
+    tables = list_table_summaries(context)
+    open_rows = sum(table.counts["open"] for table in tables)
     return PageView(
         template="overview.html",
         title="Overview",
         nav="overview",
         values={
-            "headline": _format_headline(items, summary, pull_requests),
+            "headline": _format_headline(items, summary, pull_requests, open_rows),
+            "tables": tables,
+            "format_row_counts": format_row_counts,
             "pull_requests": [task for task in pull_requests if task.task not in to_land],
             "problems": [item for item in items if item.is_problem],
             "pending": [item for item in items if not (item.is_problem or is_queued_review(item))],
@@ -143,6 +149,7 @@ def _format_headline(
     items: Sequence[AttentionItem],
     summary: QueueSummary | None,
     pull_requests: Sequence[LinkedTask],
+    open_rows: int,
 ) -> str:
     """Return the most important status: problems or decisions, what would land, or all clear.
 
@@ -153,6 +160,8 @@ def _format_headline(
         sentences.append(f"{count} problem{'s need' if count != 1 else ' needs'} attention.")
     elif items:
         sentences.append(_summarize_pending_decisions(items))
+    if open_rows:
+        sentences.append(describe_open_rows(open_rows))
     if summary and summary.to_land > summary.via_pull_requests:
         sentences.append(_summarize_landing(summary))
     if sentences:

@@ -15,7 +15,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, PlainTextResponse, RedirectResponse, Response
 
 from waggle.base.errors import WaggleError
-from waggle.interfaces.web import sign_in_page
+from waggle.interfaces.web import form_reply, sign_in_page
 from waggle.interfaces.web.auth import (
     CROSS_ORIGIN_MESSAGE,
     READ_METHODS,
@@ -153,6 +153,8 @@ class PublicAuthMiddleware:
         try:
             self._gate.require_passphrase(fields.get("passphrase", [""])[0])
         except WaggleError as error:
+            if form_reply.is_from_script(request):
+                return form_reply.build_refusal(error, _get_status(error), needs_passphrase=True)
             return self._build_retry_page(error, fields)
         return None
 
@@ -165,10 +167,15 @@ class PublicAuthMiddleware:
             template="passphrase.html",
             title="Nothing was done",
             values={"error": error, "fields": kept, "back": get_back_path(fields)},
-            status=429 if error.code == "limit" else 403,
+            status=_get_status(error),
         )
         with self._site.open_context() as context:
             return HTMLResponse(self._site.render_page(context, view, is_public=True), view.status)
+
+
+def _get_status(error: WaggleError) -> int:
+    """Return the HTTP status for an `error` of the passphrase gate."""
+    return 429 if error.code == "limit" else 403
 
 
 def _replay_body(body: bytes, receive: Receive) -> Receive:

@@ -16,6 +16,7 @@ from waggle.agents.races.open_questions import select_answerable_questions
 from waggle.base.errors import NotFoundError, WaggleError
 from waggle.core.ledger import requests
 from waggle.core.state.tasks import find_task
+from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.interfaces.commands.attention.items import AttentionItem
 from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.effect_doubts import reread_ledger
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 
 _SUBJECTS = {
     "answer": "the agent's question",
+    "approve": "this row",
     "effects approve": "this request",
     "effects resolve": "this effect",
     "land": "the merge queue",
@@ -56,6 +58,24 @@ def _describe_item(item: AttentionItem) -> list[str]:
         return [item.call, *(option.value or "" for option in item.options)]
     # A task's effect keeps its id when another attempt ends in doubt.
     return [item.id, item.cause, str(item.since_ms)]
+
+
+def digest_row(space: LocalSpace, task_id: str) -> str:
+    """Return the `shown` field for a table's row: its text, and the answer that was approved.
+
+    More samples leave it unchanged, because a form names the very answer that it accepts.
+    """
+    task = find_task(space.refresh_view(), task_id)
+    decision = AnswerReader(space).read_decision(task)
+    approved = decision.chosen.id if decision.chosen and decision.approved_ms else ""
+    return digest_subject([task.id, task.prompt, approved])
+
+
+def require_shown_row(space: LocalSpace, task: str, fields: Mapping[str, Sequence[str]]) -> None:
+    """Raise `busy` unless the row `task` is as shown, or an old page could undo a decision."""
+    shown = fields.get("shown", [""])[0]
+    if shown and digest_row(space, task) != shown:
+        raise _build_changed_error("approve", ": it was settled elsewhere, or its text was edited")
 
 
 def list_answerable_questions(space: LocalSpace, task: str) -> list[AgentQuestion]:

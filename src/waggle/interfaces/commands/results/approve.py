@@ -36,6 +36,7 @@ from waggle.interfaces.commands.queue_state import read_queue_tasks
 from waggle.interfaces.commands.results import last_shown, lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
 from waggle.interfaces.commands.status_refresh import rebuild_queue_snapshot, refresh_snapshot
+from waggle.interfaces.commands.table_lookup import list_tables
 from waggle.interfaces.commands.verdict_text import format_heading_with_reason
 from waggle.workqueue.decisions.answers import AnswerConsequences, find_consequences
 from waggle.workqueue.decisions.approvals import (
@@ -235,6 +236,9 @@ def approve(
             "no candidate was specified",
             "Run `waggle next` to see the candidates in review.",
         )
+    if list_tables(context):
+        # A row is approved by a second run in its table, and only that may ask for the passphrase.
+        context.resolve_task_or_candidate(result[0])
     key = context.load_operator_key()
     requested = [context.resolve_task_or_candidate(name) for name in result]
     if text is not None:

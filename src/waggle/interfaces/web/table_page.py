@@ -1,0 +1,156 @@
+"""The page of a table, on which a person settles its doubtful rows."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing
+
+from msgspec import Struct
+
+from waggle.agents.races.running import format_usage
+from waggle.agents.tables.table_reader import read_table, read_table_summary
+from waggle.agents.tables.table_report import list_rows_to_review
+from waggle.agents.tables.table_result import AgentScore, DecidedRow, TableSummary
+from waggle.agents.tables.template import RowTemplate
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_count
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.prompts import load_full_prompt
+from waggle.core.state.tasks import find_task
+from waggle.interfaces.commands import table_status
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.table_lookup import require_table
+from waggle.interfaces.web import shown, table_rows
+from waggle.interfaces.web.site import PageRequest, PageView
+
+ROWS_PER_PAGE = 40
+
+
+class RowCard(Struct, frozen=True, kw_only=True):
+    """A row on the page. One without a task has only a number and a doubt."""
+
+    row: DecidedRow
+    doubt: str
+    text: str = ""
+    choices: Sequence[table_rows.Choice] = ()
+    suggestions: Sequence[str] = ()
+    """The allowed values that have no button."""
+    can_type: bool = False
+    """Whether the schema allows an answer that has no button."""
+    shown: str = ""
+
+
+class ScoreBar(Struct, frozen=True, kw_only=True):
+    """An agent in the chart."""
+
+    agent: AgentScore
+    part: int
+    whole: int
+    usage: str
+
+
+def build_table_page(context: Context, request: PageRequest) -> PageView:
+    """Build one page of a table's rows: those to review, the approved or the unasked ones."""
+    name = request.path["name"]
+    require_table(context, name)
+    # With one snapshot, each form is bound to the state that its row shows.
+    with closing(context.create_child(name)) as child, child.space.hold_snapshot():
+        table = read_table(child.space)
+        if table is None:
+            hint = "Repeat the command that has created it."
+            raise WaggleError("not_found", f"no run has listed the rows of {name} yet", hint)
+        lists = _group_rows(table.rows)
+        selected = request.get_query_param("rows")
+        if selected not in lists:
+            selected = "review"
+        rows = lists[selected]
+        skip = request.get_query_int("skip", 0, len(rows))
+        template = RowTemplate(table.question)
+        cards = [_build_card(child.space, template, row) for row in rows[skip:][:ROWS_PER_PAGE]]
+    return PageView(
+        template="table.html",
+        title=f"Table: {table.source}",
+        nav="overview",
+        live=f"?table={name}",
+        values={
+            "table": table,
+            "numbers": _format_numbers(table),
+            "bars": [_build_bar(table, agent) for agent in table.agents],
+            "scores_heading": table_status.describe_scores(table),
+            "accuracy": table_status.describe_accuracy(table),
+            "usage": format_usage(table.tokens, table.cost_microusd),
+            "format_share": table_status.format_share,
+            "selected": selected,
+            "unasked": len(lists["unasked"]),
+            "cards": cards,
+            "skip": skip,
+            "total": len(rows),
+            "per_page": ROWS_PER_PAGE,
+        },
+    )
+
+
+def _group_rows(rows: Sequence[DecidedRow]) -> dict[str, list[DecidedRow]]:
+    """Return the rows of each list that the page offers."""
+    approved: dict[str, DecidedRow] = {}
+    for row in rows:
+        if row.status == "approved":
+            approved.setdefault(row.task, row)  # equal rows share a decision
+    return {
+        "review": list_rows_to_review(rows),
+        "approved": list(approved.values()),
+        "unasked": [row for row in rows if row.status == "failed" and not row.task],
+    }
+
+
+def _build_card(space: LocalSpace, template: RowTemplate, row: DecidedRow) -> RowCard:
+    doubt = table_rows.explain_doubt(row)
+    if not row.task:
+        return RowCard(row=row, doubt=doubt)
+    task = find_task(space.refresh_view(), row.task)
+    allowed = table_rows.list_allowed_values(task.body.schema or "")
+    missing = table_rows.list_missing_values(row, allowed)
+    choices = table_rows.list_choices(row, missing)
+    without_button = missing[len(choices) - len(row.answers) :]
+    return RowCard(
+        row=row,
+        doubt=doubt,
+        text=template.extract_row_text(load_full_prompt(space, task)),
+        choices=choices,
+        suggestions=[table_rows.format_value(value) for value in without_button],
+        can_type=not allowed or bool(without_button),
+        shown=shown.digest_row(space, task.id),
+    )
+
+
+def _build_bar(table: TableSummary, agent: AgentScore) -> ScoreBar:
+    part, whole = table_status.get_score(table, agent)
+    usage = format_usage(agent.tokens, agent.cost_microusd)
+    return ScoreBar(agent=agent, part=part, whole=whole, usage=usage)
+
+
+def describe_open_rows(count: int) -> str:
+    """Return the headline for `count` open rows."""
+    if count == 0:
+        return "No row is open."
+    return f"{count:,} row{'s are' if count != 1 else ' is'} open."
+
+
+def _format_numbers(table: TableSummary) -> dict[str, str]:
+    """Return the texts that live updates replace. The rows stay as they were loaded."""
+    rows = format_count(sum(table.counts.values()), "row")
+    return {
+        "table-headline": describe_open_rows(table.counts["open"]),
+        "table-counts": f"{rows}: {table_status.format_row_counts(table)}",
+    }
+
+
+def collect_live_values(context: Context, name: str) -> dict[str, str]:
+    """Return the current numbers of the table `name`, or none if it cannot be read."""
+    try:
+        require_table(context, name)
+        with closing(context.create_child(name)) as child:
+            table = read_table_summary(child.space)
+    except WaggleError:  # it was deleted, which the next decision or reload reports
+        return {}
+    return _format_numbers(table) if table else {}

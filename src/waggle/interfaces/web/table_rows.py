@@ -1,0 +1,118 @@
+"""One row of a table as its page shows it: the answers to choose from, and the doubt. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from waggle.agents.tables.table_result import DecidedRow, RowAnswer
+from waggle.base.utils.text import format_count
+from waggle.core.votes.json_values import decode_json, encode_json, format_json
+from waggle.core.votes.schemas import tree
+
+DIGIT_KEYS = 9
+"""A value that nobody gave gets a button only while a digit is left for it."""
+SCHEMA_DEPTH_MAX = 3
+"""How many references and alternatives lead to an enum at most. References can form a cycle."""
+_VALUES_BY_TYPE = {"boolean": (True, False), "null": (None,)}
+
+
+class Choice(Struct, frozen=True, kw_only=True):
+    """An answer that a button accepts."""
+
+    label: str
+    candidate: str = ""
+    """Empty if nobody has given the answer."""
+    text: str = ""
+    """What `approve --text` takes for an answer without a candidate."""
+    support: str = ""
+    """Who has given it, and how confidently."""
+
+
+def format_value(value: object) -> str:
+    """Return a JSON `value` for people, to whom a string needs no quotes unless it is blank."""
+    if isinstance(value, str) and value.strip():
+        return value
+    return format_json(value)
+
+
+def list_allowed_values(schema: str) -> list[object]:
+    """Return the values of an enum or boolean `schema`, or none if it allows others."""
+    if not schema:
+        return []
+    root = decode_json(schema)
+    return _list_node_values(root, root, SCHEMA_DEPTH_MAX)
+
+
+def _list_node_values(root: object, node: object, depth: int) -> list[object]:
+    if not isinstance(root, dict) or not isinstance(node, dict) or depth < 0:
+        return []
+    if "enum" in node:
+        return list(node["enum"])
+    if "const" in node:
+        return [node["const"]]
+    if "$ref" in node:  # as in the schema of a Python enum
+        return _list_node_values(root, tree.follow_pointer(root, node["$ref"]), depth - 1)
+    if values := _VALUES_BY_TYPE.get(str(node.get("type"))):
+        return list(values)
+    alternatives = node.get("anyOf") or node.get("oneOf") or []
+    groups = [_list_node_values(root, item, depth - 1) for item in alternatives]
+    is_closed = all(groups)
+    return [value for group in groups for value in group if is_closed]
+
+
+def list_missing_values(row: DecidedRow, allowed: Sequence[object]) -> list[object]:
+    """Return those of the `allowed` values that are not among the answers of `row`."""
+    # In Python, True equals 1.
+    given = {encode_json(answer.value) for answer in row.answers}
+    return [value for value in allowed if encode_json(value) not in given]
+
+
+def list_choices(row: DecidedRow, missing: Sequence[object]) -> list[Choice]:
+    """Return the answers of `row`, the leading one first, and then the first `missing` values."""
+    choices = [
+        Choice(
+            label=format_value(answer.value),
+            candidate=answer.candidate,
+            support=_describe_support(answer),
+        )
+        for answer in row.answers
+    ]
+    free_keys = max(DIGIT_KEYS - len(choices), 0)
+    offered = missing[:free_keys]
+    return choices + [Choice(label=format_value(item), text=encode_json(item)) for item in offered]
+
+
+def _describe_support(answer: RowAnswer) -> str:
+    if not answer.agents:
+        return "from a person"
+    names = []
+    for name, samples in Counter(answer.agents).items():
+        names.append(name if samples == 1 else f"{name} ({samples} times)")
+    if answer.confidence is None:
+        return ", ".join(names)
+    return f"{', '.join(names)} · {answer.confidence} % confident"
+
+
+def explain_doubt(row: DecidedRow) -> str:
+    """Return why `row` has its place in the order of review."""
+    if row.status == "failed":
+        return f"{row.problem[:1].upper()}{row.problem[1:]}"
+    if row.status == "approved":
+        return "A person has chosen this answer"
+    votes = [len(answer.agents) for answer in row.answers if answer.agents]
+    if len(votes) > 1:
+        return f"The agents disagree, {' to '.join(map(str, votes))}"
+    if row.votes < row.samples:
+        return f"Only {row.votes} of {format_count(row.samples, 'sample')} gave a usable answer"
+    if row.status == "open":
+        return f"{format_count(row.samples, 'sample')} did not suffice to decide it"
+    return _explain_agreement(row.answers[0].confidence)
+
+
+def _explain_agreement(confidence: int | None) -> str:
+    if confidence is None:
+        return "No agent disagrees, but none has stated its confidence"
+    return f"No agent disagrees, and the stated confidence is {confidence} %"
