@@ -37,6 +37,8 @@ class RowCard(Struct, frozen=True, kw_only=True):
     """The allowed values that have no button."""
     can_type: bool = False
     """Whether the schema allows an answer that has no button."""
+    draft: str = ""
+    """The leading record or list, which is easier to correct than to type again."""
     shown: str = ""
 
 
@@ -112,6 +114,7 @@ def _build_card(space: LocalSpace, template: RowTemplate, row: DecidedRow) -> Ro
     missing = table_rows.list_missing_values(row, allowed)
     choices = table_rows.list_choices(row, missing)
     without_button = missing[len(choices) - len(row.answers) :]
+    is_compound = isinstance(row.value, dict | list)
     return RowCard(
         row=row,
         doubt=doubt,
@@ -119,6 +122,7 @@ def _build_card(space: LocalSpace, template: RowTemplate, row: DecidedRow) -> Ro
         choices=choices,
         suggestions=[table_rows.format_value(value) for value in without_button],
         can_type=not allowed or bool(without_button),
+        draft=table_rows.format_value(row.value) if is_compound else "",
         shown=shown.digest_row(space, task.id),
     )
 

@@ -271,8 +271,9 @@ document.addEventListener("keydown", (event) => {
 
 function openField(input) {
   input.closest("details").open = true;
-  input.select();
   input.focus();
+  // A draft is there to be corrected, and an earlier try to be replaced.
+  if (!input.defaultValue) input.select();
 }
 
 list.addEventListener("submit", (event) => {
@@ -300,7 +301,7 @@ addEventListener("beforeunload", (event) => queue.length && event.preventDefault
 const intro = document.querySelector(".intro");
 let introHeight = intro.offsetHeight;
 new ResizeObserver(() => {
-  if (scrollY) scrollBy(0, intro.offsetHeight - introHeight);
+  scrollBy(0, intro.offsetHeight - introHeight);
   introHeight = intro.offsetHeight;
 }).observe(intro);
 
