@@ -78,7 +78,7 @@ def capture_candidates(page: Page, path: Path) -> None:
 
 
 def capture_table(page: Page, path: Path) -> None:
-    """Save the sample table, with its first doubtful row settled, to `path`."""
+    """Save the page of the sample table to `path`."""
     with tempfile.TemporaryDirectory() as directory:
         project = Path(directory, "helpdesk")
         project.mkdir()
@@ -90,8 +90,6 @@ def capture_table(page: Page, path: Path) -> None:
             page.goto(link)
             page.get_by_role("link", name="Review rows").click()
             page.locator("#live.on").wait_for()
-            page.locator("#rows > li").first.locator(".choice").nth(1).click()
-            page.get_by_text("1 approved").wait_for()
             page.screenshot(path=path)
 
 

@@ -32,7 +32,7 @@ class RowCard(Struct, frozen=True, kw_only=True):
     row: DecidedRow
     doubt: str
     text: str = ""
-    choices: Sequence[table_rows.Choice] = ()
+    choices: Sequence[table_rows.AnswerButton] = ()
     suggestions: Sequence[str] = ()
     """The allowed values that have no button."""
     can_type: bool = False

@@ -19,7 +19,7 @@ SCHEMA_DEPTH_MAX = 3
 _VALUES_BY_TYPE = {"boolean": (True, False), "null": (None,)}
 
 
-class Choice(Struct, frozen=True, kw_only=True):
+class AnswerButton(Struct, frozen=True, kw_only=True):
     """An answer that a button accepts."""
 
     label: str
@@ -70,10 +70,10 @@ def list_missing_values(row: DecidedRow, allowed: Sequence[object]) -> list[obje
     return [value for value in allowed if encode_json(value) not in given]
 
 
-def list_choices(row: DecidedRow, missing: Sequence[object]) -> list[Choice]:
+def list_choices(row: DecidedRow, missing: Sequence[object]) -> list[AnswerButton]:
     """Return the answers of `row`, the leading one first, and then the first `missing` values."""
     choices = [
-        Choice(
+        AnswerButton(
             label=format_value(answer.value),
             candidate=answer.candidate,
             support=_describe_support(answer),
@@ -82,7 +82,9 @@ def list_choices(row: DecidedRow, missing: Sequence[object]) -> list[Choice]:
     ]
     free_keys = max(DIGIT_KEYS - len(choices), 0)
     offered = missing[:free_keys]
-    return choices + [Choice(label=format_value(item), text=encode_json(item)) for item in offered]
+    return choices + [
+        AnswerButton(label=format_value(item), text=encode_json(item)) for item in offered
+    ]
 
 
 def _describe_support(answer: RowAnswer) -> str:

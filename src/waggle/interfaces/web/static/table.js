@@ -3,7 +3,8 @@
 // A key press acts on the current row and moves on immediately. Its decision joins a queue, which is
 // sent in order. Rows are only ever appended, so each one stays where the person has seen it.
 
-const ROWS_AHEAD_MIN = 10;
+// A large table takes seconds to load while decisions are being saved, so loading starts early.
+const ROWS_AHEAD_MIN = 30;
 const list = document.getElementById("rows");
 const end = document.getElementById("end");
 const dock = document.getElementById("dock");
