@@ -26,7 +26,7 @@ def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
 ) -> None:
     count = ROWS_PER_PAGE + 3
     texts = list_tickets(count)
-    decide_table(web_project, texts)
+    table = decide_table(web_project, texts)
     page.goto(web_project.start_web_ui())
     expect(page.locator("h1")).to_have_text(f"{count} rows are open.")
     page.get_by_role("link", name="Review rows").click()
@@ -55,12 +55,18 @@ def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
     expect(page.locator("h1")).to_have_text(f"{count - 4} rows are open.")
     assert page.locator("#row-6").bounding_box() == place
 
+    # Rows that leave the list behind the page's back must not make it skip any of the next ones.
+    elsewhere = range(20, 25)
+    for number in elsewhere:
+        candidate = table.rows[number - 1].answers[0].candidate
+        web_project.submit_form("approve", of=candidate, passphrase=PASSPHRASE)
     page.keyboard.type("j" * (ROWS_PER_PAGE - 6))
     expect(page.locator("#rows h3")).to_have_text([f"Row {n + 1}" for n in range(count)])
     page.keyboard.type("jjja2")  # the last key has no row left
     expect(page.locator("#progress")).to_have_text("5 saved")
     approved = map_approved_values(decide_table(web_project, texts))
-    assert approved == {1: "billing", 2: "sales", 3: "support", 5: "sales", count: "billing"}
+    by_keys = {1: "billing", 2: "sales", 3: "support", 5: "sales", count: "billing"}
+    assert approved == by_keys | dict.fromkeys(elsewhere, "billing")
 
     page.get_by_role("link", name="Approved").click()
     expect(page.locator(".choice[aria-pressed=true] b")).to_have_text(

@@ -5,6 +5,8 @@
 
 // A large table takes seconds to load while decisions are being saved, so loading starts early.
 const ROWS_AHEAD_MIN = 30;
+const OVERLAP_ROWS = 3;
+const SEARCH_STEP_ROWS = 20; // less than a page, so that a search cannot jump over its goal
 const list = document.getElementById("rows");
 const end = document.getElementById("end");
 const dock = document.getElementById("dock");
@@ -68,11 +70,8 @@ async function loadMoreRows() {
   const more = document.getElementById("more");
   if (!more || isLoading || list.querySelector("button:disabled")) return;
   isLoading = true;
-  // Settled rows leave the server's list. Skipping too few is harmless, as known rows are dropped.
-  const staying = [...list.children].filter((row) => list.dataset.list !== "review" || !row.dataset.state);
-  const url = new URL(more.href);
-  url.searchParams.set("skip", Number(list.dataset.skip) + staying.length);
-  const page = await fetchNewRows(url);
+  const staying = [...list.children].filter((row) => list.dataset.list !== "review" || row.dataset.state !== "saved");
+  const page = await fetchNewRows(new URL(more.href), staying.length - OVERLAP_ROWS);
   isLoading = false;
   const extent = document.getElementById("extent");
   if (!page) {
@@ -81,23 +80,28 @@ async function loadMoreRows() {
   }
   list.append(...page.rows);
   extent.textContent = page.extent;
-  if (!page.next) more.remove();
+  if (!page.hasMore) more.remove();
   // The person has yet to see the new rows, so only a further move makes one of them current.
   if (current === end && page.rows.length) waitAt(page.rows[0]);
 }
 
-// Return the first page from `url` on that has rows which are not shown yet, or null on an error.
-async function fetchNewRows(url) {
+// Return the rows that follow those on the page, or null on an error. Settled rows leave the server's
+// list at any time, so only a reply that starts with a row from this page is known to skip none.
+async function fetchNewRows(url, skip) {
+  const firstSkip = Number(list.dataset.skip);
+  url.searchParams.set("skip", firstSkip + Math.max(skip, 0));
   const response = await fetch(url).catch(() => null);
   const html = response?.ok && (await response.text().catch(() => ""));
   if (!html) return null;
   const page = new DOMParser().parseFromString(html, "text/html");
   for (const element of page.querySelectorAll("noscript")) element.remove();
   const known = new Set([...list.children].map((row) => row.dataset.task));
-  const rows = [...page.querySelectorAll("#rows > li")].filter((row) => !known.has(row.dataset.task));
-  const next = page.getElementById("more")?.getAttribute("href");
-  if (next && !rows.length) return fetchNewRows(next);
-  return { rows, next, extent: page.getElementById("extent")?.textContent ?? "This is the end of the list." };
+  const received = [...page.querySelectorAll("#rows > li")];
+  if (skip > 0 && !known.has(received[0]?.dataset.task)) return fetchNewRows(url, skip - SEARCH_STEP_ROWS);
+  const rows = received.filter((row) => !known.has(row.dataset.task));
+  const hasMore = Boolean(page.getElementById("more"));
+  if (hasMore && !rows.length) return fetchNewRows(url, Math.max(skip, 0) + SEARCH_STEP_ROWS);
+  return { rows, hasMore, extent: page.getElementById("extent")?.textContent ?? "This is the end of the list." };
 }
 
 function waitAt(row) {
