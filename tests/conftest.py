@@ -118,6 +118,7 @@ def isolate_git_environment(
         monkeypatch.delenv(name)
     monkeypatch.setenv("HOME", str(temporary_home))
     monkeypatch.setenv("XDG_CONFIG_HOME", str(temporary_home / ".config"))
+    monkeypatch.delenv("XDG_DATA_HOME", raising=False)
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
     monkeypatch.setenv("GIT_CONFIG_SYSTEM", os.devnull)
     monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path.parent))

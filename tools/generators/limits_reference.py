@@ -38,6 +38,9 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "Front matter of a task": "workqueue.taskfile.formats.backlog:FRONT_MATTER_CHARS_MAX",
             "Values in a JSON task file": "workqueue.taskfile.limits:JSON_VALUES_MAX",
             "Cells in a CSV task file": "workqueue.taskfile.limits:CSV_CELLS_MAX",
+            "The file of a table": "agents.tables.input_rows:TABLE_BYTES_MAX",
+            "Rows of a table": "agents.tables.input_rows:TABLE_ROWS_MAX",
+            "Cells of a table": "agents.tables.input_rows:TABLE_CELLS_MAX",
         },
     ),
     "Facts": (

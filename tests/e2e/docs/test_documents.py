@@ -21,6 +21,8 @@ group, to all output so far. Later commands get the last match as `$NAME`.
 
 from __future__ import annotations
 
+import json
+import re
 from pathlib import Path
 
 import pytest
@@ -37,11 +39,11 @@ from tests.support.docs.console_examples import (
 __all__ = ["shell_session"]
 
 MODEL_TUTORIAL = "local-model"
+TABLE_TUTORIAL = "label-a-table"
+SPECIAL_TUTORIALS = {FORGE_TUTORIAL, MODEL_TUTORIAL, PLATFORM_TUTORIAL, TABLE_TUTORIAL}
 
 
-@pytest.mark.parametrize(
-    "name", sorted(DOCUMENTS.keys() - {FORGE_TUTORIAL, MODEL_TUTORIAL, PLATFORM_TUTORIAL})
-)
+@pytest.mark.parametrize("name", sorted(DOCUMENTS.keys() - SPECIAL_TUTORIALS))
 def test_document_output_matches(name: str, shell_session: ShellSession) -> None:
     commands = run_examples(shell_session, name, DOCUMENTS[name].read_text())
     assert commands > 3, "the document shows nothing"
@@ -59,6 +61,25 @@ def test_model_tutorial_output_matches(shell_session: ShellSession) -> None:
         shell_session.env["OLLAMA_HOST"] = server.url
         run_examples(shell_session, MODEL_TUTORIAL, DOCUMENTS[MODEL_TUTORIAL].read_text())
     assert len(server.chat_requests) == 3
+
+
+def test_table_tutorial_output_matches(shell_session: ShellSession) -> None:
+    """The first model says "sales" to everything, and the others disagree on one ticket."""
+
+    def reply(request: model_server.Request) -> model_server.Completion:
+        model, ticket = request.body["model"], request.prompt.splitlines()[0]
+        team = "support"
+        if model == "smollm2" or "quote" in ticket:
+            team = "sales"
+        elif re.search("charged|invoice|card", ticket) or ("paid" in ticket and "llama" in model):
+            team = "billing"
+        return model_server.text(json.dumps({"value": team, "confidence": 80}))
+
+    models = model_server.Ollama(["smollm2", "llama3.2", "qwen2.5:1.5b"])
+    with model_server.run_model_server(models, reply) as server:
+        shell_session.env["OLLAMA_HOST"] = server.url
+        run_examples(shell_session, TABLE_TUTORIAL, DOCUMENTS[TABLE_TUTORIAL].read_text())
+    assert len(server.chat_requests) == 6 * 3 + 4 * 2
 
 
 def test_expected_documents_exist() -> None:

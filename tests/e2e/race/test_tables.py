@@ -105,6 +105,8 @@ def test_a_table_is_run_settled_and_deleted_outside_a_repository(tmp_path, serve
     name = re.fullmatch(r"(table-\w+) in.csv: 1 open, 1 decided: `waggle web`\n", line)[1]
     task = read_output(tmp_path)[1]["answer_task"]
     assert "twox" in run_waggle(tmp_path, server, "choose", task[:8])[0]
+    for command in (["show"], ["task", "show"]):
+        assert "ticket 1" in run_waggle(tmp_path, server, *command, task)[0]
     assert run_waggle(tmp_path, server, "approve", task, "--text", "legal")[1] == 0
     assert run_waggle(tmp_path, server, *TABLE, *AGENTS, "--key", "first")[1] == 0
     assert [row["answer"] for row in read_output(tmp_path)] == ["x", "legal"]

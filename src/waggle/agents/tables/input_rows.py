@@ -94,7 +94,7 @@ def parse_table(name: str, data: bytes, needed: Sequence[str]) -> InputTable:
 def convert_mappings(rows: Iterable[object]) -> InputTable:
     """Return the mappings `rows` as a table. Raise `invalid` or `limit`."""
     numbered = ((f"row {number}", row) for number, row in enumerate(rows, 1))
-    return _collect_mappings("the rows", numbered, converts_values=True)
+    return _collect_mappings("Python input", numbered, converts_values=True)
 
 
 def _refuse(source: str, problem: str, next_step: str) -> WaggleError:

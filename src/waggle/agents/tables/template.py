@@ -8,6 +8,7 @@ from collections.abc import Mapping
 
 from waggle.base.errors import WaggleError
 
+_LABEL_CHARS_MAX = 30
 _PLACEHOLDER = re.compile(r"\{\{([^{}]+)\}\}")
 
 
@@ -47,4 +48,8 @@ class RowTemplate:
 
     def extract_row_text(self, prompt: str) -> str:
         """Return `prompt` without the start and the end that all rows share."""
-        return prompt.removeprefix(self._texts[0]).removesuffix(self._texts[-1]).strip()
+        start = self._texts[0]
+        label = start.rpartition("\n")[2]
+        if len(self._slots) > 1 and len(label) <= _LABEL_CHARS_MAX:
+            start = start.removesuffix(label)  # the later cells keep theirs, too
+        return prompt.removeprefix(start).removesuffix(self._texts[-1]).strip()

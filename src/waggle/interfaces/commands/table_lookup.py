@@ -25,7 +25,7 @@ ROW_COMMANDS = frozenset(
 ID_CHARS_MIN = 8
 """A shorter prefix that was mistyped would often match one of a large table's ids."""
 _LOOKUP_ERROR_CODES = frozenset({"invalid", "no_repository", "not_found", "not_initialised"})
-_ID_FIELDS = ("task", "result", "results", "candidate", "candidates", "name", "subject")
+_ID_FIELDS = ("task", "id", "result", "results", "candidate")
 
 
 def list_tables(context: Context) -> list[str]:

@@ -232,6 +232,7 @@ def test_changed_agents_are_announced_and_a_key_asks_again(space, server):
         (QUESTION, {"known": "team", "type": Team}, "legal.* on row 1 .* does not fit"),
         (QUESTION, {"lead": 3}, "cannot reach a lead of 3"),
         (QUESTION, {"out": "missing/out.csv"}, "cannot write"),
+        (QUESTION, {"judge": "no-such-judge"}, "no-such-judge not found"),
         (QUESTION, {"share": "nowhere"}, "nowhere"),
     ],
 )
@@ -314,6 +315,7 @@ def test_rows_stay_here_until_they_are_shared_and_another_device_then_goes_on(sp
             decide(second, rows, agents, share="origin")
         with waggle.open(other, name) as table_space:
             device = re.search(r"[0-9a-f]{32}", raised.value.next_step)[0]
-            table_space.members.trust(device, operator=True, reason="mine")
+            trusted = table_space.members.trust(device, operator=True, reason="mine")
+            assert trusted.trust_command.endswith(f"--space {name}")
         assert decide(second, rows, agents, share="origin").is_complete
     assert sorted(panel.asked) == [(name, row) for name in "ab" for row in range(4)]

@@ -93,4 +93,12 @@ def test_a_placeholder_ignores_case_and_is_not_filled_within_a_cell():
     template = RowTemplate("Is {{ Text }} like {{other}}?")
     prompt = template.fill({"text": "{{other}}", "other": "b"})
     assert prompt == "Is {{other}} like b?"
-    assert template.extract_row_text(prompt) == "{{other}} like b"
+
+
+@pytest.mark.parametrize(
+    ("question", "expected"),
+    [("Spam? {{a}} Say why.", "x"), ("Spam?\nFrom: {{a}}\nBody: {{b}}", "From: x\nBody: y")],
+)
+def test_a_row_is_shown_without_the_question(question, expected):
+    template = RowTemplate(question)
+    assert template.extract_row_text(template.fill({"a": "x", "b": "y"})) == expected

@@ -21,6 +21,7 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.log.format.device_labels import format_device
+from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import pools, trust
 from waggle.core.log.view.trust import (
     Admit,
@@ -45,7 +46,7 @@ from waggle.interfaces.commands.agent_status import (
     format_agent,
     list_agents,
 )
-from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
 from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
 
@@ -369,7 +370,7 @@ def _record_trust_decision(
         notes=notes,
         reopened=reopened.list_reopened_tasks(space, outcomes),
         lapsed_rejections=reopened.list_lapsed_rejections(space, rejections),
-        trust_command=format_trust_command(space.replica) if is_pending else None,
+        trust_command=_format_return_command(space) if is_pending else None,
         durable=Durable(frame=True),
     )
 
@@ -408,6 +409,14 @@ def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:
         place = "on each of them" if result.others else "on that device"
         yield f"to be trusted in return, run this {place}, unless you already have:"
         yield f"  {result.trust_command}"
+
+
+def _format_return_command(space: LocalSpace) -> str:
+    """Return the command that trusts this device elsewhere. Trust holds only within a space."""
+    command = format_trust_command(space.replica)
+    if space.name == DEFAULT_SPACE:
+        return command
+    return f"{command} --space {space.name}"
 
 
 def _format_tasks(tasks: Sequence[ReopenedTask]) -> Iterator[str]:

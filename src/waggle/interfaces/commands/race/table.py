@@ -36,6 +36,9 @@ from waggle.interfaces.commands.race.request import (
 from waggle.interfaces.commands.repositories import find_table_home
 from waggle.workqueue.scheduling.budget import describe_unlimited_agents
 
+RACE_WARNINGS_MAX = 5
+"""A failing judge or program would otherwise be reported for each row."""
+
 
 class TableFiles(Struct, frozen=True, kw_only=True):
     """Where the rows of a run come from, and where they go."""
@@ -65,6 +68,7 @@ class TableJob:
         self._files = files
         self._options = select_program_options(options)
         self._warned: set[str] = set()
+        self._race_warnings = 0
         self.plan = TablePlan(request, _load_rows(context, files, request.list_needed_columns()))
         self.name = self.plan.listing.name
         if files.out is not None:
@@ -86,6 +90,8 @@ class TableJob:
         if any(map(is_program, specs)):
             anchored = anchor_agent_specs(context, "HEAD", RaceRequest(agent=tuple(specs)))
             require_runnable_agent(context, anchored, "HEAD")
+        if self._options.judge:
+            require_runnable_agent(context, [self._options.judge])
         for warning in list_endpoint_warnings(specs, context.environ):
             self._warn(warning)
         if self.plan.request.budget_microusd is None:
@@ -145,8 +151,13 @@ class TableJob:
         return context
 
     def _forward_warning(self, event: Event) -> None:
-        if event.event == "warning" and event.message:
+        if event.event != "warning" or not event.message or event.message in self._warned:
+            return
+        self._race_warnings += 1
+        if self._race_warnings <= RACE_WARNINGS_MAX:
             self._warn(event.message)
+        else:
+            self._warn("further warnings about single rows are not shown")
 
     async def _race_row(self, task: Task, programs: Sequence[str], attempts: int) -> Sequence[str]:
         from waggle.interfaces.commands.race.step_programs import race_step

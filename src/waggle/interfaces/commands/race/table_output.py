@@ -60,7 +60,6 @@ def _format_next_steps(table: TableSummary) -> Iterator[str]:
         yield "review the doubtful rows in `waggle web`, then repeat this command to write them"
     if table.not_shared:
         yield f"not shared: {table.not_shared}"
-    place = "is kept on this device"
     if table.shared_with:
-        place = f"is shared with {sanitize_line(table.shared_with)}"
-    yield f"the table {place}; `waggle clean --table {table.name}` deletes it here"
+        yield f"shared with {sanitize_line(table.shared_with)}, whose readers see every row"
+    yield f"`waggle clean --table {table.name}` deletes the table from this device"
