@@ -65,7 +65,8 @@ _JSON_REASONING = (
     f'\n\nFirst reason step by step in "{REASONING_KEY}". Then give your answer in "{VALUE_KEY}".'
 )
 _JSON_CONFIDENCE = f'\n\nIn "{CONFIDENCE_KEY}", say from 0 to 100 how sure you are of your answer.'
-_CONFIDENCE_LINE = " Then add a line `CONFIDENCE: N`, where N from 0 to 100 is how sure you are."
+_CONFIDENCE_LINE = " On a last line, write `CONFIDENCE:` and how sure you are, from 0 to 100."
+"""A small model would copy a placeholder such as N into its answer."""
 
 
 def build_race_instructions(command: command_lines.AgentCommand, task: Task) -> str:

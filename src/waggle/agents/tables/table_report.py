@@ -113,6 +113,7 @@ class TableStanding:
             estimate=track_record.estimate_accuracy(
                 self._outcomes, self._names, listing.lead, listing.attempts
             ),
+            has_schema=bool(listing.schema),
             has_other_evidence=listing.has_other_evidence,
             problems=_list_commonest_problems(rows),
             tokens=_sum_reported(usage.tokens for usage in usages),

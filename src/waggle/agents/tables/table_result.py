@@ -94,6 +94,7 @@ class TableSummary(Model, frozen=True, kw_only=True):
     agents: tuple[AgentScore, ...]
     """In the order in which they are asked. Those that are left out come last."""
     estimate: AccuracyEstimate | None
+    has_schema: bool
     has_other_evidence: bool
     """Whether a check or a judge also decides rows, which `estimate` does not reflect."""
     problems: tuple[RowProblem, ...]

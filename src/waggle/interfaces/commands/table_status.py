@@ -36,6 +36,8 @@ def list_table_summaries(context: Context) -> tuple[TableSummary, ...]:
 def format_row_counts(table: TableSummary) -> str:
     """Return how many rows have each status, those that need something first."""
     counts = [f"{table.counts[name]:,} {name}" for name in _STATUSES_SHOWN if table.counts[name]]
+    if table.counts["pending"] and table.scored < table.counts["known"]:
+        counts[-1] += f" ({table.scored:,} scored)"  # a run starts with those
     return ", ".join(counts)
 
 

@@ -209,6 +209,7 @@ def test_the_budget_holds_over_all_runs_although_many_rows_can_run_at_once(space
         assert (table.counts["decided"], table.counts["pending"]) == (5, 35)
         assert "budget" in table.stopped
     assert len(server.requests) == 10
+    assert [item.cost_microusd for item in space.cost().tables] == [table.cost_microusd]
     assert sum(agent.cost_microusd or 0 for agent in table.agents) == table.cost_microusd
 
 

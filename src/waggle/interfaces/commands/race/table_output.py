@@ -29,8 +29,18 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
     for name, agent in zip(names, table.agents, strict=True):
         yield f"  {name:<{max(map(len, names))}}  {_format_agent(table, agent)}"
     yield table_status.describe_accuracy(table)
+    if not table.has_schema and _has_poor_agreement(table):
+        yield (
+            "Answers in different words count as different. If they are labels, list them with "
+            """--schema '{"enum": ["first", "second"]}', which asks about every row again."""
+        )
     yield ""
     yield from _format_next_steps(table)
+
+
+def _has_poor_agreement(table: TableSummary) -> bool:
+    is_mostly_wrong = 2 * table.agents[0].right < table.scored
+    return is_mostly_wrong or table.counts["open"] > table.counts["decided"]
 
 
 def _format_agent(table: TableSummary, agent: AgentScore) -> str:

@@ -104,6 +104,12 @@ def read_schema(context: Context, option: str | None) -> str:
             "--schema must be the text of a JSON object, and not a file name; nothing was done",
             'Pass the schema itself as a string, such as {"type": "integer"}.',
         )
+    if option.lstrip().startswith("[") and not context.has_path(option):
+        raise WaggleError(
+            "not_found",
+            "--schema is a list, which is neither a JSON Schema nor a file here; nothing was done",
+            'To allow only those values, pass {"enum": [...]}.',
+        )
     content = context.read_file(option, SCHEMA_FILE_BYTES_MAX)
     return compact_schema(decode_schema_file(content))
 

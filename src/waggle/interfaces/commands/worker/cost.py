@@ -7,9 +7,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, time, timedelta
 from typing import Annotated
 
+from waggle.agents.races.running import format_usage
 from waggle.agents.records import costs, query_costs
 from waggle.agents.records.costs import Cost
 from waggle.agents.records.runs import Usage, list_run_usage
+from waggle.agents.tables.table_result import TableSummary
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
@@ -17,8 +19,9 @@ from waggle.base.utils.local_time import find_last_time, list_instants
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_dollars, format_truncated_list, sanitize_line, shorten_id
 from waggle.core.state.tasks import list_tasks_by_id
-from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
+from waggle.interfaces.commands.table_status import list_table_summaries
 from waggle.workqueue.scheduling.budget import find_window_date
 
 _RELATIVE_TIME = re.compile(r"(\d{1,6})([mhd])")
@@ -49,12 +52,22 @@ class Costs(Model, frozen=True, kw_only=True):
     agents: list[CostRow]
     nights: list[CostRow]
     """Days from noon to noon, newest first."""
+    tables: tuple[TableSummary, ...] = ()
+    """This device's tables with the cost of all their runs, which `total` does not include."""
 
 
 def _format_costs(result: Costs) -> Iterator[str]:
-    if not result.total.runs and not result.total.answers:
+    if result.total.runs or result.total.answers:
+        yield from _format_cost_table(result)
+    elif not result.tables:
         yield "no agent has run yet"
-        return
+    for table in result.tables:
+        usage = format_usage(table.tokens, table.cost_microusd) or "no cost was reported"
+        details = f"waggle cost --space {table.name}"
+        yield f"table {sanitize_line(table.source, 24)}, counted apart: {usage}: `{details}`"
+
+
+def _format_cost_table(result: Costs) -> Iterator[str]:
     total = _format_cells(result.total)
     # A column that is empty for the total is empty in every row.
     columns = [name for name, cell in total.items() if cell not in {"0", _UNKNOWN}]
@@ -146,7 +159,9 @@ def cost(
             for name, group in group_by(usages, key).items()
         ]
 
+    is_whole_project = task is None and context.space_name == DEFAULT_SPACE
     return Costs(
+        tables=list_table_summaries(context) if is_whole_project else (),
         total=costs.sum_costs(usages, accepted),
         tasks=_sort_by_cost([item for item in sum_costs_by(lambda item: item.task) if item.name])[
             : limit or None
