@@ -194,7 +194,7 @@ def test_finished_questions_are_read_once(
     life.refresh()
     states = read_question_states(life.space)
     assert {task for task, state in states.items() if state.is_done} == {*questions}
-    assert list_answers_since(life.space, earlier) == ()
+    assert list_answers_since(life.space, earlier, {}) == ()
     reads = Counter(call.args[0].task for call in decide.call_args_list)
     assert len(settled) >= 6
     assert {reads[task] for task in settled} == {1}

@@ -21,8 +21,9 @@ from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.verdicts import Verdict
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.records.targets import TargetAssign
+from waggle.workqueue.scheduling.question_cache import QuestionCache
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
-from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
+from waggle.workqueue.scheduling.task_states import StateRecorder
 
 TESTS = ("true",)
 WORKER = Agent(name="worker-1")
@@ -37,6 +38,8 @@ class ProjectLife:
         initialize_store(self.repository, world.runtime, (derive_public_key(_KEY),))
         self.space = world.open_space(self.repository)
         self.merges = MergeCache(self.repository)
+        self.questions = QuestionCache(self.space)
+        self._states = StateRecorder()
         self.tasks: list[str] = []
         self.task_by_candidate: dict[str, str] = {}
 
@@ -89,8 +92,8 @@ class ProjectLife:
 
     def refresh(self) -> Snapshot:
         """Refresh as a worker does."""
-        snapshot = self.take_snapshot(is_complete=False)
-        mark_tasks_done_or_reopened(self.space, WORKER, snapshot)
+        snapshot = self.take_snapshot(is_complete=False, questions=self.questions)
+        self._states.record_states(self.space, WORKER, snapshot)
         return snapshot
 
     def land(self) -> None:

@@ -247,6 +247,12 @@ def filter_claimed_tasks(db: sqlite3.Connection, tasks: Iterable[str], now_ms: i
     return {task for (task,) in rows}
 
 
+def list_tasks_of_claims(db: sqlite3.Connection, ids: Iterable[str]) -> set[str]:
+    """Return the tasks of those `ids` that are claims."""
+    query = "SELECT task FROM task_claim WHERE id IN (SELECT value FROM json_each(?))"
+    return {task for (task,) in db.execute(query, (encode_json_array(ids),))}
+
+
 def list_unreleased_claims(db: sqlite3.Connection, task: str) -> list[Claim]:
     """Return a task's claims that were not released or taken over, including expired ones."""
     return _select_claims(db, "task=? AND released=0 AND taken_over=0 ORDER BY at, by, id", task)

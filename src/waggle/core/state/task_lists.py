@@ -132,9 +132,10 @@ def iter_task_ids(db: sqlite3.Connection) -> Iterator[str]:
     return (task for (task,) in db.execute("SELECT id FROM task"))
 
 
-def list_tasks_with_open_title(db: sqlite3.Connection) -> list[Task]:
-    """Return the open tasks, and the other visible ones that have the title of an open one."""
-    titles = f"SELECT {_TITLE} FROM task WHERE visible = 1 AND state = 'open'"
+def list_tasks_with_shared_title(db: sqlite3.Connection) -> list[Task]:
+    """Return the visible tasks with a title that several devices have added, and that is open."""
+    titles = f"""SELECT {_TITLE} FROM task WHERE +visible = 1 GROUP BY 1
+      HAVING max(state = 'open') AND count(DISTINCT substr(by, 1, instr(by, '/'))) > 1"""
     query = f"SELECT {COLUMNS} FROM task WHERE +visible = 1 AND {_TITLE} IN ({titles})"
     return [row_to_task(db, row) for row in db.execute(query)]
 

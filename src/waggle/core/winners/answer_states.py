@@ -178,12 +178,18 @@ def _list_wanted_questions(space: LocalSpace, ids: Iterable[str]) -> list[Task]:
     return [task for task in tasks if task.body.wants_answer and not steps.is_withdrawn(db, task)]
 
 
-def record_answer_states(space: LocalSpace) -> bool:
-    """Mark all questions as done or as open again, and return whether anything was written."""
+def record_answer_states(
+    space: LocalSpace, waiting: Collection[str] = (), to_fence: Collection[str] | None = None
+) -> bool:
+    """Mark all questions as done or as open again, and return whether anything was written.
+
+    The caller knows that the `waiting` ones are open and have no chosen answer. With `to_fence`,
+    update the fences of only those tasks.
+    """
     with space.lift_view_filter():
-        unfinished = set(divide_questions(space).unfinished)
+        unfinished = set(divide_questions(space).unfinished).difference(waiting)
     has_written_states = _record_changed_states(space, unfinished)
-    has_written_fences = update_fences(space)
+    has_written_fences = update_fences(space, to_fence)
     return has_written_fences or has_written_states
 
 

@@ -12,7 +12,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.grouping import group_pairs
 from waggle.core.log.view import digest_cache
 from waggle.core.log.view.digest_cache import CachedDigest, CacheState
-from waggle.core.log.view.mentions import get_mention_cursor, read_mentions_since
+from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor, read_mentions_since
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import encode_json_array
 from waggle.core.state.task_lists import add_dependent_answer_tasks, add_twins
@@ -50,6 +50,19 @@ def group_by_cycle(tasks: Sequence[Task]) -> list[list[Task]]:
         if group:
             groups.append(group)
     return groups[::-1]
+
+
+def read_mentioned_tasks(
+    db: sqlite3.Connection, cursor: MentionCursor, *, with_dependencies: bool = False
+) -> set[str] | None:
+    """Return the tasks that entries after `cursor` have named, or None if that is unknown.
+
+    Naming a candidate or a twin of a task counts too. The result also has other ids than tasks'.
+    """
+    named = read_mentions_since(db, cursor, with_dependencies=with_dependencies)
+    if not named:
+        return named
+    return add_twins(db, named | candidates.list_tasks_of(db, named))
 
 
 def _hash_edited_questions(db: sqlite3.Connection) -> str:
@@ -91,11 +104,9 @@ class ChosenDigests:
         stored = self._stored_state
         if stored is None or stored.premises != self._state.premises:
             return
-        named = read_mentions_since(self._db, stored.cursor, with_dependencies=False)
+        named = read_mentioned_tasks(self._db, stored.cursor)
         if named is None:
             return
-        if named:
-            named = add_twins(self._db, named | candidates.list_tasks_of(self._db, named))
         self.suspects = digest_cache.read_suspects(self._db, encode_json_array(named))
         self._outdated = set(self.suspects)
         is_lagging = self._state.cursor[0] - stored.cursor[0] >= LAG_BATCHES_MAX

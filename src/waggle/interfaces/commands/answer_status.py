@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 
 from msgspec import Struct
 
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.task_lists import add_twins
 from waggle.core.state.tasks import (
     Task,
     list_tasks_by_id,
@@ -24,7 +25,7 @@ class EarlierAnswers(Struct, frozen=True):
     """The state of all questions at one moment, for `list_answers_since`."""
 
     decisions: dict[str, AnswerDecision]
-    """Those on the unfinished questions that a worker may take."""
+    """Those on the unfinished questions that a worker may take and that have candidates."""
     results: dict[str, str]
     """The entry that had last set the state of each finished question."""
 
@@ -45,7 +46,10 @@ def _read_state_entries(space: LocalSpace, tasks: Collection[str]) -> dict[str, 
 
 
 def _list_queued_questions(space: LocalSpace, ids: Iterable[str]) -> list[Task]:
-    questions = list_tasks_by_id(space.refresh_view(), ids)
+    """Return those of the questions `ids` that a worker may take, and that may have answers."""
+    db = space.refresh_view()
+    with_candidates = add_twins(db, candidates.iter_task_ids(db))
+    questions = list_tasks_by_id(db, filter(with_candidates.__contains__, ids))
     return [task for task in questions if not (task.body.step and task.body.assignee)]
 
 
@@ -61,10 +65,13 @@ def list_latest_answers(space: LocalSpace, window: int, limit: int) -> tuple[Tas
     return tuple(build_task_answers(space, task) for task in answered[:limit])
 
 
-def list_answers_since(space: LocalSpace, earlier: EarlierAnswers) -> tuple[TaskAnswers, ...]:
+def list_answers_since(
+    space: LocalSpace, earlier: EarlierAnswers, known: Mapping[str, AnswerDecision]
+) -> tuple[TaskAnswers, ...]:
     """Return the answers to each task whose answers, votes or choice differ from `earlier`.
 
-    A question that was finished then counts only if its state has changed.
+    A question that was finished then counts only if its state has changed. `known` are the
+    decisions that the caller has just read.
     """
     questions = divide_questions(space)
     results = _read_state_entries(space, questions.finished)
@@ -73,7 +80,7 @@ def list_answers_since(space: LocalSpace, earlier: EarlierAnswers) -> tuple[Task
     reader = AnswerReader(space)
     answers = []
     for task in sorted(tasks, key=lambda task: task.at):
-        decision = reader.read_decision(task)
+        decision = known.get(task.id) or reader.read_decision(task)
         if decision.answers and decision != earlier.decisions.get(task.id):
             answers.append(build_task_answers(space, task))
     return tuple(answers)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from msgspec import Struct
 
 from waggle.core.log.space import LocalSpace
@@ -28,8 +30,14 @@ class QuestionState(Struct, frozen=True, kw_only=True):
 _DONE = QuestionState(is_done=True)
 
 
-def read_question_states(space: LocalSpace, only: Task | None = None) -> dict[str, QuestionState]:
-    """Return the state of each question, or of the question `only`."""
+def read_question_states(
+    space: LocalSpace, only: Task | None = None, known: Mapping[str, AnswerDecision] | None = None
+) -> dict[str, QuestionState]:
+    """Return the state of each question, or of the question `only`.
+
+    `known` are the decisions that the caller has just read.
+    """
+    known = known or {}
     states: dict[str, QuestionState] = {}
     if only:
         tasks = [only]
@@ -39,12 +47,12 @@ def read_question_states(space: LocalSpace, only: Task | None = None) -> dict[st
         tasks = list_tasks_by_id(space.refresh_view(), questions.unfinished)
     reader = AnswerReader(space)
     for task in tasks:
-        states[task.id] = _read_question_state(space, reader, task)
+        decision = known.get(task.id) or reader.read_decision(task)
+        states[task.id] = _read_question_state(space, task, decision)
     return states
 
 
-def _read_question_state(space: LocalSpace, reader: AnswerReader, task: Task) -> QuestionState:
-    decision = reader.read_decision(task)
+def _read_question_state(space: LocalSpace, task: Task, decision: AnswerDecision) -> QuestionState:
     if decision.chosen:
         return QuestionState(is_done=True, notice=decision.conflict)
     if decision.replacement:
@@ -82,5 +90,7 @@ def _is_being_judged(space: LocalSpace, task: Task, decision: AnswerDecision) ->
 
 def _is_closed_by_hand(space: LocalSpace, task: Task) -> bool:
     """Return whether `task` was marked as done without naming a candidate."""
+    if task.state != "done":
+        return False
     fields = read_task_fields(space.refresh_view(), task.id)
-    return task.state == "done" and get_task_state_candidate(fields) is None
+    return get_task_state_candidate(fields) is None

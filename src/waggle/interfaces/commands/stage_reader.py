@@ -25,6 +25,7 @@ from waggle.interfaces.commands.task_stage import (
 )
 
 if TYPE_CHECKING:
+    from waggle.core.votes.answer_choice import AnswerDecision
     from waggle.core.votes.outcome import Outcome
     from waggle.core.winners.chosen_answers import AnswerReader
     from waggle.interfaces.commands.question_state import QuestionState
@@ -76,10 +77,15 @@ def _may_depend_on_queue(space: LocalSpace, task: Task) -> bool:
     return bool(filter_worker_tasks(view.db, [task.id]))
 
 
-def read_queue_stages(space: LocalSpace, states: Mapping[str, str]) -> dict[str, TaskStage]:
+def read_queue_stages(
+    space: LocalSpace,
+    states: Mapping[str, str],
+    decisions: Mapping[str, AnswerDecision] | None = None,
+) -> dict[str, TaskStage]:
     """Return the stages of a whole queue, given the queue's `states` by task.
 
-    In time nearly all of its tasks have landed or were answered, so those are not loaded.
+    In time nearly all of its tasks have landed or were answered, so those are not loaded. Nor are
+    the `decisions` that the caller has just read.
     """
     queues = read_queues(space)
     queued = queues.merge_tasks()
@@ -92,7 +98,7 @@ def read_queue_stages(space: LocalSpace, states: Mapping[str, str]) -> dict[str,
             facts = StageFacts(queue=_describe_queued_task(cached, to_land), candidates=answered)
             stages[task] = decide_stage(facts)
     others = list_tasks_by_id(space.refresh_view(), (task for task in states if task not in stages))
-    return stages | _StageReader(space, others, queues).read_stages()
+    return stages | _StageReader(space, others, queues, decisions).read_stages()
 
 
 def map_unfinished_tasks(
@@ -156,7 +162,14 @@ def _describe_queued_task(cached: CachedTask, to_land: Container[str | None]) ->
 class _StageReader:
     """Reads the stages of some tasks, with one query for all of them where there is one."""
 
-    def __init__(self, space: LocalSpace, tasks: Sequence[Task], queues: Queues) -> None:
+    def __init__(
+        self,
+        space: LocalSpace,
+        tasks: Sequence[Task],
+        queues: Queues,
+        decisions: Mapping[str, AnswerDecision] | None = None,
+    ) -> None:
+        self._decisions = decisions
         self._space = space
         self._tasks = tasks
         self._view = space.read_snapshot()
@@ -206,7 +219,8 @@ class _StageReader:
             return {}
         from waggle.interfaces.commands.question_state import read_question_states
 
-        return read_question_states(self._space, questions[0] if len(questions) == 1 else None)
+        only = questions[0] if len(questions) == 1 else None
+        return read_question_states(self._space, only, self._decisions)
 
     def _read_queue_facts(self, task: Task, cached: CachedTask | None) -> QueueFacts:
         """Return what `cached` says about `task`, unless the log decides it as a question."""

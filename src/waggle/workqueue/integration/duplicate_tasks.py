@@ -12,7 +12,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import tasks
 from waggle.core.state.effects import list_reports
-from waggle.core.state.task_lists import list_dependents, list_tasks_with_open_title
+from waggle.core.state.task_lists import list_dependents, list_tasks_with_shared_title
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.workqueue.integration.line_copies import has_same_prerequisites
@@ -50,7 +50,7 @@ def _find_repeated_lines(space: LocalSpace, *, for_removal: bool) -> dict[str, s
         return {}  # as in a fleet of invited workers, which add no tasks
     trusted_tasks = [
         item
-        for item in list_tasks_with_open_title(view.db)
+        for item in list_tasks_with_shared_title(view.db)
         if view.trusts(_get_author_device(item))
     ]
     # A routine repeats its titles in every period, and its sets are compared as a whole.

@@ -146,13 +146,9 @@ def _load_queue_state(
     )
     failures_since_ms = max((candidate.approved_at for candidate in overruled), default=0)
     attempts = _load_attempts(view, planned, queued_candidates, records, answers)
-    tasks = load_tasks(
-        view,
-        listed,
-        queued_candidates,
-        {item.task for item in attempts},
-        find_duplicate_tasks(space),
-    )
+    duplicates = frozenset(find_duplicate_tasks(space))
+    attempted = {item.task for item in attempts}
+    tasks = load_tasks(view, listed, queued_candidates, attempted, duplicates)
     tasks = hold_goal_tasks(view, apply_chosen_answers(tasks, answers))
     tasks = hold_goal_dependents(space, apply_issue_links(tasks, records))
     failed_reviews = query_costs.list_failed_reviews(view, only)
@@ -167,6 +163,7 @@ def _load_queue_state(
         paused=_get_pause_reason(view.db),
         failed_reviews=group_by(failed_reviews, lambda failure: failure.task),
         outages=query_costs.list_outages(view.db, now_ms - OUTAGE_AGE_MS_MAX),
+        duplicates=duplicates,
         expected_failures=list_expected_failures(space),
     )
     return add_test_results(space, queue, tests) if only is None else queue

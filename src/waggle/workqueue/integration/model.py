@@ -455,6 +455,8 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The reviews of each task that ended without a decision, oldest first."""
     outages: Sequence[AgentOutage] = ()
     """The recent queries whose agents were unavailable."""
+    duplicates: frozenset[str] = frozenset()
+    """The tasks that give way to another device's, even those that were not loaded."""
     expected_failures: tuple[str, ...] = ()
     """The tests and test files that fail on the target because a goal is still open."""
 

@@ -7,6 +7,7 @@ joining            when a second agent may attempt a running task
 snapshot           the queue's state together with the branches built from it
 target_queue       narrows the queue to one target
 working_set        leaves settled tasks out of a refresh
+question_cache     lets a worker keep the waiting questions of its last snapshot
 landings           records what has landed on it
 rivals             holds a task's candidates until they are compared and their dispute is settled
 representatives    which candidate represents a task, as far as the log shows

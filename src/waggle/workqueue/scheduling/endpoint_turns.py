@@ -14,7 +14,7 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_pairs
 from waggle.workqueue.integration.model import QueueState
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
-from waggle.workqueue.scheduling.start_order import list_startable_tasks
+from waggle.workqueue.scheduling.start_order import iter_startable_tasks
 
 TASK_FAULT_DELAY_MS = 60_000
 """How long an agent leaves a task that is at fault. A lead has no delay between its samples."""
@@ -59,18 +59,21 @@ class EndpointTurns:
         states: Mapping[str, ScheduledTask],
         list_agents: Callable[[ScheduledTask], Sequence[str]],
         now_ms: int,
+        is_eligible: Callable[[ScheduledTask], bool] | None = None,
     ) -> Iterator[ScheduledTask]:
-        """Yield the tasks to start, in order. Those that all their agents defer come last."""
+        """Yield the eligible tasks to start, in order. Those that all agents defer come last."""
         deferred = {}
         for task in self._failed_tasks.intersection(states):
+            if is_eligible and not is_eligible(states[task]):
+                continue
             times = [self._get_deferral_ms(task, agent) for agent in list_agents(states[task])]
             if all(times):
                 deferred[task] = min(times, default=now_ms)
         others = {task: state for task, state in states.items() if task not in deferred}
-        yield from list_startable_tasks(self._queue, others, now_ms)
+        yield from iter_startable_tasks(self._queue, others, now_ms, is_eligible)
         # They take turns and none waits for another, since any of them may be at fault.
         for task in sorted(deferred, key=lambda task: (deferred[task], task)):
-            yield from list_startable_tasks(self._queue, {task: states[task]}, now_ms)
+            yield from iter_startable_tasks(self._queue, {task: states[task]}, now_ms)
 
     def _get_deferral_ms(self, task: str, agent: str) -> int:
         """Return since when `agent` prefers other tasks to `task`, or 0 if it does not."""

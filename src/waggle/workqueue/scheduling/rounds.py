@@ -44,7 +44,7 @@ class AttemptRound(Struct, frozen=True, kw_only=True):
     hold: str = ""
     """Why no worker can decide the complete round, or ""."""
     deadline_ms: int = 0
-    """When it is complete even if no further attempt ends."""
+    """When it is complete even if no further attempt ends, or 0 for never."""
     tally: str = ""
     """For a question with a lead, how the count stands. Any agent can then be sampled again."""
 
@@ -114,8 +114,10 @@ def find_open_round(
         if author in ended_ms_by_author:
             agents.add((attempt.replica, attempt.command))
     wait_s = UNCLAIMED_PLACE_WAIT_S if task.wants_answer and results else LEASE_S
-    deadline_ms = max(ended_ms_by_author.values(), default=now_ms) + wait_s * 1000 + 1
-    is_complete = len(ended_ms_by_author) >= task.attempts or now_ms >= deadline_ms
+    deadline_ms = 0
+    if ended_ms_by_author:  # the wait begins when an attempt ends
+        deadline_ms = max(ended_ms_by_author.values()) + wait_s * 1000 + 1
+    is_complete = len(ended_ms_by_author) >= task.attempts or 0 < deadline_ms <= now_ms
     if not results and (is_complete or task.attempts < 2):
         return None
     return AttemptRound(

@@ -85,14 +85,23 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
 
 
 def compute_task_states(
-    queue_state: QueueState, accepted: Branch, now_ms: int, with_review: Branch | None = None
+    queue_state: QueueState,
+    accepted: Branch,
+    now_ms: int,
+    with_review: Branch | None = None,
+    known: Mapping[str, ScheduledTask] | None = None,
 ) -> dict[str, ScheduledTask]:
-    """Return the state of each task, given `waggle/next` and `waggle/review`."""
+    """Return the state of each task, given `waggle/next` and `waggle/review`.
+
+    `known` are earlier results of this function that still apply.
+    """
     branch = with_review or accepted
+    known = known or {}
     attempts = group_by(queue_state.attempts, lambda attempt: attempt.task)
     candidate_ids = group_pairs((item.task, item.id) for item in queue_state.candidates.values())
     states = {
-        task.id: _compute_task_state(
+        task.id: known.get(task.id)
+        or _compute_task_state(
             queue_state,
             branch,
             task,

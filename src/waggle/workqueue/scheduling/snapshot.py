@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import add_all_dependents
+from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.worktree import commits
 from waggle.workqueue.integration import refs
@@ -23,6 +24,7 @@ from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, Queue
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.task_targets import format_onto_option, map_tasks_to_landings
 from waggle.workqueue.scheduling import status_cache
+from waggle.workqueue.scheduling.question_cache import DerivedQueue, QuestionCache
 from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, compute_task_states
 from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis, read_basis
@@ -33,7 +35,11 @@ from waggle.workqueue.scheduling.target_queue import (
     TargetQueue,
     TargetQueueLoader,
 )
-from waggle.workqueue.scheduling.working_set import WorkingSet, find_settled_tasks
+from waggle.workqueue.scheduling.working_set import (
+    WorkingSet,
+    find_settled_tasks,
+    iter_recently_attempted_tasks,
+)
 
 STATUS_LIFE_MS_MAX = 24 * 3600 * 1000
 """A status is rebuilt after this long, because reports of flaky tests expire."""
@@ -63,6 +69,8 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     """That branch without the candidates that may have landed before, if there are any."""
     settled: Mapping[str, str] = {}
     """The state of each finished task that was not loaded, and that all other fields lack."""
+    waiting_questions: Mapping[str, AnswerDecision] = {}
+    """The decisions on questions that need no new stored state. Only a worker lists any."""
     remote_checks: frozenset[RemoteCheck] = frozenset()
     """What in it holds only if the target was fetched after that had reached the log."""
     basis: SnapshotBasis | None = None
@@ -169,15 +177,17 @@ def take_snapshot(  # noqa: PLR0913 - the options are keywords
     is_complete: bool = True,
     including: Collection[str] = (),
     fetched: FetchedTarget | None = None,
+    questions: QuestionCache | None = None,
 ) -> Snapshot:
     """Read the log, fetch the target, and rebuild `waggle/next` from the accepted candidates.
 
     With `is_read_only`, the log, the queue's refs and the status cache stay as they are. Unless
     it `is_complete`, the snapshot has only the working set of tasks, and those of `including`.
-    A target that is already `fetched` is not fetched again.
+    A target that is already `fetched` is not fetched again. A caller that takes one snapshot of
+    the working set after another passes the same `questions` each time.
     """
     basis = None if is_read_only else read_basis(space)
-    working_set = WorkingSet(space, onto, is_complete=is_complete)
+    working_set = WorkingSet(space, onto, is_complete=is_complete, questions=questions)
     working_set.include_tasks(including)
     loader = TargetQueueLoader(
         space, merge_cache, environ, is_read_only, working_set.previous, fetched
@@ -189,6 +199,11 @@ def take_snapshot(  # noqa: PLR0913 - the options are keywords
         status = build_status(space, snapshot, loaded, working_set, basis)
         status_cache.save_status(space.store_dir, status, selector)
         snapshot = replace(snapshot, basis=status.basis)
+        if questions is not None:
+            settled = {task for task in snapshot.tasks if status.tasks[task].is_settled}
+            recent = set(iter_recently_attempted_tasks(snapshot.queue, space.replica))
+            waiting = questions.store(_get_derived_queue(snapshot), settled, recent)
+            snapshot = replace(snapshot, waiting_questions=waiting)
     return snapshot
 
 
@@ -196,14 +211,32 @@ def derive_snapshot(
     loader: TargetQueueLoader, working_set: WorkingSet, onto: str, tests: Sequence[str]
 ) -> tuple[Snapshot, TargetQueue]:
     """Return the snapshot of the branch `onto`, and the queue that `loader` has read for it."""
-    space, merge_cache, repository = loader.space, loader.merge_cache, loader.space.repository
     loaded = loader.load_queue(onto, tests, working_set.tasks)
     renamed_from = loaded.target.renamed_from  # only the first fetch notices a rename
-    while working_set.widen(loaded):
+    while True:
+        if not working_set.widen(loaded):
+            snapshot = _derive_from_loaded(loader, working_set, loaded, tests)
+            # Only the branches show what has become of the tasks that kept questions need.
+            affected = working_set.questions.discard_affected(_get_derived_queue(snapshot))
+            if not affected:
+                return snapshot, loaded
+            working_set.include_tasks(affected)
         loaded = loader.load_queue(onto, tests, working_set.tasks)
         loaded = replace(loaded, target=replace(loaded.target, renamed_from=renamed_from))
+
+
+def _get_derived_queue(snapshot: Snapshot) -> DerivedQueue:
+    target = snapshot.target.name
+    return DerivedQueue(target, snapshot.queue, snapshot.review_branch, snapshot.tasks)
+
+
+def _derive_from_loaded(
+    loader: TargetQueueLoader, working_set: WorkingSet, loaded: TargetQueue, tests: Sequence[str]
+) -> Snapshot:
+    space, merge_cache, repository = loader.space, loader.merge_cache, loader.space.repository
     unread_tests = None if working_set.tasks is None else tests
-    queue_state, target_branch, on_target = loaded.queue, loaded.target, loaded.on_target
+    target_branch, on_target = loaded.target, loaded.on_target
+    queue_state = working_set.questions.add_kept_questions(loaded.queue)
     # Neither an edit nor a push to a pull request has an effect on what has landed.
     landed = {
         item: replace(queued, outdated_text="", base=base, commit=commit, published_change=None)
@@ -219,14 +252,13 @@ def derive_snapshot(
         )
     with space.hold_snapshot():
         queue_state = hold_disputed_candidates(space, queue_state, on_target)
-    snapshot = _build_snapshot(
-        space, merge_cache, queue_state, target_branch, on_target, unread_tests
-    )
+    kept_states = working_set.questions.get_kept_states()
+    snapshot = _build_snapshot(space, merge_cache, queue_state, loaded, unread_tests, kept_states)
 
     def build_without(left_out: Collection[str]) -> Snapshot:
         tasks = {task: replace(queue_state.tasks[task], dropped=True) for task in left_out}
         narrowed = replace(queue_state, tasks={**queue_state.tasks, **tasks})
-        return _build_snapshot(space, merge_cache, narrowed, target_branch, on_target, unread_tests)
+        return _build_snapshot(space, merge_cache, narrowed, loaded, unread_tests, {})
 
     merged = [queue_state.candidates[item] for item in snapshot.branch.candidates]
     from_forge = {task.id for task in queue_state.tasks.values() if task.is_from_forge}
@@ -237,24 +269,24 @@ def derive_snapshot(
         snapshot = replace(snapshot, unattended=build_without(from_forge.union(in_doubt)))
     # A worker holds several snapshots at a time, which share these strings.
     settled = {intern(task): intern(item.state) for task, item in working_set.settled.items()}
-    return replace(snapshot, settled=settled, remote_checks=loaded.remote_checks), loaded
+    return replace(snapshot, settled=settled, remote_checks=loaded.remote_checks)
 
 
 def _build_snapshot(
     space: LocalSpace,
     merge_cache: MergeCache,
     queue_state: QueueState,
-    target_branch: Target,
-    on_target: Sequence[str],
+    loaded: TargetQueue,
     unread_tests: Sequence[str] | None,
+    known_states: Mapping[str, ScheduledTask],
 ) -> Snapshot:
-    """Build both branches on the target, which contains the candidates `on_target`.
+    """Build both branches of `queue_state` on the target that was `loaded`.
 
     `unread_tests` are the test commands, if `queue_state` lacks their results.
     """
-    repository = space.repository
+    repository, target_branch = space.repository, loaded.target
     queue_state, accepted, with_review = build_checked_branches(
-        repository, merge_cache, queue_state, target_branch.commit, on_target
+        repository, merge_cache, queue_state, target_branch.commit, loaded.on_target
     )
     written = merge_cache.write_chain(
         repository, target_branch.commit, [item.new_commit for item in with_review.commits]
@@ -266,11 +298,12 @@ def _build_snapshot(
     if unread_tests is not None:
         queue_state = add_test_results(space, queue_state, unread_tests, trees)
     queue_state = judge_branch_trees(queue_state, with_review, trees)
+    now_ms = space.runtime.now_ms()
     return Snapshot(
         queue=queue_state,
         target=target_branch,
         branch=accepted,
-        tasks=compute_task_states(queue_state, accepted, space.runtime.now_ms(), with_review),
+        tasks=compute_task_states(queue_state, accepted, now_ms, with_review, known_states),
         tips=tips[: next_index + 1],
         trees=trees[: next_index + 1],
         review_branch=with_review,
@@ -315,18 +348,18 @@ def build_status(
         basis=_narrow_basis(basis, snapshot),
         awaits_fetch=bool(loaded.unfetched),
         other_targets=_list_other_targets(space, snapshot),
-        tasks=working_set.settled | _build_tasks(space, snapshot, loaded),
+        tasks=working_set.settled | _build_tasks(space, snapshot, loaded, working_set),
     )
 
 
 def _build_tasks(
-    space: LocalSpace, snapshot: Snapshot, loaded: TargetQueue
+    space: LocalSpace, snapshot: Snapshot, loaded: TargetQueue, working_set: WorkingSet
 ) -> dict[str, CachedTask]:
     queue, branch = snapshot.queue, snapshot.branch
     notices = snapshot.list_notices()
     unknown = _explain_unknown_states(space, snapshot)
     decided = {task for task, item in queue.answers.items() if item.chosen or item.hold}
-    settled = find_settled_tasks(space, queue, branch, loaded.searched)
+    settled = find_settled_tasks(space, queue, branch, loaded.searched, working_set.questions.kept)
     landed = Counter(queue.candidates[item].task for item in branch.landed)
     return {
         task: CachedTask(

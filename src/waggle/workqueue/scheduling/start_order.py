@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
 from waggle.workqueue.integration.model import Attempt, QueuedTask, QueueState
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
@@ -20,21 +20,32 @@ def get_task_sort_key(task: QueuedTask) -> tuple[int, int]:
 def list_startable_tasks(
     queue_state: QueueState, states: Mapping[str, ScheduledTask], now_ms: int
 ) -> list[ScheduledTask]:
-    """Return the tasks in `states` that an agent may start now, in the order to start them.
+    """Return the tasks in `states` that an agent may start now, in the order to start them."""
+    return list(iter_startable_tasks(queue_state, states, now_ms))
+
+
+def iter_startable_tasks(
+    queue_state: QueueState,
+    states: Mapping[str, ScheduledTask],
+    now_ms: int,
+    is_eligible: Callable[[ScheduledTask], bool] | None = None,
+) -> Iterator[ScheduledTask]:
+    """Yield those tasks, as if `states` had only the ones for which `is_eligible` holds.
+
+    It is called only for as many tasks as the caller needs.
 
     A retry waits until no earlier task is ready or running, because it may need one of them.
     """
-    ready: list[ScheduledTask] = []
+    tasks = queue_state.tasks
+    unblocked = [task for task in states.values() if task.state in {"ready", "running"}]
+    unblocked.sort(key=lambda task: get_task_sort_key(tasks[task.task]))
     is_earlier_task_open = False
-    for task in sorted(
-        states.values(), key=lambda task: get_task_sort_key(queue_state.tasks[task.task])
-    ):
+    for task in filter(is_eligible, unblocked):
         is_due = task.state == "ready" and task.ready_ms <= now_ms
         if is_due and not (task.is_retry and is_earlier_task_open):
-            ready.append(task)
+            yield task
         is_running = task.state == "running" and queue_state.holders[task.task].is_worker
         is_earlier_task_open = is_earlier_task_open or is_running or task.state == "ready"
-    return ready
 
 
 def are_tasks_entangled(attempts: Iterable[Attempt], tasks: Collection[str]) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -21,6 +23,23 @@ class StartPoint(Struct, frozen=True):
     """Tasks in review that must be approved before a candidate made on this commit lands."""
     untested: BranchPrefix | None = None
     """The accepted candidates that it consists of, unless they have passed the tests together."""
+
+
+def is_any_task_blocked(snapshot: Snapshot, ready: Iterable[ScheduledTask]) -> bool:
+    """Return whether one of the tasks `ready` cannot start until more of the branch is tested."""
+    if not snapshot.review_branch.commits:
+        return False
+    checked = set()
+    for scheduled in ready:
+        task = snapshot.queue.tasks[scheduled.task]
+        # Where the first attempt at a question starts depends only on its dependencies.
+        if task.wants_answer and not scheduled.is_retry:
+            if task.depends in checked:
+                continue
+            checked.add(task.depends)
+        if find_start_point(snapshot, scheduled) is None:
+            return True
+    return False
 
 
 def find_start_point(snapshot: Snapshot, scheduled: ScheduledTask) -> StartPoint | None:

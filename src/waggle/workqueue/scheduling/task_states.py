@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Mapping
 from typing import cast
 
 from msgspec.structs import replace
@@ -13,22 +13,45 @@ from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.task_lists import read_task_states
 from waggle.core.state.tasks import build_state_edit, read_task_fields
+from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.winners.answer_states import record_answer_states
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
 _ACCEPTOR = Agent(name="routine")
 """Not a worker's name, so that every version passes the reply on as if a person had accepted it."""
+FENCE_REVIEW_MS = 3_600_000
+"""How often a worker looks at the fences of unchanged tasks, which are renewed days ahead."""
 
 
-def mark_tasks_done_or_reopened(space: LocalSpace, worker: Agent, snapshot: Snapshot) -> bool:
-    """Mark the tasks with an answer or a candidate from this device as done, or as open again.
+class StateRecorder:
+    """Records what one worker's snapshots show."""
 
-    Return whether anything was written.
-    """
-    has_written_answers = record_answer_states(space)
-    has_written_changes = record_change_states(space, worker, snapshot, snapshot.tasks)
-    has_written_replies = accept_no_change_replies(space, snapshot)
-    return has_written_answers or has_written_changes or has_written_replies
+    def __init__(self) -> None:
+        self._waiting: Mapping[str, AnswerDecision] = {}
+        """The waiting questions of the last snapshot that was recorded."""
+        self._reviewed_ms = 0
+
+    def record_states(self, space: LocalSpace, worker: Agent, snapshot: Snapshot) -> bool:
+        """Mark the tasks with an answer or a candidate from this device as done, or as open again.
+
+        Return whether anything was written.
+        """
+        to_fence = self._select_tasks_to_fence(snapshot, space.runtime.now_ms())
+        has_written_answers = record_answer_states(space, snapshot.waiting_questions, to_fence)
+        self._waiting = snapshot.waiting_questions
+        has_written_changes = record_change_states(space, worker, snapshot, snapshot.tasks)
+        has_written_replies = accept_no_change_replies(space, snapshot)
+        return has_written_answers or has_written_changes or has_written_replies
+
+    def _select_tasks_to_fence(self, snapshot: Snapshot, now_ms: int) -> set[str] | None:
+        """Return the tasks whose fences may be out of date, or None for all."""
+        waiting = snapshot.waiting_questions.items()
+        # A question that was loaded again has a new object.
+        unchanged = {task for task, decision in waiting if self._waiting.get(task) is decision}
+        if unchanged and 0 <= now_ms - self._reviewed_ms < FENCE_REVIEW_MS:
+            return snapshot.queue.tasks.keys() - unchanged
+        self._reviewed_ms = now_ms
+        return None
 
 
 def accept_no_change_replies(space: LocalSpace, snapshot: Snapshot) -> bool:

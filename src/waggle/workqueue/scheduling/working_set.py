@@ -7,6 +7,8 @@ any other change that could affect them, so the branches are always those of a f
 
 A finished question is settled even if no snapshot has loaded it, because the log alone gives its
 state. It also returns as soon as it is no longer finished, such as after an earlier answer changed.
+
+A worker does not load the questions that it keeps in memory either; see question_cache.py.
 """
 
 from __future__ import annotations
@@ -23,12 +25,13 @@ from waggle.base.git.removed_commits import load_removed_commits
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.mentions import get_mention_cursor, read_mentions_since
+from waggle.core.log.view.mentions import get_mention_cursor
 from waggle.core.state import task_lists
 from waggle.core.state.claims import group_active_claims_by_task
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates, rulings
+from waggle.core.winners.chosen_digests import read_mentioned_tasks
 from waggle.core.winners.finished_questions import divide_questions
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.history import list_candidates_named_since
@@ -37,6 +40,7 @@ from waggle.workqueue.integration.model import Attempt, QueueState
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.records.forge import read_issue_links
 from waggle.workqueue.scheduling import joining, status_cache
+from waggle.workqueue.scheduling.question_cache import QuestionCache
 from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 from waggle.workqueue.scheduling.target_queue import TargetQueue
 
@@ -54,15 +58,18 @@ class WorkingSet:
         *,
         is_complete: bool = False,
         previous: CachedStatus | None = None,
+        questions: QuestionCache | None = None,
     ) -> None:
         """Start from the last snapshot of the branch `onto`, or with all tasks if `is_complete`.
 
-        A reader passes the status that it has derived since as `previous`.
+        A reader passes the status that it has derived since as `previous`, and a worker the
+        `questions` of its last snapshot.
         """
         self._space = space
         self._db = db = space.refresh_view()
         self.cursor = get_mention_cursor(db)
         self.premises = _hash_premises(space)
+        self.questions = questions or QuestionCache(space)
         self.settled: dict[str, CachedTask] = {}
         self.tasks: set[str] | None = None
         """The tasks to load, or None for all."""
@@ -79,26 +86,27 @@ class WorkingSet:
         db, status = self._db, self.previous
         questions = divide_questions(self._space)
         self._unseen = questions.finished
+        for_kept = self.questions.begin_refresh(self.cursor, self.premises, questions.finished)
+        kept = self.questions.kept
         needed = set(questions.unfinished)
         mentioned = None
         if status is not None and status.premises == self.premises:
-            mentioned = read_mentions_since(db, status.cursor)
+            mentioned = read_mentioned_tasks(db, status.cursor, with_dependencies=True)
         if status is not None and mentioned is not None:
             self.settled = {task: item for task, item in status.tasks.items() if item.is_settled}
             self._continued = status if self.settled else None
             self._unseen = questions.finished.difference(status.tasks)
-            mentioned = task_lists.add_twins(
-                db, mentioned | candidates.list_tasks_of(db, mentioned)
-            )
             needed.update(mentioned - self._unseen)
         if self._unseen:
             self.settled.update(dict.fromkeys(self._unseen, _FINISHED_QUESTION))
             needed.update(_iter_needed_questions(self._space, self._unseen))
-        if self.settled:
+        if self.settled or kept:
             self.tasks = set()
+            for task in kept.intersection(self.settled):
+                del self.settled[task]
             known = chain(task_lists.iter_task_ids(db), candidates.iter_task_ids(db))
             needed.update(task for task in known if task not in self.settled)
-            self.include_tasks(needed)
+            self.include_tasks((needed - kept) | for_kept)
 
     def widen(self, loaded: TargetQueue) -> bool:
         """Add the tasks that `loaded` turns out to need, and return whether there were any."""
@@ -116,6 +124,9 @@ class WorkingSet:
                 return True
             self.include_tasks(candidates.list_tasks_of(self._db, named))
         self.include_tasks(self._iter_tasks_affecting_candidates(loaded))
+        # No entry names a finished task when its set gives way to another.
+        duplicates = loaded.queue.duplicates.intersection(self.settled)
+        self.include_tasks([task for task in duplicates if self.settled[task].state != "dropped"])
         targets = self._read_unseen_targets()
         self.include_tasks(task for task, onto in targets.items() if not onto)
         if len(self.settled) < count:
@@ -172,11 +183,12 @@ def _hash_premises(space: LocalSpace) -> str:
 
 
 def find_settled_tasks(
-    space: LocalSpace, queue: QueueState, branch: Branch, searched: Iterable[str]
+    space: LocalSpace, queue: QueueState, branch: Branch, searched: Iterable[str], kept: set[str]
 ) -> set[str]:
     """Return the tasks of `queue` that the next refresh need not load.
 
-    `searched` are the candidates that a later commit of the target may turn out to contain.
+    `searched` are the candidates that a later commit of the target may turn out to contain. The
+    `kept` questions are unchanged since the last refresh, which has settled the finished ones.
     """
     if branch.reverted or branch.blocked_reason:
         return set()
@@ -184,8 +196,11 @@ def find_settled_tasks(
     unresolved = (*searched, *queue.absent, *queue.in_doubt)
     needed = {queue.candidates[item].task for item in unresolved}
     needed.update(queue.holders, queue.uncompared, queue.findings, _iter_samples(space, queue))
-    settled = set()
-    for stored in list_tasks_by_id(db, queue.tasks.keys() - needed):
+    ended = {task.id for task in queue.tasks.values() if task.dropped or task.answer}
+    ended.update(queue.tasks.keys() & branch.candidate_by_task.keys())
+    ended -= needed
+    settled = ended & kept
+    for stored in list_tasks_by_id(db, ended - kept):
         task, result = queue.tasks[stored.id], branch.candidate_by_task.get(stored.id)
         if task.is_withheld or task.is_from_forge:
             continue
@@ -210,9 +225,14 @@ def _iter_samples(space: LocalSpace, queue: QueueState) -> Iterator[str]:
     for item in queue.candidates.values():
         if item.is_approved_after_blame or item.is_declined or list_flaky_tests((), [item], now_ms):
             yield item.task
-    yield from _iter_latest_of_each_group(
+    yield from iter_recently_attempted_tasks(queue, space.replica)
+
+
+def iter_recently_attempted_tasks(queue: QueueState, replica: str) -> Iterator[str]:
+    """Yield the tasks whose attempts stand for those of the whole `queue` on device `replica`."""
+    return _iter_latest_of_each_group(
         sorted(queue.attempts, key=lambda item: item.ended_ms),
-        lambda item: (item.command, item.replica == space.replica, item.outcome, item.at_limit),
+        lambda item: (item.command, item.replica == replica, item.outcome, item.at_limit),
     )
 
 

@@ -9,6 +9,7 @@ target_follower     fetches the target
 news                wakes it when entries arrive
 awaited_files       notices entries that have arrived ahead of their files
 task_starter        picks and claims its next task
+task_prospects      which tasks it can get further, and with which agents and judges
 running_attempts    the slots, claims and errors of a worker's attempts
 ordered_slots       tests the oldest attempt first
 background          jobs whose exceptions must not be lost

@@ -67,7 +67,7 @@ def _build_plans(
     if ready and not find_start_block(conditions.space):
         obstacle = blocked or conditions.explain_untrusted_tasks(snapshot)
     held = _list_held_tasks(snapshot)
-    advanced = {task for task in held if starter.will_advance(snapshot, task)}
+    advanced = starter.filter_advancing_tasks(snapshot, held)
     return WorkerPlans(
         lands=conditions.options.land,
         is_blocked=bool(blocked),

@@ -9,6 +9,7 @@ from waggle.core.state.start_gate import require_usable_log
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.integration.target import reread_target
 from waggle.workqueue.scheduling.budget import find_window_end_ms
+from waggle.workqueue.scheduling.question_cache import QuestionCache
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.scheduling.target_queue import FetchedTarget
 from waggle.workqueue.workers.idle_refresh import QueueRefresher
@@ -23,6 +24,7 @@ class SnapshotSource:
         self._space = context.open_space()
         self._lock = threading.Lock()
         self._refresher = QueueRefresher(self._space, context.environ)
+        self._questions = QuestionCache(self._space)
         self._last: tuple[WorkerOptions, FetchedTarget, Snapshot] | None = None
         self._reviewed_heads: object = None
         self._window_end_ms = 0
@@ -44,7 +46,8 @@ class SnapshotSource:
             self._window_end_ms = find_window_end_ms(self._context.now_ms())
             environ = self._context.environ
             take = partial(take_snapshot, self._space, merges, options.onto, options.tests, environ)
-            snapshot = self._refresher.refresh(partial(take, is_complete=False, fetched=fetched))
+            take = partial(take, is_complete=False, fetched=fetched, questions=self._questions)
+            snapshot = self._refresher.refresh(take)
             self._last = options, fetched, snapshot
             return snapshot
 

@@ -78,7 +78,7 @@ class StartConditions(Struct, frozen=True):
         """Return whether `task` is for this worker, and its own budget lets an agent start."""
         if not self.is_task_for_worker(task):
             return False
-        return self._has_free_agent(task) or not self.is_task_budget_spent(task)
+        return not self.is_task_budget_spent(task) or self._has_free_agent(task)
 
     def is_task_for_worker(self, task: QueuedTask) -> bool:
         """Return whether `task` is trusted and is meant for this worker, whatever it has cost."""
@@ -226,11 +226,13 @@ class StartConditions(Struct, frozen=True):
 
     def list_allowed_agents(self, task: QueuedTask, current: AttemptRound | None) -> list[str]:
         """Return the agents that may attempt `task` in its `current` round, ignoring limits."""
-        finished = current.agents if current else frozenset()
+        suitable = _filter_suitable_agents(task, self.options.agents)
+        if current is None or not current.agents:
+            return suitable
         return [
             agent
-            for agent in _filter_suitable_agents(task, self.options.agents)
-            if (self.space.replica, command_lines.abbreviate_home(agent)) not in finished
+            for agent in suitable
+            if (self.space.replica, command_lines.abbreviate_home(agent)) not in current.agents
         ]
 
     def explain_usage_limit(self, queue_state: QueueState, agents: Collection[str]) -> str:

@@ -11,7 +11,6 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from waggle.agents.command_lines import expand_home
-from waggle.agents.reviews.answer_jury import may_decide
 from waggle.core.log.space import Draft
 from waggle.core.state.tasks import find_task
 from waggle.core.winners.chosen_answers import AnswerReader
@@ -23,16 +22,15 @@ from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start
 from waggle.workqueue.scheduling.other_work import describe_other_tasks
 from waggle.workqueue.scheduling.review_turns import ReviewTurn
-from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, map_exclusions_to_claimed_tasks
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.scheduling.start_order import list_startable_tasks
 from waggle.workqueue.scheduling.start_point import StartPoint, find_start_point
-from waggle.workqueue.workers.awaited_files import are_files_on_their_way, is_prompt_overdue
+from waggle.workqueue.workers.awaited_files import are_files_on_their_way
 from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, find_turn_to_review
 from waggle.workqueue.workers.running_attempts import RunningAttempts
 from waggle.workqueue.workers.start_conditions import StartConditions
+from waggle.workqueue.workers.task_prospects import JuryCache, TaskProspects
 from waggle.workqueue.workers.task_runner import AttemptContext
 from waggle.workqueue.workers.transfers import Transfers
 from waggle.workqueue.workers.worker_setup import (
@@ -76,6 +74,7 @@ class TaskStarter:
         self._now_ms = worker.context.now_ms
         space = worker.attempts.space
         self._claims = ClaimOrder(space, f"{space.replica}/{worker.attempts.by.name}", self._now_ms)
+        self._juries = JuryCache()
         self.started = 0
         self.is_interrupted = False
         """Whether a claim has shown that the worker must look at everything again first."""
@@ -86,63 +85,36 @@ class TaskStarter:
         self._spread = 1
         """The next task is chosen at random among this many, to avoid the workers it lost to."""
 
+    def assess_tasks(self, snapshot: Snapshot) -> TaskProspects:
+        """Return what this worker can do for the tasks of `snapshot` now."""
+        return TaskProspects(
+            snapshot=snapshot,
+            conditions=self._worker.conditions,
+            attempts=self._worker.attempts,
+            juries=self._juries,
+            find_review_turn=self.find_review_turn,
+        )
+
     def has_pending_task(self, snapshot: Snapshot) -> bool:
         """Return whether this worker can still take some task, or must wait for its worker."""
-        tasks: Iterable[str] = snapshot.tasks
-        if self._worker.conditions.is_budget_spent():
-            tasks = (task for task in tasks if self._has_free_step(snapshot, task))
-        return any(self._is_task_pending(snapshot, task) for task in tasks)
+        return self.assess_tasks(snapshot).has_pending_task()
 
-    def will_advance(self, snapshot: Snapshot, task: str) -> bool:
-        """Return whether this worker can be expected to get `task` further without a person."""
-        if self._running.questions.has_kept_failing(task):
-            return False
-        return task in self._running.list_tasks() or self._is_task_pending(snapshot, task)
-
-    def _is_task_pending(self, snapshot: Snapshot, task: str) -> bool:
-        scheduled = snapshot.tasks[task]
-        if scheduled.state == "running":
-            return snapshot.queue.holders[task].is_worker and self._worker.options.max_tasks is None
-        if scheduled.round and not self._can_advance_round(snapshot, scheduled, scheduled.round):
-            return False
-        has_work = scheduled.state == "ready" or self.find_review_turn(snapshot, task) is not None
-        has_work = has_work or (scheduled.state == "waiting" and scheduled.round is not None)
-        queued, conditions = snapshot.queue.tasks[task], self._worker.conditions
-        if not (has_work and conditions.is_task_for_worker(queued)):
-            return False
-        if conditions.is_task_budget_spent(queued) and not self._has_free_step(snapshot, task):
-            return False
-        return not is_prompt_overdue(self._worker.attempts.space, queued, self._now_ms())
-
-    def _has_free_step(self, snapshot: Snapshot, task: str) -> bool:
-        """Return whether this worker can get `task` further without paying any agent."""
-        current = snapshot.tasks[task].round
-        can_decide = current is not None and self._can_decide(snapshot, current)
-        if can_decide or self.find_review_turn(snapshot, task):
-            return self._is_judging_free(snapshot, task)
-        if snapshot.tasks[task].state != "ready":
-            return False
-        agents = self._worker.conditions.list_allowed_agents(snapshot.queue.tasks[task], current)
-        return any(map(budget.is_free, agents))
-
-    def _is_judging_free(self, snapshot: Snapshot, task: str) -> bool:
-        """Return whether choosing or reviewing a result of `task` needs no agent that is paid."""
-        if task in snapshot.queue.answers:
-            return all(map(budget.is_free, self._select_judges(snapshot, task).values()))
-        return all(map(budget.is_free, self._worker.attempts.delivery.reviewers.list_suitable([])))
-
-    def _can_afford_judging(self, snapshot: Snapshot, task: str) -> bool:
-        may_pay = self._worker.conditions.may_pay_for(snapshot.queue.tasks[task])
-        return may_pay or self._is_judging_free(snapshot, task)
+    def filter_advancing_tasks(self, snapshot: Snapshot, tasks: Iterable[str]) -> set[str]:
+        """Return those of `tasks` that this worker can be expected to advance without a person."""
+        prospects = self.assess_tasks(snapshot)
+        running = self._running.list_tasks()
+        advancing = (task for task in tasks if task in running or prospects.is_pending(task))
+        return {task for task in advancing if not self._running.questions.has_kept_failing(task)}
 
     def awaits_files(self, task: QueuedTask) -> bool:
         """Return whether `task` needs files or commits that are still on their way."""
         return are_files_on_their_way(self._worker.attempts.space, task, self._now_ms())
 
+    def _may_claim_any_task(self) -> bool:
+        return not self.is_interrupted and self._transfers.logs.compute_claim_delay_s() <= 0
+
     def _can_claim_now(self, task: QueuedTask) -> bool:
-        if self.is_interrupted or self._transfers.logs.compute_claim_delay_s() > 0:
-            return False
-        return not self.awaits_files(task)
+        return self._may_claim_any_task() and not self.awaits_files(task)
 
     async def _refresh_after_claim(self, task: str) -> tuple[Snapshot, bool]:
         """Return a new snapshot, and whether nothing that came with the claim forbids a start."""
@@ -176,39 +148,9 @@ class TaskStarter:
     def _find_due_review(self, snapshot: Snapshot, task: str) -> str | None:
         """Return the candidate whose review `task` waits for, if this worker can give it now."""
         is_due = self._is_due(self._find_single_turn(snapshot, task))
-        if is_due and self._can_afford_judging(snapshot, task):
+        if is_due and self.assess_tasks(snapshot).can_afford_judging(task):
             return snapshot.review_branch.due_reviews[task]
         return None
-
-    def _can_advance_round(
-        self, snapshot: Snapshot, scheduled: ScheduledTask, current: AttemptRound
-    ) -> bool:
-        task = snapshot.queue.tasks[scheduled.task]
-        agents = self._worker.conditions.list_allowed_agents(task, current)
-        can_attempt = bool(agents and current.has_free_place) and scheduled.state != "waiting"
-        return can_attempt or self._can_decide(snapshot, current)
-
-    def _can_decide(self, snapshot: Snapshot, current: AttemptRound) -> bool:
-        """Return whether this worker can choose the result of a round, or lift its hold."""
-        decision = snapshot.queue.answers.get(current.task)
-        if decision is None or not current.is_complete or current.claims:
-            return current.is_decision_due
-        attempts = self._worker.attempts
-        if not may_decide(attempts.space, find_task(attempts.space.refresh_view(), current.task)):
-            return False
-        return not current.hold or bool(self._select_judges(snapshot, current.task))
-
-    def _select_judges(self, snapshot: Snapshot, task: str) -> dict[str, str]:
-        """Return the commands of the judges that this worker would now ask on `task`, by name."""
-        decision, attempts = snapshot.queue.answers.get(task), self._worker.attempts
-        if decision is None:
-            return {}
-        judges = attempts.list_judges(self._list_resting_agents(snapshot))
-        return judges.select(decision, attempts.space.replica)
-
-    def _list_resting_agents(self, snapshot: Snapshot) -> tuple[str, ...]:
-        available = self._worker.conditions.list_available_agents(snapshot.queue)
-        return tuple(agent for agent in self._worker.options.agents if agent not in available)
 
     # --- decisions -------------------------------------------------------------------------------
 
@@ -218,30 +160,33 @@ class TaskStarter:
         for task in snapshot.review_branch.due_reviews:
             if self._find_due_review(snapshot, task) and self._can_judge_now(snapshot, task):
                 snapshot = await self._claim_and_review(snapshot.queue.tasks[task])
-        for scheduled in [item for item in snapshot.tasks.values() if item.round]:
-            if self._is_decision_due(snapshot, scheduled):
+        self._juries.forget_all_but(snapshot)
+        prospects = self.assess_tasks(snapshot)
+        rounds = [item for item in snapshot.tasks.values() if item.round and item.round.is_complete]
+        for scheduled in rounds:
+            if len(self._running) > self._worker.options.jobs:
+                break
+            if self._is_decision_due(prospects, scheduled):
                 snapshot = await self._claim_and_decide(snapshot.queue.tasks[scheduled.task])
+                prospects = self.assess_tasks(snapshot)
         return snapshot
 
-    def _is_decision_due(self, snapshot: Snapshot, scheduled: ScheduledTask) -> bool:
+    def _is_decision_due(self, prospects: TaskProspects, scheduled: ScheduledTask) -> bool:
         current = scheduled.round
         if current is None or scheduled.state not in {"ready", "waiting"}:
             return False
-        if not self._worker.conditions.is_task_for_worker(snapshot.queue.tasks[scheduled.task]):
+        task = prospects.snapshot.queue.tasks[scheduled.task]
+        if not (prospects.conditions.is_task_for_worker(task) and prospects.can_decide(current)):
             return False
-        is_early = self._running.questions.is_waiting(scheduled.task, self._now_ms())
-        if is_early or not self._can_decide(snapshot, current):
-            return False
-        judges = self._select_judges(snapshot, scheduled.task)
-        is_paused = self._running.questions.is_any_judge_paused(judges, self._now_ms())
-        if is_paused or not self._can_afford_judging(snapshot, scheduled.task):
+        retries, now_ms = self._running.questions, self._now_ms()
+        is_paused = retries.is_any_judge_paused(prospects.select_judges(task.id), now_ms)
+        is_early = is_paused or retries.is_waiting(task.id, now_ms)
+        if is_early or not prospects.can_afford_judging(task.id):
             return False
         lacks_agent = current.has_free_place and not current.hold
-        if lacks_agent and self._list_agents_for(snapshot, scheduled):
+        if lacks_agent and self._list_agents_for(prospects, scheduled):
             return False  # the round has waited long enough, but here is the agent that it lacks
-        has_room = len(self._running) <= self._worker.options.jobs
-        is_free = has_room and scheduled.task not in self._running.list_tasks()
-        return is_free and self._can_claim_now(snapshot.queue.tasks[scheduled.task])
+        return task.id not in self._running.list_tasks() and self._can_claim_now(task)
 
     async def _claim_and_decide(self, task: QueuedTask) -> Snapshot:
         """Choose the result of a round under a claim, so that only one worker pays for votes."""
@@ -250,20 +195,21 @@ class TaskStarter:
         snapshot, has_turn = await self._await_turn(task.id, claim, joins=False)
         scheduled = snapshot.tasks.get(task.id)
         current = scheduled.round if scheduled else None
+        prospects = self.assess_tasks(snapshot)
         if (
             scheduled
             and has_turn
             and current
             and current.is_complete
             and [*current.claims] == [claim]
-            and self._can_afford_judging(snapshot, task.id)
+            and prospects.can_afford_judging(task.id)
         ):
             start = find_start_point(snapshot, scheduled)
             plan = AttemptPlan(
                 task=task.id,
                 agent="",
                 base=start.commit if start else snapshot.target.commit,
-                resting_agents=self._list_resting_agents(snapshot),
+                resting_agents=prospects.resting_agents,
                 may_pay_judges=self._worker.conditions.may_pay_for(task),
             )
             self._running.start(attempts, [plan], claim)
@@ -289,7 +235,8 @@ class TaskStarter:
         is_taken = (holder and holder.is_worker) or task in self._running.list_tasks()
         if is_taken or snapshot.tasks[task].round or len(self._running) > self._worker.options.jobs:
             return False
-        if not (self._is_task_pending(snapshot, task) and self._can_afford_judging(snapshot, task)):
+        prospects = self.assess_tasks(snapshot)
+        if not (prospects.is_pending(task) and prospects.can_afford_judging(task)):
             return False
         return self._can_claim_now(snapshot.queue.tasks[task])
 
@@ -331,28 +278,21 @@ class TaskStarter:
             else:
                 snapshot = await self._claim_and_start(task, scheduled)
             tried.add(task.id)
-        await self._join_running_tasks(snapshot, self.list_eligible_tasks(snapshot))
-
-    def list_eligible_tasks(self, snapshot: Snapshot) -> dict[str, ScheduledTask]:
-        """Return the ready and running tasks that this worker is allowed to take."""
-        return {
-            task: scheduled
-            for task, scheduled in snapshot.tasks.items()
-            if scheduled.state in {"ready", "running"}
-            and self._worker.conditions.may_take_task(snapshot.queue.tasks[task])
-            and (scheduled.round is None or self._is_task_pending(snapshot, task))
-        }
+        await self._join_running_tasks(snapshot)
 
     def _find_next_task(self, snapshot: Snapshot, tried: set[str]) -> ScheduledTask | None:
         """Return one of the first tasks in written order that has a commit to start from."""
-        turns = self._worker.conditions.build_endpoint_turns(snapshot.queue)
-        ready = turns.iter_startable_tasks(
-            self.list_eligible_tasks(snapshot),
-            partial(self._list_agents_for, snapshot),
+        if not self._may_claim_any_task():
+            return None
+        prospects = self.assess_tasks(snapshot)
+        ready = prospects.endpoint_turns.iter_startable_tasks(
+            snapshot.tasks,
+            partial(self._list_agents_for, prospects),
             self._now_ms(),
+            prospects.is_eligible,
         )
         fresh = (
-            task for task in ready if task.task not in tried and self._can_start(snapshot, task)
+            task for task in ready if task.task not in tried and self._can_start(prospects, task)
         )
         first = list(islice(filter(partial(find_start_point, snapshot), fresh), self._spread))
         priorities = [snapshot.queue.tasks[task.task].priority for task in first]
@@ -360,30 +300,30 @@ class TaskStarter:
             return None
         return self._planner.choose_random_element(first[: priorities.count(priorities[0])])
 
-    def _can_start(self, snapshot: Snapshot, scheduled: ScheduledTask) -> bool:
+    def _can_start(self, prospects: TaskProspects, scheduled: ScheduledTask) -> bool:
         if scheduled.round is None:
             is_running = scheduled.task in self._running.list_tasks()
             has_place = not (is_running or self._running.reserver.was_just_refused(scheduled.task))
         else:
             has_place = self._claims.has_place(scheduled.round)
-        if not (has_place and self._list_agents_for(snapshot, scheduled)):
+        if not (has_place and self._list_agents_for(prospects, scheduled)):
             return False
-        return self._can_claim_now(snapshot.queue.tasks[scheduled.task])
+        return self._can_claim_now(prospects.snapshot.queue.tasks[scheduled.task])
 
-    def _list_agents_for(self, snapshot: Snapshot, scheduled: ScheduledTask) -> list[str]:
+    def _list_agents_for(self, prospects: TaskProspects, scheduled: ScheduledTask) -> list[str]:
         """Return the agents that may start on `scheduled` now."""
-        conditions = self._worker.conditions
-        usable = set(conditions.list_available_agents(snapshot.queue))
+        conditions = prospects.conditions
+        usable = set(prospects.available_agents)
         if scheduled.round and not scheduled.round.tally:
             usable -= {plan.agent for plan in self._running.list_plans(scheduled.task).values()}
-        task = snapshot.queue.tasks[scheduled.task]
+        task = prospects.snapshot.queue.tasks[scheduled.task]
         if not conditions.may_pay_for(task):
             usable = set(filter(budget.is_free, usable))
         allowed = conditions.list_allowed_agents(task, scheduled.round)
         agents = [agent for agent in allowed if agent in usable]
         plans = (attempt.plan for attempt in self._running.list_working())
         busy_elsewhere = {plan.agent for plan in plans if plan.task != scheduled.task}
-        turns = conditions.build_endpoint_turns(snapshot.queue)
+        turns = prospects.endpoint_turns
         return turns.select_agents(scheduled.task, agents, busy_elsewhere, self._now_ms())
 
     async def _claim_place_and_start(self, task: QueuedTask) -> tuple[Snapshot, bool]:
@@ -397,7 +337,7 @@ class TaskStarter:
         current = scheduled.round if scheduled and may_start else None
         if scheduled and current and self._claims.has_place(current, claim):
             start = find_start_point(snapshot, scheduled)
-            agents = self._list_agents_for(snapshot, scheduled)
+            agents = self._list_agents_for(self.assess_tasks(snapshot), scheduled)
             busy = [item.plan.agent for item in self._running.list_working()]
             # An attempt that ended during the refresh may be missing from the snapshot.
             if current.tally:
@@ -451,27 +391,22 @@ class TaskStarter:
     def _describe_other_tasks(self, snapshot: Snapshot, task: str) -> str:
         """Name the claimed tasks, and those that this worker is about to start with `task`."""
         tasks = snapshot.queue.tasks
-        ready = list_startable_tasks(
-            snapshot.queue, self.list_eligible_tasks(snapshot), self._now_ms()
-        )
+        ready = self.assess_tasks(snapshot).iter_startable_tasks(self._now_ms())
         free_slots = max(0, self._worker.options.jobs - len(self._running.list_working()) - 1)
-        ids = dict.fromkeys([*snapshot.queue.holders, *(item.task for item in ready[:free_slots])])
+        upcoming = [item.task for item in islice(ready, free_slots)]
+        ids = dict.fromkeys([*snapshot.queue.holders, *upcoming])
         return describe_other_tasks(
             tasks[task], (tasks[item] for item in ids if item in snapshot.tasks)
         )
 
-    async def _join_running_tasks(
-        self, snapshot: Snapshot, states: dict[str, ScheduledTask]
-    ) -> None:
+    async def _join_running_tasks(self, snapshot: Snapshot) -> None:
         """Start idle agents on tasks that other agents are already working on."""
-        queue_state = snapshot.queue
-        soon_ms = self._now_ms() + joining.JOIN_DELAY_MS
-        if (
-            not self._worker.options.joins
-            or self._worker.options.race > 1
-            or list_startable_tasks(queue_state, states, soon_ms)
-        ):
+        if not self._worker.options.joins or self._worker.options.race > 1:
             return
+        queue_state, prospects = snapshot.queue, self.assess_tasks(snapshot)
+        if any(prospects.iter_startable_tasks(self._now_ms() + joining.JOIN_DELAY_MS)):
+            return
+        states = prospects.list_eligible_tasks()
         while len(
             self._running
         ) < self._worker.options.jobs and self._worker.conditions.list_available_agents(
@@ -484,7 +419,7 @@ class TaskStarter:
                 task
                 for task in joinable_tasks
                 if find_start_point(snapshot, task)
-                and self._list_agents_for(snapshot, task)
+                and self._list_agents_for(self.assess_tasks(snapshot), task)
                 and self._can_claim_now(queue_state.tasks[task.task])
             ]
             if not joinable_tasks:
@@ -512,9 +447,8 @@ class TaskStarter:
         snapshot, has_turn = await self._await_turn(task.id, claim, joins=bool(joined_attempt))
         start = find_start_point(snapshot, scheduled)
         reason = snapshot.review_branch.excluded.get(scheduled.candidate_to_rebase or "", "")
-        available = self._list_agents_for(
-            snapshot, scheduled
-        )  # a limit may have been reached since
+        # A limit may have been reached since.
+        available = self._list_agents_for(self.assess_tasks(snapshot), scheduled)
         if (
             start is None
             or not has_turn

@@ -26,9 +26,9 @@ from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
 from waggle.workqueue.scheduling.review_turns import ReviewTurn
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.scheduling.start_order import are_tasks_entangled, list_startable_tasks
-from waggle.workqueue.scheduling.start_point import find_start_point
-from waggle.workqueue.scheduling.task_states import mark_tasks_done_or_reopened
+from waggle.workqueue.scheduling.start_order import are_tasks_entangled
+from waggle.workqueue.scheduling.start_point import is_any_task_blocked
+from waggle.workqueue.scheduling.task_states import StateRecorder
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.effect_rounds import EffectRounds
@@ -93,6 +93,7 @@ class Worker:
         self._effects = EffectRounds(context, attempts.space, self.wakeup)
         self._sources = TaskSources(self)
         self._snapshots = SnapshotSource(context)
+        self._states = StateRecorder()
         self._plans = PlanPublisher(
             self._starter, self._sources, self.transfers, context.check_attention
         )
@@ -313,13 +314,11 @@ class Worker:
     def _assess_branch_test_urgency(self, snapshot: Snapshot) -> Urgency:
         """Let branch tests wait for candidates that are about to arrive, to test them together."""
         now_ms = self.context.now_ms()
-        ready = list_startable_tasks(
-            snapshot.queue, self._starter.list_eligible_tasks(snapshot), now_ms
-        )
-        is_blocking = any(find_start_point(snapshot, task) is None for task in ready)
+        prospects = self._starter.assess_tasks(snapshot)
+        is_blocking = is_any_task_blocked(snapshot, prospects.iter_startable_tasks(now_ms))
         if is_blocking or self._waits_for_verdicts(snapshot):
             return Urgency()
-        will_start = ready and not self._waits.block_reason
+        will_start = not self._waits.block_reason and any(prospects.iter_startable_tasks(now_ms))
         return assess_urgency(
             snapshot,
             self.options,
@@ -399,7 +398,7 @@ class Worker:
         snapshot = await self._take_snapshot()
         while await self.transfers.target.catch_up_with(space, snapshot):
             snapshot = await self._take_snapshot()
-        if mark_tasks_done_or_reopened(space, self.attempts.by, snapshot):
+        if self._states.record_states(space, self.attempts.by, snapshot):
             logs.send_soon()
             self.wakeup.set()  # the snapshot lacks these entries
         if self.context.keep_accepted_edits:  # before the dependents' agents get their copies
@@ -550,7 +549,7 @@ class Worker:
         for task, turn in self._list_later_reviews(snapshot).items():
             name = resolve_agent_spec(turn.agent).name
             delays[task] = f"{name} is asked for its review at {format_local_time(turn.due_ms)}"
-        for task, item in self._starter.list_eligible_tasks(snapshot).items():
+        for task, item in self._starter.assess_tasks(snapshot).list_eligible_tasks().items():
             if item.state == "ready" and self._starter.awaits_files(snapshot.queue.tasks[task]):
                 delays[task] = "its files are still on their way from another device"
         self._waits.report_delays(delays)

@@ -181,7 +181,7 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
     links = read_forge_links(space)
     states = snapshot.list_states()
     counts = Counter(states.values())
-    stages = read_queue_stages(space, states)
+    stages = read_queue_stages(space, states, snapshot.waiting_questions)
 
     def describe(task: str) -> QueuedTaskState:
         model = _build_task_status_model(space, snapshot, task, placed, links)

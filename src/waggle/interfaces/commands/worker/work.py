@@ -78,6 +78,7 @@ from waggle.workqueue.project import allow_list
 from waggle.workqueue.project.detection import announce_unrun_checks
 from waggle.workqueue.project.precedence import build_environment, resolve_test_config
 from waggle.workqueue.scheduling.budget import find_window_end_ms
+from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.workers.reservations import build_reservation_callbacks
@@ -213,9 +214,10 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
         with departure.handle_errors(), ExitStack() as stack:
             if notifier is not None:
                 _send_notifications(context, notifier, monitor, stack)
-            result = _process_queue(context, request, until_ms, monitor, departure)
+            result, snapshot = _process_queue(context, request, until_ms, monitor, departure)
         monitor.report_end(_get_exit_status(result))
-    return msgspec.structs.replace(result, answers=list_answers_since(context.space, decisions))
+    answers = list_answers_since(context.space, decisions, snapshot.waiting_questions)
+    return msgspec.structs.replace(result, answers=answers)
 
 
 def _send_notifications(
@@ -236,7 +238,7 @@ def _process_queue(
     until_ms: int | None,
     monitor: WorkerMonitor,
     departure: Departure,
-) -> QueueRunResult:
+) -> tuple[QueueRunResult, Snapshot]:
     context.on_event = wrap_with_event_log(context.space, _wrap_listener_with_titles(context))
     repository = context.repository
     onto = target.fetch_target_branch(
@@ -282,7 +284,7 @@ def _process_queue(
         finally:
             context.space.commit_journal()
     states = summary.snapshot.list_states()
-    return QueueRunResult(
+    result = QueueRunResult(
         started=summary.started,
         landed=list(summary.landed),
         branch=branch,
@@ -299,6 +301,7 @@ def _process_queue(
         routines=list_routine_statuses(context.space),
         not_achieved=summary.not_achieved,
     )
+    return result, summary.snapshot
 
 
 def _warn_about_target(context: Context, onto: target.Target, *, is_requested: bool) -> None:
