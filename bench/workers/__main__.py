@@ -17,6 +17,7 @@ from statistics import median
 import waggle
 from bench.pages import get_page, read_results, write_results
 from bench.workers.devices import BenchDevices, build_work_arguments, read_cpu_s, wait_until
+from bench.workers.model import serve_model
 from waggle.core.state.task_lists import read_task_states
 
 HEADER = "| What | Earlier version | This version |\n|---|---|---|"
@@ -25,6 +26,11 @@ SETTLE_S = 8
 """The time for daemons to connect, and for workers to finish their first sync and baseline."""
 PAUSE_S = 2.5
 """The time between two samples, so that each finds the workers idle."""
+FEW_WAITING = 10
+SHORT_RUN, LONG_RUN = 10, 40
+"""How many answers a worker gives in the two runs whose difference is the marginal cost."""
+BACKLOG_ROUNDS = 3
+BACKLOG_KINDS = ("new", "sampled", "held", "chained")
 Rows = Iterator[tuple[str, str]]
 """The label and the result of each figure."""
 
@@ -132,6 +138,40 @@ def _measure_history(program: str, _samples: int, root: Path, args: Namespace) -
         yield f"CPU of {label} after {args.history:,} questions, against the first day", result
 
 
+def _measure_backlog(program: str, _samples: int, root: Path, args: Namespace) -> Rows:
+    with serve_model() as agent:
+        for kind in [args.kind] if args.kind else BACKLOG_KINDS:
+            few, many = _time_answers(program, agent, root / kind, kind, args.backlog)
+            label = f"with {args.backlog:,} {kind} questions waiting, against {FEW_WAITING}"
+            whole = f"{many[SHORT_RUN] / few[SHORT_RUN]:.2f} ({many[SHORT_RUN]:.2f} s)"
+            yield f"CPU of a worker for {SHORT_RUN} answers {label}", whole
+            few_s, many_s = _compute_marginal_s(few), _compute_marginal_s(many)
+            yield f"CPU of one more answer {label}", f"{many_s / few_s:.2f} ({many_s:.2f} s)"
+
+
+def _time_answers(
+    program: str, agent: str, root: Path, kind: str, waiting: int
+) -> list[dict[int, float]]:
+    """Return the median CPU time of a worker by its answers, with few and with `waiting` others."""
+    add = str(Path(program).with_name("python")), str(Path(__file__).with_name("backlog.py"))
+    stores = []
+    for index, count in enumerate((FEW_WAITING, waiting)):
+        devices = BenchDevices(root=root / str(index), program=program, count=1, has_remote=False)
+        devices.run(devices.clones[0], *add, kind, str(count))
+        stores.append(devices)
+    costs: list[dict[int, list[float]]] = [{SHORT_RUN: [], LONG_RUN: []} for _ in stores]
+    for answers in (SHORT_RUN, LONG_RUN) * BACKLOG_ROUNDS:
+        for devices, own_costs in zip(stores, costs, strict=True):
+            devices.run(devices.clones[0], *add, "urgent", str(answers))
+            options = f"--agent={agent}", "--jobs=8", f"--max-tasks={answers}"
+            own_costs[answers].append(devices.measure_cpu_s("work", *options))
+    return [{answers: median(times) for answers, times in item.items()} for item in costs]
+
+
+def _compute_marginal_s(cpu_s: dict[int, float]) -> float:
+    return (cpu_s[LONG_RUN] - cpu_s[SHORT_RUN]) / (LONG_RUN - SHORT_RUN)
+
+
 def _measure_idle(program: str, _samples: int, root: Path, args: Namespace) -> Rows:
     devices = BenchDevices(root=root, program=program, count=1)
     clone = devices.clones[0]
@@ -157,6 +197,7 @@ MODES: dict[str, Callable[[str, int, Path, Namespace], Rows]] = {
     "step": _measure_step,
     "programs": _measure_programs,
     "history": _measure_history,
+    "backlog": _measure_backlog,
     "idle": _measure_idle,
 }
 
@@ -180,7 +221,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench workers", description=__doc__)
     parser.add_argument("mode", nargs="?", choices=MODES, help="default: all of them")
     parser.add_argument("--earlier", metavar="PATH", help="the `waggle` of an earlier version")
-    sizes = {"samples": 9, "earlier_samples": 3, "history": 1500, "idle": 60}
+    parser.add_argument("--kind", choices=BACKLOG_KINDS, help="for `backlog`; default: all of them")
+    sizes = {"samples": 9, "earlier_samples": 3, "history": 1500, "backlog": 1000, "idle": 60}
     for name, size in sizes.items():
         option = f"--{name.replace('_', '-')}"
         parser.add_argument(option, type=int, default=size, help=f"default: {size}")
