@@ -38,6 +38,7 @@ from waggle.core.state.fields import read_write_ids
 from waggle.core.state.question_terms import apply_terms
 from waggle.core.state.task_entries import Field, TaskAdd, TaskEdit, TaskRemove
 from waggle.core.state.tasks import Task, read_task_fields
+from waggle.core.votes import candidates
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.votes import Vote
@@ -174,6 +175,9 @@ class QuestionSimulation:
             for name, sample in self.samples.items()
             if name in known and sample.task == task.id and sample.conclusion
         ]
+        # The view lacks the answers of a distrusted device, so no person could name one.
+        db = device.space.refresh_view()
+        answers = [name for name in answers if candidates.list_tasks_of(db, [name])]
         return self.random.choice(answers) if answers else None
 
     # --- the network -----------------------------------------------------------------------------

@@ -398,8 +398,9 @@ ARGV_STRATEGY = st.lists(
 ).filter(lambda argv: bool(argv[0].strip()))
 
 
-@given(args=ARGV_STRATEGY)
+@given(args=ARGV_STRATEGY.filter(lambda argv: "=" not in argv[0]))
 def test_quoted_command_line_round_trips(args: list[str]) -> None:
+    """With "=" in its first word, a line can be `NAME=COMMAND`."""
     spec = shlex.join(args)
     command = resolve_agent_spec(spec)
     names = {client.name for client in CLIENTS}

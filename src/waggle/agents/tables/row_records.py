@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
 
 import msgspec
@@ -17,14 +17,15 @@ from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor, read_mentions_since
+from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor
 from waggle.core.state.tasks import Task, list_tasks_by_id
-from waggle.core.votes import answer_schemas, candidates, conclusions, json_values
+from waggle.core.votes import answer_schemas, conclusions, json_values
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.votes.answer_tally import Conclusion
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.chosen_digests import read_mentioned_tasks
 from waggle.core.winners.samples import extract_conclusion
 
 NEVER = SAMPLES_MAX + 1
@@ -166,11 +167,10 @@ class RowRecords:
 
     def _find_named_steps(self, space: LocalSpace) -> set[str]:
         db = space.view.db
-        named = read_mentions_since(db, self._cursor)
+        named = read_mentioned_tasks(db, self._cursor)
         if named is None:
             return self._steps
-        tasks: Sequence[Task] = list_tasks_by_id(db, named | candidates.list_tasks_of(db, named))
-        return self._steps.intersection(task.body.step for task in tasks)
+        return self._steps.intersection(task.body.step for task in list_tasks_by_id(db, named))
 
     def _read_again(self, space: LocalSpace, reader: AnswerReader, step: str) -> None:
         before = self.by_step.pop(step, None)
