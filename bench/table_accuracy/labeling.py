@@ -63,7 +63,7 @@ def label_cities(directory: Path, cities: Sequence[City], known: int) -> Labelin
         )
     if process.returncode not in {0, OPEN_ROWS_EXIT_STATUS}:
         sys.exit(f"The page was not changed: waggle exited with {process.returncode}.")
-    name = json.loads(process.stdout)["name"]
+    name = json.loads(process.stdout.splitlines()[-1])["name"]  # after the progress
     # The output file has neither the confidences nor each model's answer.
     with closing(create_context(str(project), name)) as context:
         table = read_table(context.space)
