@@ -134,9 +134,13 @@ def iter_task_ids(db: sqlite3.Connection) -> Iterator[str]:
 
 def list_tasks_with_shared_title(db: sqlite3.Connection) -> list[Task]:
     """Return the visible tasks with a title that several devices have added, and that is open."""
-    titles = f"""SELECT {_TITLE} FROM task WHERE +visible = 1 GROUP BY 1
-      HAVING max(state = 'open') AND count(DISTINCT substr(by, 1, instr(by, '/'))) > 1"""
-    query = f"SELECT {COLUMNS} FROM task WHERE +visible = 1 AND {_TITLE} IN ({titles})"
+    open_titles = f"SELECT {_TITLE} FROM task WHERE visible = 1 AND state = 'open'"
+    device = "substr(by, 1, instr(by, '/'))"
+    # Only tasks with an open title are grouped, because finished ones pile up.
+    named = f"""SELECT id, min({device}) OVER same <> max({device}) OVER same AS is_shared
+      FROM task WHERE +visible = 1 AND {_TITLE} IN ({open_titles})
+      WINDOW same AS (PARTITION BY {_TITLE})"""
+    query = f"SELECT {COLUMNS} FROM task WHERE id IN (SELECT id FROM ({named}) WHERE is_shared)"
     return [row_to_task(db, row) for row in db.execute(query)]
 
 
