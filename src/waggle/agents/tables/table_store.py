@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import shutil
 import tempfile
@@ -66,6 +65,8 @@ def share_project_objects(table: Repository, home: Repository) -> None:
 @contextmanager
 def keep_table(git_dir: str) -> Iterator[None]:
     """Keep the table at `git_dir` from being deleted during the block."""
+    import fcntl  # Windows has none, and must still be able to load `clean`
+
     fd = os.open(git_dir, os.O_RDONLY)
     try:
         fcntl.flock(fd, fcntl.LOCK_SH)
