@@ -35,6 +35,8 @@ READS_MIN = 3
 """The minimum number of reads after each race."""
 READ_INTERVAL_S = 0.1
 """The delay between two reads."""
+LATE_PUSH_MS = 600_000
+"""How long after the planned end of a killed probe its last push may still reach the host."""
 _COMMITTER = b"waggle <trial@waggle.invalid> 0 +0000"
 _STATE_FILE = "trial.json"
 _HISTORY_DIR = "trials"
@@ -45,6 +47,8 @@ class ScratchRefs(Struct, frozen=True):
 
     remote: Remote
     refs: tuple[str, ...]
+    pushes_end_ms: int = 0
+    """Until when a push may create one of them again, because git outlives a killed probe."""
 
 
 class ProbeResult(Struct, kw_only=True):
@@ -115,11 +119,8 @@ class HostProbe:
         result = self._result
         os.makedirs(os.path.dirname(result.history), exist_ok=True)
         with hold_lock(self._store_dir, "trial", 0), open(result.history, "wb") as self._file:
-            scratch_refs = msgspec.json.encode(
-                ScratchRefs(self._remote, (self._raced_ref, self._idle_ref))
-            )
-            write_cache_file(os.path.join(self._store_dir, _STATE_FILE), scratch_refs)
             deadline_ms = self._get_nondecreasing_wall_ms() + int(seconds * 1000)
+            self._save_scratch_refs(pushes_end_ms=deadline_ms + LATE_PUSH_MS)
             result.error = self._push_concurrently(self._idle_ref, WRITERS[:1])[0]
             while result.error is None:
                 self._run_push_race()
@@ -132,10 +133,15 @@ class HostProbe:
                 if self._get_nondecreasing_wall_ms() + pause * 1000 >= deadline_ms:
                     break
                 time.sleep(pause)
+            self._save_scratch_refs(pushes_end_ms=0)
         faults = find_violations(self._history)
         result.both_won = sum(fault.kind == "two writes" for fault in faults)
         result.late_ms = max((fault.late for fault in faults), default=0)
         return result
+
+    def _save_scratch_refs(self, pushes_end_ms: int) -> None:
+        refs = ScratchRefs(self._remote, (self._raced_ref, self._idle_ref), pushes_end_ms)
+        write_cache_file(os.path.join(self._store_dir, _STATE_FILE), msgspec.json.encode(refs))
 
     def _get_nondecreasing_wall_ms(self) -> int:
         """Return the wall clock time, but never less than before, which would blame the host."""
@@ -250,11 +256,13 @@ class HostProbe:
         return self._versions.get(self._served_commits[ref], 0)
 
 
-def delete_scratch_refs(store_dir: str, transport: Transport) -> Mapping[str, RemoteProblem]:
+def delete_scratch_refs(
+    store_dir: str, transport: Transport, now_ms: int | None = None
+) -> Mapping[str, RemoteProblem]:
     """Delete the refs of a finished or killed probe, and return those that remain, with errors.
 
-    If a failure may be temporary, the refs are remembered for the next call. Raises `busy` while a
-    probe is running.
+    The refs are remembered for the next call if a failure may be temporary, or if a push of the
+    probe may still arrive after `now_ms`. Raises `busy` while a probe is running.
     """
     path = os.path.join(store_dir, _STATE_FILE)
     scratch_refs = read_cache_file(path, ScratchRefs)
@@ -268,6 +276,7 @@ def delete_scratch_refs(store_dir: str, transport: Transport) -> Mapping[str, Re
             failure = ref_result.failure if ref_result else push_result.failure
             if failure is not None and failure.kind != "absent":
                 remaining[ref] = failure
-        if not any(failure.again for failure in remaining.values()):
+        may_return = now_ms is not None and now_ms < scratch_refs.pushes_end_ms
+        if not (may_return or any(failure.again for failure in remaining.values())):
             os.remove(path)
     return remaining

@@ -49,7 +49,9 @@ def probe_ledger_support(
     try:
         outcome = trial.run(seconds, lambda message: on_progress(f"{remote.name}: {message}"))
     finally:  # with a new transport, because the first may have been cancelled
-        cleanup_findings = list(delete_leftover_probe_refs(space.store_dir, open_transport()))
+        cleanup_findings = list(
+            delete_leftover_probe_refs(space.store_dir, open_transport(), space.runtime.now_ms())
+        )
     yield from _diagnose_probe(remote.name, outcome)
     yield from cleanup_findings
     yield make_ok("trial", f"every operation is recorded in {outcome.history}, for bug reports")
@@ -105,12 +107,14 @@ def _diagnose_probe(name: str, outcome: ProbeResult) -> Diagnoses:
         )
 
 
-def delete_leftover_probe_refs(store_dir: str, transport: Transport) -> Diagnoses:
+def delete_leftover_probe_refs(
+    store_dir: str, transport: Transport, now_ms: int | None = None
+) -> Diagnoses:
     """Delete the refs left behind by an interrupted probe."""
     if not os.path.exists(store_dir):
         return
     try:
-        leftovers = delete_scratch_refs(store_dir, transport)
+        leftovers = delete_scratch_refs(store_dir, transport, now_ms)
     except BusyError:  # a probe is running and using its refs
         return
     for ref, failure in leftovers.items():

@@ -7,7 +7,6 @@ import os
 import re
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -15,6 +14,7 @@ import pytest
 from tests.conftest import git
 from tests.support.ledger.faulty_hosts import FAULTY_HOSTS, create_device_with_faulty_host
 from tests.support.ledger.ledger_hosts import Device, create_hub
+from tests.support.race.workspace import wait_until
 
 from waggle.core.ledger.linearizability import KeyAccess, find_violations
 from waggle.interfaces.commands.context import Context
@@ -22,13 +22,17 @@ from waggle.interfaces.commands.device.doctor import DoctorReport, doctor
 from waggle.interfaces.system import create_runtime
 
 SECONDS = 3
-TIMEOUT_S = 60
 FAILURE_SEVERITIES = {"error", "warning"}
 LOSES_ANSWERS = '[ "$1" != committed ] || [ $(($$ % 3)) -gt 0 ] || kill -9 $PPID'
 RATE_LIMIT_HOOK = """
 [ "$(git for-each-ref refs/waggle-trial | wc -l)" -lt 2 ] && exit
 echo "rate limit exceeded; try again in 2 seconds"
 exit 1"""
+HOLDING_HOOK = """
+read -r _ new ref
+case $new in *[!0]*) ;; *) exit ;; esac
+case $ref in */raced) mkdir held && read -r _ < release ;; esac"""
+"""Holds the first push of a race until it is released, and refuses the other."""
 
 
 def run_probe(device: Device, report_progress: Callable[[str], None] = print) -> DoctorReport:
@@ -40,6 +44,14 @@ def run_probe(device: Device, report_progress: Callable[[str], None] = print) ->
     )
     try:
         return doctor(call, remote=("origin",), minutes=SECONDS / 60)
+    finally:
+        call.close()
+
+
+def run_plain_doctor(device: Device) -> None:
+    call = Context(cwd=str(device.directory), environ=os.environ, runtime=create_runtime())
+    try:
+        doctor(call)
     finally:
         call.close()
 
@@ -60,6 +72,7 @@ def test_correct_host_passes(tmpfs_path: Path) -> None:
     assert "no ref disappeared, no read was stale" in format_diagnoses(report)
     assert "races" in progress[-1]
     assert not list_scratch_refs(hub_path)
+    assert not Path(device.space.store_dir, "trial.json").exists()
     path = Path(report.diagnoses[-1].what.split("recorded in ")[1].rpartition(", ")[0])
     history = [KeyAccess(**json.loads(row)) for row in path.read_text().splitlines()]
     assert {item.does for item in history} == {"read", "write"}
@@ -98,18 +111,23 @@ def test_rate_limit_is_honored_and_reported_as_inconclusive(tmpfs_path: Path) ->
     assert "could not be deleted from the remote" in format_diagnoses(report)
 
 
-def test_next_doctor_deletes_the_refs_of_a_killed_probe(tmpfs_path: Path) -> None:
-    hub_path = create_hub(tmpfs_path / "hub.git")
+def test_doctor_deletes_the_refs_of_a_killed_probe_even_if_its_push_arrives_late(
+    tmpfs_path: Path,
+) -> None:
+    hub_path = create_hub(tmpfs_path / "hub.git", pre_receive=HOLDING_HOOK)
+    os.mkfifo(hub_path / "release")
     device = Device(tmpfs_path / "one", str(hub_path))
     argv = [sys.executable, "-m", "waggle", "doctor", "--remote", "origin", "--minutes", "9"]
     with subprocess.Popen(argv, cwd=device.directory, stdout=subprocess.PIPE) as probe:
-        deadline = time.monotonic() + TIMEOUT_S
-        while not list_scratch_refs(hub_path):
-            assert time.monotonic() < deadline
-            assert probe.poll() is None
-        probe.kill()
+        try:
+            wait_until((hub_path / "held").exists, "the host holds a push")
+        finally:
+            probe.kill()
     assert list_scratch_refs(hub_path)
-    call = Context(cwd=str(device.directory), environ=os.environ, runtime=create_runtime())
-    doctor(call)
-    call.close()
+    run_plain_doctor(device)
+    assert not list_scratch_refs(hub_path)
+
+    (hub_path / "release").write_text("\n")
+    wait_until(lambda: bool(list_scratch_refs(hub_path)), "the held push arrives")
+    run_plain_doctor(device)
     assert not list_scratch_refs(hub_path)

@@ -178,7 +178,9 @@ def _probe_ledger_hosts(
 
 
 def _check_remotes_and_devices(context: Context, remote_names: tuple[str, ...]) -> Diagnoses:
-    yield from delete_leftover_probe_refs(context.repository.store_dir, _open_transport(context))
+    yield from delete_leftover_probe_refs(
+        context.repository.store_dir, _open_transport(context), context.runtime.now_ms()
+    )
     yield from diagnose_remote_sync(
         context.space, _open_transport(context), remote_names, context.cwd
     )
