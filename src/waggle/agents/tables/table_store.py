@@ -6,7 +6,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
@@ -30,12 +30,21 @@ def ensure_private_repository(git_dir: str) -> Repository:
         draft = tempfile.mkdtemp(prefix=".new-", dir=parent)
     try:
         Git(draft).run("init", "--quiet", "--bare", "--template=", "--object-format=sha1")
-        with suppress(OSError):  # another process has created it meanwhile
-            os.rename(draft, git_dir)
+        with translate_write_errors(git_dir):
+            _rename_unless_created(draft, git_dir)
         fsync_directory(parent)
     finally:
         shutil.rmtree(draft, ignore_errors=True)
     return Repository(git_dir, None)
+
+
+def _rename_unless_created(draft: str, git_dir: str) -> None:
+    try:
+        os.rename(draft, git_dir)
+    except OSError:
+        # Another process may have created the repository meanwhile, which is as good.
+        if not os.path.isdir(git_dir):
+            raise
 
 
 def ensure_table_store(home: Repository, name: str, runtime: Runtime) -> Repository:
