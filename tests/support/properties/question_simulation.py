@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import itertools
 import re
+import warnings
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from random import Random
 from typing import Any
 
@@ -130,9 +131,8 @@ class QuestionSimulation:
         self._acting = device
         self._habits = {}
         try:
-            action(self, device)
-        except* NotAllowedError:
-            assert device.space.is_cut_off, "only a distrusted device may refuse to write"
+            with _allow_refusal_if_distrusted(device):
+                action(self, device)
         except* KilledError:
             last = device.writes[-1][-1]
             kind = "choice" if last.by.name == "waggle-count" else last.body.KIND
@@ -196,14 +196,21 @@ class QuestionSimulation:
         """Deliver an answered question to `device` before the question that it depends on."""
         first, second = (other for other in self.devices if other is not device)
         body = TaskAdd(title="Sum", prompt="What is it?", wants_answer=True)
-        needed = first.append(body)
-        for task in first.list_tasks([needed]):  # a distrusted device does not see its own entries
-            self.work(first, task)
+        needed = self._add_and_answer(first, body)
+        if needed is None:
+            return
         second.receive(first)
-        dependent = second.append(replace(body, depends=(needed,)))
-        for task in second.list_tasks([dependent]):
-            self.work(second, task)
+        self._add_and_answer(second, replace(body, depends=(needed,)))
         device.receive(second)
+
+    def _add_and_answer(self, writer: Device, body: TaskAdd) -> str | None:
+        """Return the id of a question that `writer` adds and works on, unless it is distrusted."""
+        question = None
+        with _allow_refusal_if_distrusted(writer):
+            question = writer.append(body)
+            for task in writer.list_tasks([question]):  # a distrusted device sees no new entries
+                self.work(writer, task)
+        return question
 
     def change_partition(self, _device: Device) -> None:
         """Cut off one device, or none."""
@@ -313,7 +320,12 @@ class QuestionSimulation:
                 after = [step]
 
         try:
-            asyncio.run(decide_steps())
+            with warnings.catch_warnings():
+                # Workers also answer the program's steps, with other agents than the program's.
+                warnings.filterwarnings("ignore", "decide returned a recorded answer")
+                if not self.has_oracle:
+                    warnings.filterwarnings("ignore", ".* a device that is not trusted here")
+                asyncio.run(decide_steps())
         except (OpenQuestionError, QuestionStalledError, ConnectionError):
             self.reached["decide raises"] += 1
         except WaggleError as error:
@@ -386,6 +398,14 @@ class QuestionSimulation:
         # The first device stays trusted, so that every device keeps some questions.
         subject = self.random.choice(self.devices[1:])
         _record_trust(device, subject, self.random.choice([None, None, None, 5, 10_000]))
+
+
+@contextmanager
+def _allow_refusal_if_distrusted(device: Device) -> Iterator[None]:
+    try:
+        yield
+    except* NotAllowedError:
+        assert device.space.is_cut_off, "only a distrusted device may refuse to write"
 
 
 def trust_each_other(devices: Sequence[Device]) -> None:
