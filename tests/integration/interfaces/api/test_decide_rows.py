@@ -6,6 +6,7 @@ import json
 import os
 import random
 import re
+import shutil
 from collections import Counter
 
 import pytest
@@ -320,3 +321,43 @@ def test_rows_stay_here_until_they_are_shared_and_another_device_then_goes_on(sp
             assert trusted.trust_command.endswith(f"--space {name}")
         assert decide(second, rows, agents, share="origin").is_complete
     assert sorted(panel.asked) == [(name, row) for name in "ab" for row in range(4)]
+
+
+def restore(project, backup):
+    shutil.rmtree(project)
+    shutil.copytree(backup, project, symlinks=True)
+
+
+def decide_in(project, rows, agents, **options):
+    with waggle.open(project, init=True) as opened:
+        return decide(opened, rows, agents, **options)
+
+
+@pytest.mark.parametrize("share", [None, "origin"])
+def test_a_restored_table_pays_only_for_the_rows_that_exist_nowhere(top, share):
+    remote, project, backup = top / "remote.git", top / "project", top / "backup"
+    git(top, "init", "-q", "--bare", str(remote))
+    git(top, "clone", "-q", str(remote), str(project))
+    panel = Panel(lambda *_: "sales")
+    agents = panel.get_agents("ab")
+    rows = build_rows(6)
+    table = decide_in(project, rows, agents, limit=2, share=share)
+    with waggle.open(project, table.name) as opened:
+        opened.approve(table.rows[0].task, text="billing")
+    shutil.copytree(project, backup, symlinks=True)
+    decide_in(project, rows, agents, limit=4, share=share)
+    restore(project, backup)
+    panel.asked.clear()
+    if share:  # a restored store cannot tell its own later rows from those of a copy elsewhere
+        with pytest.raises(waggle.NotAllowedError, match="nothing was asked") as raised:
+            decide_in(project, rows, agents, share=share)
+        device = re.search(r"[0-9a-f]{32}", raised.value.next_step)[0]
+        with waggle.open(project, table.name) as opened:
+            opened.members.trust(device, operator=True, reason="mine")
+
+    table = decide_in(project, rows, agents, share=share)
+
+    assert list_statuses(table) == ["approved", *["decided"] * 5]
+    assert table.rows[0].value == "billing"
+    lost = range(4 if share else 2, 6)
+    assert sorted(panel.asked) == [(name, row) for name in "ab" for row in lost]
