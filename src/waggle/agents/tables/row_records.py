@@ -154,7 +154,7 @@ class RowRecords:
             cursor = get_mention_cursor(view.db)
             outdated = self._steps
             if premises == self._premises:
-                outdated = self._unread | self._find_named_steps(space)
+                outdated = self._unread | self._find_named_steps(space, cursor)
             self._unread = outdated & deferred
             for index, step in enumerate(outdated - deferred):
                 if index % _STEPS_PER_READER == 0:
@@ -165,7 +165,9 @@ class RowRecords:
         self._premises = premises
         self._cursor = cursor
 
-    def _find_named_steps(self, space: LocalSpace) -> set[str]:
+    def _find_named_steps(self, space: LocalSpace, cursor: MentionCursor) -> set[str]:
+        if cursor == self._cursor:  # also in an empty log, where the view cannot tell what is new
+            return set()
         db = space.view.db
         named = read_mentioned_tasks(db, self._cursor)
         if named is None:

@@ -128,8 +128,10 @@ class RowSampler(StepSampler):
         names = self._list_unheard(decision) or self._list_next_agents(decision)
         if not names:
             raise NoAgentLeftError
-        paused = find_pauses(self._request.agents)
-        names.sort(key=lambda name: str(self._agents[name]) in paused)
+        # The other agents matter only if one of the next is paused, which is rare.
+        if len(names) > count and find_pauses([self._agents[name] for name in names[:count]]):
+            paused = find_pauses(self._request.agents)
+            names.sort(key=lambda name: str(self._agents[name]) in paused)
         taken = set(map(get_writer_name, decision.tally.authors))
         turns = []
         for name in names[:count]:

@@ -297,6 +297,8 @@ def _read_vote_tallies(
 ) -> dict[int, list[VoteTally]]:
     """Return one tally per voter group for each candidate, keyed by candidate number."""
     rows = votes.read_tallies(db, candidate_numbers)
+    if not rows:
+        return {}
     families = lookup_interned_names(db, {row[1] for row in rows})
     groups = {number: track_records.get_group(text) for number, text in families.items()}
     tallies: dict[int, dict[str, VoteTally]] = defaultdict(dict)

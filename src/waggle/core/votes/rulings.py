@@ -133,8 +133,10 @@ def list_for_task(db: sqlite3.Connection, task: str) -> list[RulingInForce]:
         " ORDER BY made DESC, operator DESC",
         (task,),
     )
-    rejected_candidates = get_rejections(db, task)
     rulings = [RulingInForce(*row) for row in rows]
+    if not rulings:
+        return []
+    rejected_candidates = get_rejections(db, task)
     return [ruling for ruling in rulings if ruling.candidate not in rejected_candidates]
 
 

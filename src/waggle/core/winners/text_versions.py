@@ -92,7 +92,8 @@ class TextVersion(Struct, frozen=True, dict=True):
             if task.body.wants_answer:
                 own = [row[0] for row in candidates.list_by_author(view.db, task.id, author)]
             hashes |= dict.fromkeys(own, hash_text(message, ""))
-        if not hashes:
+        # Most texts are never edited, and then their corrections need not be read.
+        if all(digest == self.hash_with_note() for digest in hashes.values()):
             return {}
         valid = self.list_valid_hashes()
         return {candidate: digest for candidate, digest in hashes.items() if digest not in valid}

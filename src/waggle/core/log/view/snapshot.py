@@ -130,18 +130,29 @@ class SnapshotHolder:
         """The connections whose read transaction keeps other processes' updates from showing."""
         self._journal_changes: int | None = None
         """How many rows the space had written to its journal when the held view was refreshed."""
+        self._pinned_versions: dict[sqlite3.Connection, int] = {}
+        """The `data_version` of the pinned connections, once it has been read."""
         self._snapshot: ViewSnapshot | None = None
         self._snapshot_key: object = None
 
     def get_snapshot(self, db: sqlite3.Connection, replica: str) -> ViewSnapshot:
         """Return the snapshot of `db` for `replica`."""
         # A fleet has thousands of trusted devices, so they are read once for each state.
-        (data_version,) = db.execute("PRAGMA data_version").fetchone()
-        key = (db, replica, data_version, db.total_changes)
+        key = (db, replica, self._read_data_version(db), db.total_changes)
         if self._snapshot is None or key != self._snapshot_key:
             self._snapshot = ViewSnapshot(db, replica, self._registry)
             self._snapshot_key = key
         return self._snapshot
+
+    def _read_data_version(self, db: sqlite3.Connection) -> int:
+        # It cannot change within a read transaction, but some errors end that.
+        is_pinned = db in self._pinned and db.in_transaction
+        if is_pinned and db in self._pinned_versions:
+            return self._pinned_versions[db]
+        version: int = db.execute("PRAGMA data_version").fetchone()[0]
+        if is_pinned:
+            self._pinned_versions[db] = version
+        return version
 
     @contextmanager
     def hold(self) -> Iterator[None]:
@@ -179,11 +190,13 @@ class SnapshotHolder:
         if self._hold_depth and not db.in_transaction:
             begin_reading(db)
             self._pinned.append(db)
+            self._pinned_versions.pop(db, None)
         return db
 
     def release(self) -> None:
         """Let the view advance, so that the next read refreshes it."""
         self._journal_changes = None
+        self._pinned_versions.clear()
         while self._pinned:
             db = self._pinned.pop()
             if db.in_transaction:  # some errors end it

@@ -7,6 +7,7 @@ user has set, because servers ignore or refuse each other's parameters.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from urllib.parse import urlsplit, urlunsplit
 
 from msgspec import Struct
@@ -49,8 +50,7 @@ class ServerAddress(Struct, frozen=True, kw_only=True):
 
     @property
     def completions_url(self) -> str:
-        parts = urlsplit(self.base_url)
-        return urlunsplit(parts._replace(path=f"{parts.path.rstrip('/')}/chat/completions"))
+        return _build_completions_url(self.base_url)
 
     @property
     def loaded_models_url(self) -> str:
@@ -66,6 +66,12 @@ class ServerAddress(Struct, frozen=True, kw_only=True):
             if secret and len(secret) >= _SECRET_CHARS_MIN:
                 text = text.replace(secret, "[secret]")
         return text
+
+
+@lru_cache(maxsize=64)
+def _build_completions_url(base_url: str) -> str:
+    parts = urlsplit(base_url)
+    return urlunsplit(parts._replace(path=f"{parts.path.rstrip('/')}/chat/completions"))
 
 
 def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAddress:
@@ -196,6 +202,7 @@ def _disable_compression(plugins: object) -> object:
     return [*plugins, {"id": _COMPRESSION_PLUGIN, "enabled": False}]
 
 
+@lru_cache(maxsize=16)  # every row of a table has the same schema
 def _build_response_format(schema: str, mode: StrictMode) -> dict[str, object] | None:
     # OpenAI takes only an object. Ollama takes a bare integer too, but that cuts a reply such as
     # "391 / 17 = 23" down to 391.

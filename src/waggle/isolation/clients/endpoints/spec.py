@@ -6,6 +6,7 @@ import json
 import math
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from urllib.parse import urlsplit
 
 from msgspec import Struct
@@ -271,6 +272,7 @@ def _parse_field(text: str) -> tuple[str, object]:
         return name, value
 
 
+@lru_cache(maxsize=64)  # each sample looks up its server several times
 def is_http_url(url: str) -> bool:
     """Return whether `url` names a host to reach with HTTP or HTTPS."""
     try:

@@ -108,3 +108,13 @@ def test_an_extension_is_loaded_only_once_its_fold_has_an_entry(world, space):
         world.add_task(extended)
         assert extended.read_snapshot().load_extensions(point) == [list_visible_tasks]
         assert extended.read_snapshot().load_extensions(ExtensionPoint[object]("other")) == []
+
+
+def test_each_held_snapshot_shows_what_another_process_has_folded_before_it(world, space):
+    with space.hold_snapshot():
+        first = space.read_snapshot()
+        assert not first.has_entries("tasks")
+        add_elsewhere(world, space, "other")
+        assert space.read_snapshot() is first
+    with space.hold_snapshot():
+        assert space.read_snapshot().has_entries("tasks")
