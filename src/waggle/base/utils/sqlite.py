@@ -198,11 +198,19 @@ def open_transaction(
         raise translate_sqlite_error(error, path, committing=committing) from error
 
 
-def begin_reading(db: sqlite3.Connection) -> None:
-    """Let `db` keep seeing the database's present state, unless it is in a transaction already."""
+def read_data_version(db: sqlite3.Connection) -> int:
+    """Return a number that changes when `db` sees what another connection has committed."""
+    return query_int(db, "PRAGMA data_version")
+
+
+def begin_reading(db: sqlite3.Connection) -> int:
+    """Let `db` keep seeing the database's present state, and return its `read_data_version`.
+
+    If `db` is in a transaction already, that state is the transaction's.
+    """
     if not db.in_transaction:
         db.execute("BEGIN")
-        db.execute("PRAGMA schema_version").fetchall()  # the first read fixes the state
+    return read_data_version(db)  # the first read fixes the state
 
 
 def _roll_back(db: sqlite3.Connection) -> None:
@@ -511,7 +519,6 @@ def cache_until_write(
     def get_current(db: sqlite3.Connection) -> T:
         if db.in_transaction:  # a rollback would not change the version
             return load(db)
-        (data_version,) = db.execute("PRAGMA data_version").fetchone()
-        return load_version(db, (data_version, db.total_changes))
+        return load_version(db, (read_data_version(db), db.total_changes))
 
     return get_current

@@ -36,9 +36,15 @@ def hash_text(prompt: str, note: str, *answers: str) -> str:
     `answers` are the digests of the answers that it gets. The hash is stored in the log, so this
     function must not change.
     """
-    words = (" ".join(_TICKED_CHECKBOX.sub(r"\1[ ]", text).split()) for text in (prompt, note))
+    words = (" ".join(_clear_checkboxes(text).split()) for text in (prompt, note))
     joined = "\n".join((*words, *answers))
     return blake2b(joined.encode(errors="replace"), digest_size=16).hexdigest()
+
+
+def _clear_checkboxes(text: str) -> str:
+    if "[" not in text:  # the search takes most of the time of a hash
+        return text
+    return _TICKED_CHECKBOX.sub(r"\1[ ]", text)
 
 
 class TextVersion(Struct, frozen=True, dict=True):

@@ -40,6 +40,7 @@ from waggle.base.utils.sqlite import (
     load_in_memory_copy,
     make_commits_durable,
     open_transaction,
+    read_data_version,
     translate_sqlite_error,
 )
 from waggle.core.log.format.line import make_key_reused_error, prepend_timestamp
@@ -170,8 +171,7 @@ class Journal:
         SQLite's data_version counts other connections' commits, and total_changes this
         connection's.
         """
-        (data_version,) = self.db.execute("PRAGMA data_version").fetchone()
-        return data_version, self.db.total_changes
+        return read_data_version(self.db), self.db.total_changes
 
     def find_integrity_problem(self) -> str | None:
         """Check the whole file's structure. Return the first problem, or None if it is intact."""

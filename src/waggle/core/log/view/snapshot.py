@@ -14,7 +14,7 @@ from functools import cached_property
 from hashlib import blake2b
 from typing import TypeVar
 
-from waggle.base.utils.sqlite import begin_reading
+from waggle.base.utils.sqlite import begin_reading, read_data_version
 from waggle.core.log.view import pools
 from waggle.core.log.view.accepted_vector import get_accepted_seqs
 from waggle.core.log.view.registry import EMPTY_REGISTRY, ExtensionPoint, Registry
@@ -126,33 +126,25 @@ class SnapshotHolder:
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
         self._hold_depth = 0
-        self._pinned: list[sqlite3.Connection] = []
-        """The connections whose read transaction keeps other processes' updates from showing."""
+        self._pinned: dict[sqlite3.Connection, int] = {}
+        """The connections that a read transaction keeps in one state, with its data version."""
         self._journal_changes: int | None = None
         """How many rows the space had written to its journal when the held view was refreshed."""
-        self._pinned_versions: dict[sqlite3.Connection, int] = {}
-        """The `data_version` of the pinned connections, once it has been read."""
         self._snapshot: ViewSnapshot | None = None
         self._snapshot_key: object = None
 
     def get_snapshot(self, db: sqlite3.Connection, replica: str) -> ViewSnapshot:
         """Return the snapshot of `db` for `replica`."""
         # A fleet has thousands of trusted devices, so they are read once for each state.
-        key = (db, replica, self._read_data_version(db), db.total_changes)
+        if db in self._pinned and db.in_transaction:  # some errors end it
+            data_version = self._pinned[db]
+        else:
+            data_version = read_data_version(db)
+        key = (db, replica, data_version, db.total_changes)
         if self._snapshot is None or key != self._snapshot_key:
             self._snapshot = ViewSnapshot(db, replica, self._registry)
             self._snapshot_key = key
         return self._snapshot
-
-    def _read_data_version(self, db: sqlite3.Connection) -> int:
-        # It cannot change within a read transaction, but some errors end that.
-        is_pinned = db in self._pinned and db.in_transaction
-        if is_pinned and db in self._pinned_versions:
-            return self._pinned_versions[db]
-        version: int = db.execute("PRAGMA data_version").fetchone()[0]
-        if is_pinned:
-            self._pinned_versions[db] = version
-        return version
 
     @contextmanager
     def hold(self) -> Iterator[None]:
@@ -188,16 +180,13 @@ class SnapshotHolder:
     def pin(self, db: sqlite3.Connection) -> sqlite3.Connection:
         """Return `db`, which stays in its present state if one is to be held."""
         if self._hold_depth and not db.in_transaction:
-            begin_reading(db)
-            self._pinned.append(db)
-            self._pinned_versions.pop(db, None)
+            self._pinned[db] = begin_reading(db)
         return db
 
     def release(self) -> None:
         """Let the view advance, so that the next read refreshes it."""
         self._journal_changes = None
-        self._pinned_versions.clear()
         while self._pinned:
-            db = self._pinned.pop()
+            db, _ = self._pinned.popitem()
             if db.in_transaction:  # some errors end it
                 db.execute("COMMIT")

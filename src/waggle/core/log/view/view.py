@@ -24,6 +24,7 @@ from waggle.base.utils.sqlite import (
     NON_CORRUPTION_ERRORS,
     DisposableDatabase,
     open_transaction,
+    read_data_version,
 )
 from waggle.core.log.format.chain import Head
 from waggle.core.log.format.entry import Body, Entry
@@ -154,8 +155,7 @@ class View:
 
     def get_data_version(self) -> tuple[int, int]:
         """Return a value that changes whenever any connection modifies the tables."""
-        (data_version,) = self.db.execute("PRAGMA data_version").fetchone()
-        return data_version, self.db.total_changes
+        return read_data_version(self.db), self.db.total_changes
 
     def close(self) -> None:
         self.db.close()
