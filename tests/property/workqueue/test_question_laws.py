@@ -226,3 +226,12 @@ def test_questions_are_completed_only_by_their_condition(
     request.node.user_properties.append((f"{TALLY}situations of questions", dict(reached)))
     if batch == 0:
         assert not SITUATIONS - reached.keys()
+
+
+@pytest.mark.parametrize("seed", [237, 987])
+def test_chosen_answer_is_stored_again_after_a_concurrent_rejection_of_another(
+    seed: int, world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # In these histories, a device has stored its answer twice before the rejection reaches it.
+    reached = _run_history(world, seed, monkeypatch)
+    assert reached["reopened"]

@@ -34,6 +34,8 @@ from waggle.core.winners.finished_questions import divide_questions
 
 _COUNTER = Agent(name=COUNTER_NAME)
 _BOOKKEEPER = Agent(name=steps.BOOKKEEPER_NAME)
+_EQUAL_WRITES_MAX = 2
+"""How often in succession a device stores one state for a question that no person has edited."""
 
 
 def choose_answer(
@@ -239,8 +241,11 @@ def _drop_if_repeated(space: LocalSpace, edit: TaskEdit) -> TaskEdit | None:
     # Devices that trust different ones can disagree. Insisting would fill both logs.
     history = fields.list_field_history(space.view.db, edit.task, "state")
     own = [write for write in history if write.by == f"{space.replica}/{_BOOKKEEPER.name}"]
+    # A person's edit hides concurrent bookkeeping, so each can require the same write once more.
+    personal_edits = sum(not fields.is_bookkeeping("state", write) for write in history)
+    writes_max = _EQUAL_WRITES_MAX + personal_edits
     value = encode_field_value(edit, "state")
-    if [write.value for write in own[:2]] == [value, value]:
+    if [write.value for write in own[:writes_max]] == [value] * writes_max:
         return None
     return edit
 
