@@ -16,7 +16,7 @@ _GUIDES: dict[str, tuple[str, dict[str, str]]] = {
         "The agents work in parallel.",
         {
             "Your first race": "../tutorial/first-race.md",
-            "the reviewer": "ranking-rules.md#the-reviewer-of-a-race",
+            "the reviewer": "reviewers-and-judges.md#the-reviewer-of-a-race",
             "answers": "task-rules.md#answers",
         },
     ),
