@@ -5,7 +5,7 @@ mcp_schema       the cached tool list of the MCP server
 methods_stub     the type stub of the Python API's methods
 shapes_module    `waggle.shapes`
 package_stub     the type stub of the `waggle` package
-cli_guides       the paragraphs of help that docs/reference/cli.md omits or links
+cli_guides       the pages to which docs/reference/cli.md links from each command
 cli_reference    docs/reference/cli.md
 error_reference  docs/reference/errors.md
 kinds_reference  docs/reference/entry-kinds.md

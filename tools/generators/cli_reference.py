@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from tools.generators.cli_guides import list_linked_paragraphs
+from tools.generators.cli_guides import link_guides
 from tools.generators.markdown import format_command_anchor
 
 from waggle.interfaces.cli.help_topics import TOPICS, Topic
@@ -30,9 +30,9 @@ _PAGE = """\
 
 Written by `make generate` from the command declarations; do not edit.
 
-`waggle help COMMAND` shows a command's full description and an example. See also the
-[exit statuses](errors.md), the [limits](limits.md), and the rules that
-[`--rule`](ranking-rules.md#custom-rules) takes.
+This page lists every command with its options. `waggle help COMMAND` describes what a command does,
+and gives an example. See also the [exit statuses](errors.md), the [limits](limits.md), and the
+rules that [`--rule`](ranking-rules.md#custom-rules) takes.
 
 {overview}
 
@@ -164,7 +164,9 @@ def _get_implied_consistency(operation: AnyOperation) -> str:
 def _format_command(operation: AnyOperation, anchors_by_item: dict[str, str]) -> Iterator[str]:
     """Yield the paragraphs of a command's section, with links to options in `anchors_by_item`."""
     yield f"### waggle {operation.name}"
-    yield from list_linked_paragraphs(operation)
+    # The rest of the description is left to `waggle help`, because the guides explain the same.
+    summary = operation.help_paragraphs[0]
+    yield f"{summary} {link_guides(operation.name)}".rstrip()
     yield from _format_command_parameters(operation, anchors_by_item)
     if operation.consistency != _get_implied_consistency(operation):
         yield f"Consistency: {operation.consistency}."

@@ -5,7 +5,8 @@ from __future__ import annotations
 import ast
 import inspect
 import textwrap
-from collections.abc import Collection, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
 from itertools import pairwise
 
 import msgspec
@@ -28,7 +29,8 @@ These are the kinds of entry in a [log](log-format.md), with the fields that eac
   `false` or `[]`.
 - `name: type = value` has another default. With `unset`, its absence has a meaning of its own.
 
-The meanings follow each list of fields. In them, None stands for `null`.
+The meanings follow each list of fields, or are under [shared fields](#shared-fields) if several
+kinds have the same one. In them, None stands for `null`.
 
 | Type | JSON value |
 | --- | --- |
@@ -61,10 +63,17 @@ def generate_kinds_reference() -> str:
     kinds = list_entry_kinds()
     aliases = _resolve_aliases(kinds)
     formatter = _FieldFormatter(aliases)
+    fields_by_kind = {kind: _list_own_fields(kind, formatter) for kind in kinds}
+    shared = _find_shared_meanings(fields_by_kind)
     parts = [_INTRODUCTION, "These types are abbreviations:"]
     parts.append("\n".join(f"- `{name}`: `{text}`" for text, name in aliases.items()))
+    parts += ["## Shared fields", _format_shared_meanings(shared)]
     for package in sorted(set(map(_get_package, kinds))):
-        items = [_format_kind(kind, formatter) for kind in kinds if _get_package(kind) == package]
+        items = [
+            _format_item(kind.KIND, kind, fields, omitted_meanings=shared)
+            for kind, fields in fields_by_kind.items()
+            if _get_package(kind) == package
+        ]
         parts += [f"## Kinds of `waggle.{package}`", "\n".join(items)]
     parts += [
         "## Nested objects",
@@ -109,8 +118,8 @@ def _list_restrictions(kinds: Sequence[type[Body]]) -> list[str]:
     return items
 
 
-def _format_kind(kind: type[Body], formatter: _FieldFormatter) -> str:
-    """Return the list item for `kind`, which does not repeat the fields of a kind it extends."""
+def _list_own_fields(kind: type[Body], formatter: _FieldFormatter) -> list[str]:
+    """Return the fields of `kind`, with a reference in place of those of a kind it extends."""
     fields = formatter.format_fields(_inspect_kind(kind), kind.REFS)
     for base in kind.__bases__:
         if not issubclass(base, Body) or "KIND" not in vars(base) or base is Body:
@@ -119,18 +128,53 @@ def _format_kind(kind: type[Body], formatter: _FieldFormatter) -> str:
         if set(inherited) <= set(fields):
             own_fields = [field for field in fields if field not in inherited]
             fields = [f"The fields of `{base.KIND}`", *own_fields]
-    return _format_item(kind.KIND, kind, fields)
+    return fields
 
 
-def _format_item(name: str, documented: type[msgspec.Struct], fields: Sequence[str]) -> str:
+def _find_shared_meanings(fields_by_kind: Mapping[type[Body], list[str]]) -> dict[str, list[str]]:
+    """Return the meanings that several kinds give to a field, with the names of those kinds."""
+    names_by_meaning = defaultdict(list)
+    for kind, fields in fields_by_kind.items():
+        for meaning in _format_meanings(kind, fields):
+            names_by_meaning[meaning].append(kind.KIND)
+    return {meaning: names for meaning, names in names_by_meaning.items() if len(names) > 1}
+
+
+def _format_shared_meanings(names_by_meaning: Mapping[str, list[str]]) -> str:
+    """Return a list of the meanings, grouped by the kinds that share them."""
+    # The kinds are named, because a field such as `run` means something else in other kinds.
+    meanings_by_kinds = defaultdict(list)
+    for meaning, names in names_by_meaning.items():
+        kinds = ", ".join(f"`{name}`" for name in names)
+        meanings_by_kinds[kinds].append(meaning)
+    lines = []
+    for kinds, meanings in meanings_by_kinds.items():
+        lines += [f"- In {kinds}:", *meanings]
+    return "\n".join(lines)
+
+
+def _format_item(
+    name: str,
+    documented: type[msgspec.Struct],
+    fields: Sequence[str],
+    omitted_meanings: Collection[str] = (),
+) -> str:
     item = f"- **`{name}`**: {_summarize_docstring(documented)}"
     if not fields:
         return item
     lines = [f"{item}\\\n  {', '.join(fields)}"]  # A final backslash is Markdown's line break.
-    for field, meaning in _read_meanings(documented).items():
-        if any(cell.startswith((f"`{field}:", f"`{field}?:")) for cell in fields):
-            lines.append(f"  - `{field}`: {meaning}")
+    meanings = _format_meanings(documented, fields)
+    lines += [meaning for meaning in meanings if meaning not in omitted_meanings]
     return "\n".join(lines)
+
+
+def _format_meanings(documented: type[msgspec.Struct], fields: Sequence[str]) -> list[str]:
+    """Return a nested list item for each of the formatted `fields` that has a docstring."""
+    return [
+        f"  - `{field}`: {meaning}"
+        for field, meaning in _read_meanings(documented).items()
+        if any(cell.startswith((f"`{field}:", f"`{field}?:")) for cell in fields)
+    ]
 
 
 def _read_meanings(documented: type[msgspec.Struct]) -> dict[str, str]:
