@@ -21,8 +21,8 @@ from bench.replay.history import BenchmarkError, build_environment
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.system import create_runtime
 from waggle.testrunner.discovery.ci_coverage import ProjectCheck
-from waggle.workqueue.project.detection import build_proposal
-from waggle.workqueue.project.policy_sources import read_checkout_policy
+from waggle.workqueue.settings.detection import build_proposal
+from waggle.workqueue.settings.policy_sources import read_checkout_policy
 
 STATES = ("run", "named", "skipped", "no check", "not gating", "lost")
 _WORKFLOW = re.compile(r"\.\w+/workflows/[^/]+\.ya?ml")

@@ -87,7 +87,7 @@ NEW_NAMES = {
     "membership": "core.membership",
     "merge": "isolation.merge",
     "onboarding": "isolation.onboarding",
-    "project": "workqueue.project",
+    "project": "workqueue.settings",
     "project.proposals": "base.shared_types",
     "ranking": "core.votes",
     "sandbox": "isolation.sandbox",
@@ -121,8 +121,10 @@ NEW_NAMES = {
     "view": "core.log.view",
     "web": "interfaces.web",
     "workqueue.monitoring.standing_notices": "workqueue.monitoring.goal_news",
+    "workqueue.project": "workqueue.settings",
     "workqueue.scheduling.leaderboard": "core.winners.leaderboard",
     "workqueue.workers.auto_archive": "core.sync.auto_archive",
+    "workqueue.workers.untrusted_tasks": "workqueue.settings.untrusted_tasks",
     "worktree": "isolation.worktree",
 }
 """Relative to `waggle`. A package's line covers those of its modules that have no line."""

@@ -11,7 +11,7 @@ from waggle.base.git.locate import Repository
 from waggle.core.log.space import Runtime
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import target
-from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 if TYPE_CHECKING:

@@ -18,9 +18,9 @@ from waggle.workqueue.landing.landing import (
     announce_skipped_push_hook,
     rewrite_with_hooks_and_signing,
 )
-from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.settings import untrusted_tasks
+from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.forge_settings import ForgeSettings
-from waggle.workqueue.workers import untrusted_tasks
 
 
 class RoundOptions(Struct, frozen=True, kw_only=True):

@@ -9,7 +9,6 @@ import msgspec
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.parsing import prepare_type
-from waggle.workqueue.project.settings_file import SettingsTable, edit_settings
 from waggle.workqueue.settings.forge_settings import (
     NEEDS_HUMAN_LABEL,
     REQUIRED_SETTINGS,
@@ -17,6 +16,7 @@ from waggle.workqueue.settings.forge_settings import (
     find_invalid_setting,
     is_repository_name,
 )
+from waggle.workqueue.settings.settings_file import SettingsTable, edit_settings
 
 if TYPE_CHECKING:
     from waggle.forge.driver import ForgeDriver

@@ -13,7 +13,7 @@ from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
-from waggle.workqueue.project.task_suite import build_task_suite
+from waggle.workqueue.settings.task_suite import build_task_suite
 
 
 def check_conclusions(

@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
     from waggle.core.events import Event, EventName
     from waggle.core.state.tasks import Task
-    from waggle.workqueue.project.checkout import Checkout
+    from waggle.workqueue.settings.checkout import Checkout
 
 B = TypeVar("B", bound=Body)
 R = TypeVar("R")
@@ -292,7 +292,7 @@ class Context:
     @property
     def checkout(self) -> Checkout:
         """Where the command was started, which decides the project settings that apply."""
-        from waggle.workqueue.project.checkout import Checkout
+        from waggle.workqueue.settings.checkout import Checkout
 
         return Checkout(
             repository=self.repository,

@@ -23,12 +23,12 @@ from waggle.workqueue.goals.reports import describe_run
 from waggle.workqueue.integration.branch_tests import build_queue_tests
 from waggle.workqueue.integration.goal_chains import GoalTest
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
-from waggle.workqueue.project.precedence import (
+from waggle.workqueue.records.goals import GoalRun
+from waggle.workqueue.settings.precedence import (
     build_environment,
     resolve_test_config,
     reuse_saved_options,
 )
-from waggle.workqueue.records.goals import GoalRun
 from waggle.workqueue.settings.suite_config import TestOptions
 
 OUTPUT_LINES_MAX = 20

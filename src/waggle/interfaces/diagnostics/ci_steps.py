@@ -14,8 +14,8 @@ from waggle.interfaces.diagnostics.findings import (
     make_warning,
 )
 from waggle.testrunner.discovery.ci_coverage import ProjectCheck, strip_fingerprint
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.detection import (
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.detection import (
     build_proposal,
     describe_check,
     summarize_unrun_checks,

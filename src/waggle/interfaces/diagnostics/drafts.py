@@ -21,11 +21,11 @@ from waggle.interfaces.diagnostics.trial_history import TrialRecord
 from waggle.isolation.onboarding import draft_prompt
 from waggle.isolation.sandbox.mounts import list_provisionable_paths
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.workqueue.project import draft_rules
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.detection import build_proposal
-from waggle.workqueue.project.settings_file import edit_settings
+from waggle.workqueue.settings import draft_rules
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.detection import build_proposal
 from waggle.workqueue.settings.policy import WorkPolicy, parse_policy
+from waggle.workqueue.settings.settings_file import edit_settings
 from waggle.workqueue.settings.suite_config import TestOptions
 
 NOTES_CHARS_MAX = 3000

@@ -10,7 +10,7 @@ from waggle.forge.config import has_local_forge_table, load_forge_config
 from waggle.forge.connection import open_forge_driver, require_write_access
 from waggle.forge.errors import make_missing_label_error
 from waggle.interfaces.diagnostics.findings import Diagnoses, make_ok, make_warning
-from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 

@@ -13,7 +13,7 @@ from waggle.isolation.sandbox.services import presets
 from waggle.testrunner.discovery.containers import Container
 from waggle.testrunner.discovery.service_proposal import ServiceFinder
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.workqueue.project.checkout import Checkout
+from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.policy import WorkPolicy
 
 CODE = "presets"

@@ -20,9 +20,9 @@ from waggle.interfaces.diagnostics.findings import (
     make_warning,
 )
 from waggle.isolation.sandbox.base import BackendName, RejectedBackend, Sandbox
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.policy_sources import read_committed_policy
-from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.policy_sources import read_committed_policy
+from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings.suite_config import TestOptions
 
 _CAPABILITY_TEXTS = {

@@ -37,14 +37,13 @@ from waggle.testrunner.suites.baseline_check import BaselineProblemError
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
-from waggle.workqueue.project import allow_list
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.detection import find_packages
-from waggle.workqueue.project.policy_sources import find_head_commit
-from waggle.workqueue.project.precedence import build_environment, resolve_test_config
 from waggle.workqueue.routines.schedules import parse_schedules
-from waggle.workqueue.settings import policy
+from waggle.workqueue.settings import allow_list, policy
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.detection import find_packages
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
+from waggle.workqueue.settings.policy_sources import find_head_commit
+from waggle.workqueue.settings.precedence import build_environment, resolve_test_config
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 
 LOGS = "doctor"

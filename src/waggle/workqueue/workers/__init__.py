@@ -37,7 +37,6 @@ question_retries    when a failed judge or check is tried again
 unjudged_tasks      when finished work that could not be judged is tried again
 idle_refresh        skips a rebuild of the branches that would change nothing
 background_sync     syncs quietly beside a worker, a race or a landing
-untrusted_tasks     the restrictions on work for tasks from a forge
 branch_gate         keeps the branch tested
 target_pace         notices a target that moves faster than its tests run
 claim_order         which worker gets a task that several have claimed

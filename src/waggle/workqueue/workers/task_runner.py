@@ -52,6 +52,7 @@ from waggle.workqueue.scheduling.rivals import (
     is_lead_substantial,
     list_passing_ids,
 )
+from waggle.workqueue.settings.untrusted_tasks import ForgeGuard
 from waggle.workqueue.workers import finished_runs
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
@@ -59,7 +60,6 @@ from waggle.workqueue.workers.no_change import build_no_change_check
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, run_owed_review
 from waggle.workqueue.workers.revision_prompts import build_revision_prompt_and_work
 from waggle.workqueue.workers.start_files import prepare_start_commit
-from waggle.workqueue.workers.untrusted_tasks import ForgeGuard
 
 TASK_DIR_CHARS = 16
 """The length of the task id prefix that names the directory of its attempts."""

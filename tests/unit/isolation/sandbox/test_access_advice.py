@@ -24,9 +24,9 @@ NOT_ADVICE = {
     "isolation/sandbox/backend.py": ("Correct the path in",),
     "isolation/sandbox/network/gateway.py": ("The allow-list comes from",),
     "isolation/sandbox/services/checks.py": ("Remove --port",),
-    "workqueue/project/local_servers.py": ("from --port and",),
-    "workqueue/project/precedence.py": ("they had --env",),
-    "workqueue/project/sandbox_access.py": (
+    "workqueue/settings/local_servers.py": ("from --port and",),
+    "workqueue/settings/precedence.py": ("they had --env",),
+    "workqueue/settings/sandbox_access.py": (
         "contradicts", "take a variable's name", "Export the variable", "--env number",
     ),
     "workqueue/settings/policy.py": ("--network: ", "Pass one host for each option"),

@@ -41,8 +41,8 @@ from waggle.interfaces.diagnostics.ledger_host import (
 )
 from waggle.interfaces.diagnostics.protection import Protection, run_sandbox_checks
 from waggle.interfaces.diagnostics.remotes import diagnose_remote_sync
-from waggle.workqueue.project.detection import find_packages
-from waggle.workqueue.project.policy_sources import read_checkout_file
+from waggle.workqueue.settings.detection import find_packages
+from waggle.workqueue.settings.policy_sources import read_checkout_file
 from waggle.workqueue.settings.suite_config import TestOptions
 
 DEFAULT_TIMEOUT_S = 120

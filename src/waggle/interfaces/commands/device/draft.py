@@ -29,15 +29,15 @@ from waggle.interfaces.diagnostics.trial_history import TrialHistory
 from waggle.isolation.sandbox.service_spec import ServiceError
 from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.workqueue.project import draft_rules
-from waggle.workqueue.project.allow_list import announce_allow_list
-from waggle.workqueue.project.precedence import (
+from waggle.workqueue.settings import draft_rules
+from waggle.workqueue.settings.allow_list import announce_allow_list
+from waggle.workqueue.settings.policy import POLICY_FILE, parse_policy
+from waggle.workqueue.settings.precedence import (
     build_environment,
     collect_test_options,
     resolve_test_config,
 )
-from waggle.workqueue.project.settings_file import LocalPolicyFile
-from waggle.workqueue.settings.policy import POLICY_FILE, parse_policy
+from waggle.workqueue.settings.settings_file import LocalPolicyFile
 from waggle.workqueue.settings.suite_config import TestOptions
 
 

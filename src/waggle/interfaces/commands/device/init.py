@@ -107,7 +107,7 @@ def init(context: Context, request: InitRequest) -> Initialised:
 
 
 def _set_up_and_write_settings(context: Context, request: InitRequest) -> Initialised:
-    from waggle.workqueue.project.settings_file import LocalPolicyFile, add_settings
+    from waggle.workqueue.settings.settings_file import LocalPolicyFile, add_settings
 
     file = LocalPolicyFile(context.repository.work_tree)
     result = _set_up_device(context, request)
@@ -221,9 +221,9 @@ def _plan_agent_setup(context: Context, agents: tuple[str, ...], *, remove: bool
 
 def _add_proposals(context: Context, result: Initialised) -> Initialised:
     """Return `result` with the settings that the project's files suggest."""
-    from waggle.workqueue.project.detection import propose_test_settings
-    from waggle.workqueue.project.policy_sources import read_checkout_policy
-    from waggle.workqueue.project.service_detection import propose_services
+    from waggle.workqueue.settings.detection import propose_test_settings
+    from waggle.workqueue.settings.policy_sources import read_checkout_policy
+    from waggle.workqueue.settings.service_detection import propose_services
 
     services, service_keys = propose_services(context.checkout)
     holds_risk = read_checkout_policy(context.checkout).hold_risk is not None

@@ -13,8 +13,8 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import operation, opt
 from waggle.isolation.sandbox.service_spec import Services
 from waggle.isolation.sandbox.services import host
-from waggle.workqueue.project.policy_sources import find_head_commit
-from waggle.workqueue.project.sandbox_access import load_services
+from waggle.workqueue.settings.policy_sources import find_head_commit
+from waggle.workqueue.settings.sandbox_access import load_services
 
 _RACE_REFUSAL = "only the user can allow commands to run outside the sandbox"
 

@@ -28,10 +28,10 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import operation, opt
 from waggle.isolation.catalog.forges import ForgeKind
-from waggle.workqueue.project.settings_file import LocalPolicyFile
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.forge_settings import ForgeMode
 from waggle.workqueue.settings.policy import POLICY_FILE
+from waggle.workqueue.settings.settings_file import LocalPolicyFile
 
 
 class ForgeInitialized(Model, frozen=True, kw_only=True):

@@ -18,7 +18,7 @@ from waggle.interfaces.commands.forge import rounds
 from waggle.interfaces.commands.forge.rounds import ForgeSynced
 from waggle.interfaces.commands.landing.suites import build_hook_sandbox
 from waggle.interfaces.commands.operation import operation, opt
-from waggle.workqueue.project.precedence import load_or_create_work_settings
+from waggle.workqueue.settings.precedence import load_or_create_work_settings
 
 LEASE_WAIT_S = 60.0
 

@@ -18,7 +18,7 @@ from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.task_tests import compare_with_rivals
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
 from waggle.workqueue.decisions.combining import merge_candidates, publish_merge, require_combinable
-from waggle.workqueue.project.task_suite import build_task_suite
+from waggle.workqueue.settings.task_suite import build_task_suite
 
 
 class Combined(Model, frozen=True, kw_only=True):

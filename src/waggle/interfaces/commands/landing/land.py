@@ -78,10 +78,10 @@ from waggle.workqueue.landing.pull_request_branch import (
 from waggle.workqueue.landing.pull_request_text import build_pull_request_text, summarize_tests
 from waggle.workqueue.landing.race_landing import plan_race_landing, require_winner_to_pass_clean
 from waggle.workqueue.landing.target_mover import TargetMover
-from waggle.workqueue.project.precedence import load_or_create_work_settings
 from waggle.workqueue.records.branch import TreeCheck
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.git_policy import requires_signature
+from waggle.workqueue.settings.precedence import load_or_create_work_settings
 
 _ID = re.compile("[0-9a-f]{8,64}")
 OntoOpt = Annotated[

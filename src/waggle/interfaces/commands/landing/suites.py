@@ -14,12 +14,12 @@ from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings
-from waggle.workqueue.project.precedence import (
+from waggle.workqueue.settings.precedence import (
     build_environment,
     resolve_test_config,
     reuse_saved_options,
 )
-from waggle.workqueue.project.task_suite import build_task_suite
+from waggle.workqueue.settings.task_suite import build_task_suite
 
 
 def build_tests(

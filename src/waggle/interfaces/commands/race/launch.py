@@ -36,9 +36,9 @@ from waggle.interfaces.commands.race.request import (
 )
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.workqueue.project import allow_list
-from waggle.workqueue.project.policy_sources import read_checkout_policy
-from waggle.workqueue.project.precedence import (
+from waggle.workqueue.settings import allow_list
+from waggle.workqueue.settings.policy_sources import read_checkout_policy
+from waggle.workqueue.settings.precedence import (
     build_environment,
     collect_test_options,
     resolve_test_config,

@@ -64,8 +64,8 @@ from waggle.testrunner.suites import baselines
 from waggle.testrunner.suites.baselines import has_baseline
 from waggle.testrunner.suites.untested import describe_untested_parts
 from waggle.workqueue.integration.work_settings import WorkSettings
-from waggle.workqueue.project.detection import announce_unrun_checks
-from waggle.workqueue.project.precedence import collect_test_options, warn_about_unused_settings
+from waggle.workqueue.settings.detection import announce_unrun_checks
+from waggle.workqueue.settings.precedence import collect_test_options, warn_about_unused_settings
 from waggle.workqueue.settings.suite_config import TestOptions
 
 

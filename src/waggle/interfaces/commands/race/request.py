@@ -55,8 +55,8 @@ from waggle.interfaces.commands.sandbox_options import (
 from waggle.interfaces.commands.tasks import add, edit, terms
 from waggle.isolation.worktree import commits
 from waggle.testrunner.suites import baselines
-from waggle.workqueue.project import allow_list
-from waggle.workqueue.project.precedence import collect_test_options, resolve_test_config
+from waggle.workqueue.settings import allow_list
+from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
 from waggle.workqueue.settings.suite_config import TestOptions
 
 

@@ -24,8 +24,8 @@ from waggle.core.votes.review_order import find_pair_to_review
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.race.request import RaceRequest
-from waggle.workqueue.project.policy_sources import read_checkout_policy
-from waggle.workqueue.project.task_suite import build_task_suite
+from waggle.workqueue.settings.policy_sources import read_checkout_policy
+from waggle.workqueue.settings.task_suite import build_task_suite
 
 
 def review_race(context: Context, race: Race, request: RaceRequest) -> None:

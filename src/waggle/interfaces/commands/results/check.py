@@ -28,7 +28,7 @@ from waggle.isolation.sandbox.scratch_dir import ScratchDir
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.workqueue.decisions.selection import refuse_text
-from waggle.workqueue.project.task_suite import build_task_suite
+from waggle.workqueue.settings.task_suite import build_task_suite
 
 
 class Checked(Model, frozen=True, kw_only=True):

@@ -25,7 +25,7 @@ from waggle.interfaces.commands.results import last_shown, lookup
 from waggle.testrunner.comparison.differential import OpenQuestion
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.decisions import tie_breaks
-from waggle.workqueue.project.task_suite import build_task_suite
+from waggle.workqueue.settings.task_suite import build_task_suite
 
 MAX_VALUES_SHOWN = 9
 """One for each digit key."""

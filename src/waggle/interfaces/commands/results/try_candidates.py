@@ -31,10 +31,9 @@ from waggle.isolation.sandbox.services import checks, host
 from waggle.testrunner.setup import application
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.workqueue.decisions.selection import refuse_text
-from waggle.workqueue.project import allow_list
-from waggle.workqueue.project.policy_sources import find_head_commit, read_checkout_file
-from waggle.workqueue.project.task_suite import build_task_suite, load_task_options
-from waggle.workqueue.settings import env_table, policy
+from waggle.workqueue.settings import allow_list, env_table, policy
+from waggle.workqueue.settings.policy_sources import find_head_commit, read_checkout_file
+from waggle.workqueue.settings.task_suite import build_task_suite, load_task_options
 
 BROWSER_WARNING = "page runs in your browser, outside the sandbox, and can call your own back end"
 

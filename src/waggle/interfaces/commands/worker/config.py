@@ -34,10 +34,10 @@ from waggle.isolation.clients.endpoints.spec import OLLAMA
 from waggle.isolation.sandbox.base import require_on_path
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.work_settings import WorkSettings
-from waggle.workqueue.project.precedence import collect_test_options, resolve_test_config
 from waggle.workqueue.scheduling import budget
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
 from waggle.workqueue.workers.worker_factory import WorkerArguments, WorkerFactory
 from waggle.workqueue.workers.worker_setup import WorkerOptions
 

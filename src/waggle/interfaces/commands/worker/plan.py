@@ -36,9 +36,9 @@ from waggle.interfaces.commands.worker import plan_goal
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.workqueue.goals.briefing import describe_test
-from waggle.workqueue.project import allow_list
-from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
+from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.policy import read_policy
+from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings.suite_config import TestOptions
 from waggle.workqueue.taskfile.formats.model import UnimportedPart
 from waggle.workqueue.taskfile.importer import ImportOptions

@@ -26,14 +26,13 @@ from waggle.interfaces.commands.race.launch import announce_runs
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import AttemptPlan, QueuedCandidate
-from waggle.workqueue.project import allow_list
-from waggle.workqueue.project.precedence import (
+from waggle.workqueue.settings import allow_list, policy
+from waggle.workqueue.settings.precedence import (
     build_environment,
     load_queue_settings,
     resolve_test_config,
     reuse_saved_options,
 )
-from waggle.workqueue.settings import policy
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext
 from waggle.workqueue.workers.reviewers import Reviewers
 

@@ -74,13 +74,12 @@ from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 from waggle.workqueue.monitoring.monitor import WorkerMonitor, monitor_worker
 from waggle.workqueue.monitoring.notifier import Notifier
-from waggle.workqueue.project import allow_list
-from waggle.workqueue.project.detection import announce_unrun_checks
-from waggle.workqueue.project.precedence import build_environment, resolve_test_config
 from waggle.workqueue.scheduling.budget import find_window_end_ms
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.settings import policy
+from waggle.workqueue.settings import allow_list, policy
+from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.precedence import build_environment, resolve_test_config
 from waggle.workqueue.workers.reservations import build_reservation_callbacks
 from waggle.workqueue.workers.shutdown import Shutdown
 from waggle.workqueue.workers.worker import Worker

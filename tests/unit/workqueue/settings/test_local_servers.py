@@ -18,7 +18,7 @@ from waggle.isolation.sandbox.bubblewrap import BubblewrapSandbox
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.sandbox.service_spec import Service, Services
 from waggle.testrunner.ecosystems.servers import find_addresses
-from waggle.workqueue.project.local_servers import warn_about_local_servers
+from waggle.workqueue.settings.local_servers import warn_about_local_servers
 from waggle.workqueue.settings.policy import parse_policy
 
 URL = "DATABASE_URL=postgres://shop:hunter2@localhost:{port}/store"

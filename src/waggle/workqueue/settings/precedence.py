@@ -28,13 +28,13 @@ from waggle.workqueue.integration.required_settings import add_requirements
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
 from waggle.workqueue.landing import saved_settings
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.detection import announce_test_command, detect_test_commands
-from waggle.workqueue.project.policy_sources import find_head_commit, read_checkout_file
-from waggle.workqueue.project.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.detection import announce_test_command, detect_test_commands
 from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_test_settings_change
+from waggle.workqueue.settings.policy_sources import find_head_commit, read_checkout_file
+from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 
 Options = TypeVar("Options", bound=TestOptions)

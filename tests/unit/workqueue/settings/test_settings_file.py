@@ -7,8 +7,8 @@ import tomllib
 import pytest
 
 from waggle.base.errors import WaggleError
-from waggle.workqueue.project.draft_rules import admit_draft, list_removals
-from waggle.workqueue.project.settings_file import add_settings
+from waggle.workqueue.settings.draft_rules import admit_draft, list_removals
+from waggle.workqueue.settings.settings_file import add_settings
 
 PROPOSAL = """\
 tests = ["web", "lint"]

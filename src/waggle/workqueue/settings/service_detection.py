@@ -15,10 +15,10 @@ from waggle.testrunner.discovery.service_proposal import (
     format_tables,
 )
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.detection import LISTED_MAX, list_service_keys
-from waggle.workqueue.project.policy_sources import read_checkout_policy
 from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.detection import LISTED_MAX, list_service_keys
+from waggle.workqueue.settings.policy_sources import read_checkout_policy
 
 
 def propose_services(checkout: Checkout) -> tuple[ProposedServices | None, set[str | int]]:

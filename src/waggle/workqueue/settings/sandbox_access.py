@@ -18,15 +18,14 @@ from waggle.isolation.sandbox.forge_tokens import list_token_paths
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.sandbox.service_spec import Services
 from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.workqueue.project import allow_list
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.policy_sources import (
+from waggle.workqueue.settings import allow_list, untrusted_tasks
+from waggle.workqueue.settings import policy as work_policy
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.policy_sources import (
     find_head_commit,
     is_forge_configured,
     read_checkout_file,
 )
-from waggle.workqueue.settings import policy as work_policy
-from waggle.workqueue.workers import untrusted_tasks
 
 
 class SandboxOptions(Struct, frozen=True, kw_only=True):

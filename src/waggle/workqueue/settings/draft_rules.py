@@ -14,8 +14,8 @@ from waggle.testrunner.discovery.ci_coverage import ProjectCheck
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.runs.reads import claims_to_run_code
 from waggle.testrunner.runs.settings import Excuses
-from waggle.workqueue.project.settings_file import SettingsTable, edit_settings
 from waggle.workqueue.settings.policy import WorkPolicy, parse_policy
+from waggle.workqueue.settings.settings_file import SettingsTable, edit_settings
 
 DRAFTABLE_SETTINGS = (
     "tests", "slow_tests", "setup", "test_timeout", "agent_timeout", "known_failures", "env",

@@ -25,9 +25,9 @@ from waggle.testrunner.discovery.proposal import Proposal, propose_tests
 from waggle.testrunner.discovery.step_matching import list_relevant_variables, summarize_step
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runs.settings import Excuses
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.policy_sources import read_checkout_policy, read_committed_policy
 from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.policy_sources import read_checkout_policy, read_committed_policy
 
 LISTED_MAX = 6
 """Maximum number of checks that one warning names."""

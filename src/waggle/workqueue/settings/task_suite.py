@@ -15,8 +15,8 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.testrunner.suites.suite_runner import SuiteRunner
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.precedence import (
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.precedence import (
     build_environment,
     load_queue_settings,
     resolve_test_config,

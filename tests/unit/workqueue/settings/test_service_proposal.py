@@ -12,10 +12,10 @@ from tests.support.testrunner.sample_projects import write_project
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.system import create_runtime
 from waggle.isolation.sandbox.service_spec import Service, TrySettings
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.detection import propose_test_settings
-from waggle.workqueue.project.service_detection import propose_services
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.detection import propose_test_settings
 from waggle.workqueue.settings.policy import WorkPolicy, parse_policy
+from waggle.workqueue.settings.service_detection import propose_services
 
 HIDDEN = "hunter2"
 WORKFLOW = ".github/workflows/ci.yml"

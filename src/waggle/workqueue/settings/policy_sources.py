@@ -9,8 +9,8 @@ from waggle.base.errors import WaggleError
 from waggle.base.git import lookups
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_file
-from waggle.workqueue.project.checkout import Checkout
 from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.checkout import Checkout
 
 _FORGE_TABLE = re.compile(rb"""^[ \t\["']*forge["']?[ \t]*[].=]""", re.MULTILINE)
 

@@ -14,10 +14,10 @@ from waggle.core.state.tasks import Task
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.network import gateway
 from waggle.isolation.sandbox.services import checks, host
-from waggle.workqueue.project.checkout import Checkout
-from waggle.workqueue.project.local_servers import warn_about_local_servers
-from waggle.workqueue.project.policy_sources import find_head_commit, read_checkout_file
 from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.local_servers import warn_about_local_servers
+from waggle.workqueue.settings.policy_sources import find_head_commit, read_checkout_file
 
 
 def resolve_allowed_hosts(
